@@ -70,6 +70,11 @@ demo-orders: $(READY) ## an event-sourced shop; a broker and a read model are ki
 demo-jobs: $(READY)  ## 10,000 jobs that fail, wait or kill their worker; workers and a broker are killed
 	@$(PY) examples/jobs/demo.py
 
+.PHONY: demo-archive
+demo-archive: $(READY) ## an archive and backups in a bucket; a broker, the store and the cluster are killed; needs micromamba
+	@scripts/setup-buckets
+	@$(PY) examples/archive/demo.py
+
 demo-activity: $(STREAMS) ## page views counted by two instances, one is killed; draws a picture; QUICK=1
 	@.venv-streams/bin/python examples/activity/demo.py $(if $(QUICK),--quick)
 

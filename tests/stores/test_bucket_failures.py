@@ -3,18 +3,20 @@
 Every request goes to a mock on loopback, with keys. Missing keys are tested without obstore.
 """
 
+import ssl
 import subprocess
 import sys
 import traceback
 
 import pytest
 
+from ottla.cli.tools.certs_create import make_certificates
 from ottla.model.store_location import parse_location
 from ottla.runtime.bucket_credentials import require_credentials
 from ottla.runtime.objects import StoreRejectedError, StoreUnavailableError
 from ottla.runtime.stores import open_blocking_store
 from ottla.testing.ports import HeldPort
-from tests.stores.mock_bucket import SECRET
+from tests.stores.mock_bucket import SECRET, MockBucket
 
 SCHEMES = ["s3", "gs", "az"]
 ACCOUNT = {"AZURE_STORAGE_ACCOUNT_NAME": "tests"}
@@ -143,6 +145,20 @@ def test_the_urls_endpoint_overrides_the_environments(bucket, monkeypatch):
 def test_https_to_a_plain_server_is_explained(bucket):
     with pytest.raises(StoreUnavailableError, match="does not use TLS"):
         open_blocking_store(bucket.url().replace("http:", "https:")).check()
+
+
+def test_a_private_ca_is_trusted_only_if_it_is_named(bucket, tmp_path, monkeypatch):
+    make_certificates(tmp_path, brokers=1, hosts=(), clients=(), days=1)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(tmp_path / "broker-0.pem", tmp_path / "broker-0-key.pem")
+    secured = MockBucket()
+    secured.socket = context.wrap_socket(secured.socket, server_side=True)
+    url = secured.url().replace("http:", "https:")
+    with secured:
+        with pytest.raises(StoreUnavailableError, match="name its CA in SSL_CERT_FILE"):
+            open_blocking_store(url).check()
+        monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
+        open_blocking_store(url).check()
 
 
 @pytest.mark.slow
