@@ -33,7 +33,7 @@ from ottla.model.limits import MIB
 from ottla.model.wording import named
 from ottla.record.checksum import crc32c
 from ottla.runtime.directory_store import DirectoryStore
-from ottla.runtime.objects import BlockingStore, ObjectMissingError, StoreError
+from ottla.runtime.objects import BlockingStore, ObjectMissingError, StoreError, StoreRejectedError
 from ottla.runtime.stores import open_blocking_store
 from ottla.runtime.threaded_store import DaemonThreads
 from ottla.storage.chunks.chunk import StoredFile
@@ -108,7 +108,8 @@ class BackupStore:
         except ObjectMissingError as error:
             raise DamagedBackupError(str(error)) from error
         except StoreError as error:
-            raise BackupError(str(error)) from error.__cause__
+            kind = WrongLocationError if isinstance(error, StoreRejectedError) else BackupError
+            raise kind(str(error)) from error.__cause__
 
     @contextmanager
     def interruptible(self) -> Iterator[None]:

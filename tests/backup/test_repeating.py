@@ -70,6 +70,14 @@ def test_wrong_location_ends_the_command_only_before_the_first_success():
     assert Repeated([None, WrongLocationError()]).run(100).store.numbers() == [1, 2]
 
 
+def test_key_that_may_not_write_ends_the_command():
+    repeated = Repeated()
+    repeated.bucket.before_call = lambda kind, _: setattr(repeated.bucket, "rejects", kind == "put")
+
+    with pytest.raises(BackupError, match="rejected the credentials"):
+        repeated.run(100)
+
+
 def test_last_success_is_read_from_the_store_after_a_restart():
     repeated = Repeated([BackupError("down")] * 9)
     time_ms = repeated.bucket.back_up().time_ms
