@@ -39,6 +39,13 @@ def test_wrong_key_is_reported_before_the_cluster_is_asked(bucket, user, command
     assert SECRET not in printed
 
 
+def test_existing_directory_may_look_like_a_mistyped_url(user, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    assert "not a supported URL" in user.run("backup", "verify", "az:1", status=2)
+    (tmp_path / "az:1").symlink_to(SAMPLE.location)
+    assert "Backup 2 is intact." in user.run("backup", "verify", "az:1")
+
+
 def test_key_in_a_url_is_rejected_and_not_repeated(bucket, user):
     printed = user.run("backup", "list", bucket.url(bucket=f"id:{SECRET}@ottla"), status=2)
     assert "put keys into environment variables" in printed

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -29,6 +30,8 @@ def _location(context: click.Context, parameter: click.Parameter, text: str) -> 
     try:
         location = parse_location(text)
     except InvalidConfigError as error:
+        if text and os.path.isdir(text):  # noqa: PTH112 -- never raises
+            return str(Path(text).absolute())  # such as az:1, which only looks like a URL
         raise click.BadParameter(str(error)) from None
     if isinstance(location, Path):
         _DIRECTORY.convert(text, parameter, context)
