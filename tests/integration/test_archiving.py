@@ -98,14 +98,14 @@ async def test_objects_of_a_deleted_topic_leave_the_store(tmp_path):
 
 async def test_copy_of_a_stopped_cluster_deletes_nothing_until_the_other_claim_is_removed(tmp_path):
     store = tmp_path / "store"
-    with cluster_in(tmp_path / "source", store) as source:
+    with cluster_in(tmp_path / "source", store, size=3) as source:
         await fill(source)
         await until(lambda: local_bytes(source) == 0 and any(store.glob("*/claims/*")))
         source.stop()
     shutil.copytree(tmp_path / "source", tmp_path / "copy")
     claims_of_source = list(store.glob("*/claims/*"))
 
-    with cluster_in(tmp_path / "copy", store) as copy:
+    with cluster_in(tmp_path / "copy", store, size=3) as copy:
         async with Admin(copy.bootstrap) as admin:
             await admin.delete_topics(["events"])
         await until(lambda: "another cluster uses this archive" in copy.brokers[0].stderr())
@@ -142,17 +142,23 @@ def test_key_in_the_location_is_rejected_without_being_shown():
     assert "hunter2" not in str(rejected.value)
 
 
-async def test_broker_with_another_store_writes_nothing_there_and_keeps_its_segments(tmp_path):
+@pytest.mark.parametrize(
+    ("other", "cause"),
+    [("other", "is not this cluster's archive"), ("", "has no archive.location")],
+)
+async def test_broker_without_the_store_writes_nothing_and_keeps_its_segments(
+    tmp_path, other, cause
+):
     with cluster_in(tmp_path / "data", tmp_path / "store") as cluster:
         await fill(cluster)
         await until(lambda: local_bytes(cluster) == 0)
         cluster.stop()
 
-    with cluster_in(tmp_path / "data", tmp_path / "other") as cluster:
+    with cluster_in(tmp_path / "data", other and tmp_path / other) as cluster:
         async with Producer(cluster.bootstrap) as producer:
             await producer.send("events", b"new")
         await until(lambda: "archive.upload_failed" in cluster.brokers[0].stderr())
 
-        assert "is not this cluster's archive" in cluster.brokers[0].stderr()
+        assert cause in cluster.brokers[0].stderr()
         assert local_bytes(cluster) > 0
         assert not (tmp_path / "other").exists()
