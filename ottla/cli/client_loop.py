@@ -35,9 +35,7 @@ def run_client(main: Coroutine[Any, Any, T]) -> T:
     Raises :exc:`CommandError` for an error of the client or the broker, and
     :exc:`click.exceptions.Exit` after Ctrl-C.
     """
-    logger = logging.getLogger("ottla.client")
-    logger.addHandler(logging.NullHandler())
-    logger.propagate = False
+    silence_client_log()
     try:
         result: T = uvloop.run(main)
     except KeyboardInterrupt:
@@ -47,6 +45,13 @@ def run_client(main: Coroutine[Any, Any, T]) -> T:
     except OttlaError as error:
         raise CommandError(in_words_of_the_command_line(str(error))) from error
     return result
+
+
+def silence_client_log() -> None:
+    """Suppress the client library's log of retries."""
+    logger = logging.getLogger("ottla.client")
+    logger.addHandler(logging.NullHandler())
+    logger.propagate = False
 
 
 def in_words_of_the_command_line(text: str) -> str:

@@ -56,6 +56,9 @@ _COMMANDS: Final = {
         "ottla.cli.records.produce:produce", "Send files or standard input to a topic."
     ),
     "consume": LazyCommand("ottla.cli.records.consume:consume", "Print the records of a topic."),
+    "sql": LazyCommand(
+        "ottla.cli.records.sql:sql", "Query topics with SQL, and export them as CSV or Parquet."
+    ),
     "group": LazyCommand(
         "ottla.cli.group.commands:group",
         "Show consumer groups and their lag, and reset their offsets.",

@@ -110,7 +110,7 @@ def _iterate(header: BatchHeader, payload: bytes) -> Iterator[Record]:
                 key, position = _read_bytes(payload, position)
             value, position = _read_bytes(payload, position)
             if payload[position]:
-                headers, position = _read_headers(payload, position)
+                headers, position = read_headers(payload, position)
             else:
                 headers = ()
                 position += 1
@@ -164,9 +164,8 @@ def _read_bytes(payload: bytes, position: int) -> tuple[bytes | None, int]:
     return payload[position:end], end
 
 
-def _read_headers(
-    payload: bytes, position: int
-) -> tuple[tuple[tuple[str, bytes | None], ...], int]:
+def read_headers(payload: bytes, position: int) -> tuple[tuple[tuple[str, bytes | None], ...], int]:
+    """Read a record's headers, from their count on; return them with the position after them."""
     count, position = read_varint(payload, position)
     if not 0 <= count <= HEADERS_PER_RECORD_MAX:
         raise InvalidRecordError(

@@ -12,7 +12,22 @@ if missing := [name for name in ("duckdb", "numpy", "pyarrow", "pyruhvro") if no
         name=missing[0],
     )
 
+from ottla.tables.errors import ColumnMismatchError, TableError
 from ottla.tables.json_rows import UnwritableValueError
+from ottla.tables.querying import sql
+from ottla.tables.reading import Scan, position_of, read, scan, skipped_in
 from ottla.tables.writing import IncompleteWriteError, write
 
-__all__ = ["IncompleteWriteError", "UnwritableValueError", "write"]
+__all__ = [
+    "ColumnMismatchError",
+    "IncompleteWriteError",
+    "Scan",
+    "TableError",
+    "UnwritableValueError",
+    "position_of",
+    "read",
+    "scan",
+    "skipped_in",
+    "sql",
+    "write",
+]

@@ -20,6 +20,7 @@ SITUATIONS = [*HERE.glob("test_*.py"), HERE.parent / "upgrade" / "test_advice.py
 MENTIONS = {
     ("cli/server/local_cluster_plan.py", "up"),
     ("cli/server/secure.py", "up"),
+    ("console/download.py", "sql"),
     ("controller/features.py", "cluster finish-upgrade"),
     ("security/certificates.py", "certs create"),
     ("security/expiry.py", "certs create"),

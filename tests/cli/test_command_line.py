@@ -33,6 +33,7 @@ NAMES = [
     "topic",
     "produce",
     "consume",
+    "sql",
     "group",
     "queue",
     "schema",

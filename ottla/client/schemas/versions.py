@@ -32,7 +32,21 @@ _log = logging.getLogger(__name__)
 async def other_versions(
     registry: SchemaRegistry, schema_id: SchemaId, subject: str, ids: Cache[Version, int]
 ) -> list[Codec]:
-    """Return the codecs, newest first. An outage is raised, so that the record waits.
+    """Return the codecs, newest first. An outage is raised, so that the record waits."""
+
+    async def load(other_id: int) -> Codec | None:
+        with suppress(SchemaNotFoundError, InvalidSchemaError):
+            return await registry.codec(other_id)
+        return None
+
+    all_ids = await version_ids(registry, schema_id, subject, ids)
+    return list(filter(None, await for_each((each for each in all_ids if each != schema_id), load)))
+
+
+async def version_ids(
+    registry: SchemaRegistry, schema_id: SchemaId, subject: str, ids: Cache[Version, int]
+) -> list[int]:
+    """Return the ids of all versions of a schema, newest first.
 
     They are those of ``subject``. A record that was copied from another topic, such as a dead
     letter, or that follows another naming strategy, takes the subjects that have its schema.
@@ -53,14 +67,7 @@ async def other_versions(
             raise
         _log.warning("renamed fields of schema %s cannot be followed: %s", schema_id, error)
         return []
-
-    async def load(other_id: int) -> Codec | None:
-        with suppress(SchemaNotFoundError, InvalidSchemaError):
-            return await registry.codec(other_id)
-        return None
-
-    others = dict.fromkeys(each for each in map(ids.get, versions) if each and each != schema_id)
-    return list(filter(None, await for_each(others, load)))
+    return list(dict.fromkeys(filter(None, map(ids.get, versions))))
 
 
 async def _subjects(registry: SchemaRegistry, schema_id: SchemaId, own: str) -> list[str]:

@@ -1,0 +1,99 @@
+"""Options of ``ottla sql``; :mod:`ottla.cli.records.sql_run` runs the query."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+from typing import Final, Literal
+
+import click
+
+from ottla.cli.connection import Connection, connection_options
+from ottla.cli.failure import CommandError
+from ottla.cli.schema_registry import schema_registry_option
+
+_BY_SUFFIX: Final = {".csv": "csv", ".jsonl": "jsonl", ".ndjson": "jsonl", ".parquet": "parquet"}
+
+
+@click.command
+@click.argument("query")
+@click.option(
+    "--output",
+    "-o",
+    metavar="FILE",
+    type=click.Path(dir_okay=False, path_type=Path),
+    help="Write to this file, which is created or replaced only if the query succeeds.",
+)
+@click.option(
+    "--format",
+    "kind",
+    type=click.Choice(["table", "csv", "jsonl", "parquet"]),
+    help="Output format. In a pipe, a table has tabs and no header.  [default: by the name of "
+    "--output, or table]",
+)
+@click.option(
+    "--exact",
+    "is_exact",
+    is_flag=True,
+    help="In CSV, do not put an apostrophe before text that a spreadsheet could run as a formula.",
+)
+@click.option(
+    "--latest/--history",
+    default=None,
+    help="Read only the latest record of each key, or all records.  [default: --latest for "
+    "compacted topics]",
+)
+@click.option(
+    "--on-error",
+    type=click.Choice(["fail", "keep", "skip"]),
+    default="fail",
+    show_default=True,
+    help="For a malformed record: fail, keep it with the reason in _error, or skip and count it.",
+)
+@click.option(
+    "--infer-all",
+    is_flag=True,
+    help="Infer the columns from all records instead of a sample, by reading them first.",
+)
+@schema_registry_option
+@connection_options
+def sql(
+    query: str,
+    *,
+    output: Path | None,
+    kind: str | None,
+    is_exact: bool,
+    latest: bool | None,
+    on_error: Literal["fail", "keep", "skip"],
+    infer_all: bool,
+    schema_registry: str | None,
+    connection: Connection,
+) -> None:
+    """Query topics and local files with a SELECT statement of DuckDB.
+
+    \b
+    ottla sql "select country, sum(amount) from orders group by 1"
+    ottla sql "from orders join 'customers.csv' using (customer)" -o orders.parquet
+
+    A topic's columns are the fields of its values, or 'value' for text, and _partition, _offset,
+    _timestamp and _key. A query can also name _headers and _value, the undecoded bytes. Write a
+    name with dots or hyphens in double quotes. Only committed records are read, and times are UTC.
+
+    It needs: pip install 'ottla[tables]'
+    """  # noqa: D301 -- click needs the backspace
+    kind = kind or ("table" if output is None else _BY_SUFFIX.get(output.suffix.lower()))
+    if kind is None:
+        raise click.UsageError(
+            f"the format of {output} is unknown; end its name with .csv, .jsonl or .parquet, or "
+            "specify --format"
+        )
+    if kind == "parquet" and output is None and sys.stdout.isatty():
+        raise click.UsageError("Parquet is binary; specify --output FILE")
+    try:
+        from ottla.tables.topic import Selection  # noqa: PLC0415 -- large, and optional
+    except ModuleNotFoundError as error:
+        raise CommandError(str(error)) from None
+    from ottla.cli.records.sql_run import Output, run_sql  # noqa: PLC0415
+
+    selection = Selection(latest=latest, on_error=on_error, infer_all=infer_all)
+    run_sql(query, selection, Output(output, kind, is_exact), connection, schema_registry)

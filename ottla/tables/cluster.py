@@ -1,0 +1,302 @@
+"""The connection of a read, and the fetches from one partition.
+
+Calls run on the blocking clients' event loop, so any thread can wait for them, also one that has a
+running loop of its own. Closing the connection ends every wait.
+
+An unclean election gives offsets to other records. Two logs that agree on the leader epoch of an
+offset agree on everything before it (KIP-320). So each new leader must have the same epoch at the
+end of the read, and the next read compares the epoch at its start.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import Callable, Coroutine, Iterable
+from concurrent.futures import Future
+from contextlib import suppress
+from typing import Any, Final, NamedTuple, TypeVar
+
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.session import session_of
+from ottla.client.blocking.client import BlockingClient
+from ottla.client.cluster_metadata import PartitionLeader, TopicLeaders
+from ottla.client.errors import ClientClosedError, LogTruncatedError
+from ottla.client.loop_thread import LoopThread
+from ottla.client.metadata import patience_ms
+from ottla.client.offset_lookup import EARLIEST, LATEST, OffsetLookup
+from ottla.client.rpc import error_from_message
+from ottla.client.schemas.errors import SchemaNotFoundError
+from ottla.client.schemas.listing import for_each
+from ottla.client.schemas.reading import registry_of
+from ottla.client.schemas.versions import VERSIONS_MAX, Version, version_ids
+from ottla.client.settings import SchemaSettings, connection_options
+from ottla.grpc_common.fields import take_field
+from ottla.model.administration import ConfigResource
+from ottla.model.errors import (
+    OffsetNotAvailableError,
+    OffsetOutOfRangeError,
+    OttlaError,
+    TopicAuthorizationError,
+)
+from ottla.model.ids import TopicPartition
+from ottla.record.batch import read_header
+from ottla.schemas.cache import Cache
+from ottla.schemas.codec.framing import SchemaId
+from ottla.schemas.model import ResolvedSchema
+from ottla.tables.errors import TableError
+from ottla.v1 import log_pb2
+
+T = TypeVar("T")
+
+FETCH_WAIT_MS: Final = 500
+"""How long a broker may wait for archived records before it responds without them."""
+
+
+class Cluster(BlockingClient):
+    """See above. Only :meth:`submit`, :meth:`run` and :meth:`stop` are for other threads."""
+
+    def __init__(self, settings: SchemaSettings) -> None:
+        self.admin = Admin(settings.bootstrap_servers, **connection_options(settings))
+        self.registry = registry_of(settings)
+        self._tasks: set[asyncio.Task[Any]] = set()
+        self._ids: Cache[Version, int] = Cache(VERSIONS_MAX)
+        self._resolved: dict[SchemaId, ResolvedSchema] = {}
+        self._submitting = threading.RLock()
+        super().__init__(start=self._connect, stop=self._disconnect)
+
+    async def _connect(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        await self.admin.start()
+        self.session = session_of(self.admin)
+
+    async def _disconnect(self) -> None:
+        await asyncio.sleep(0)  # what was submitted begins
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self.admin.stop()
+
+    def stop(self) -> None:
+        if LoopThread.is_current():  # the garbage collector has found a scan there
+            threading.Thread(target=self.stop).start()
+            return
+        with self._submitting:
+            super().stop()
+
+    def submit(self, function: Callable[..., Coroutine[Any, Any, T]], *arguments: Any) -> Future[T]:
+        """Start a call."""
+
+        async def call() -> T:
+            task: Any = asyncio.current_task()
+            self._tasks.add(task)
+            try:
+                return await function(*arguments)
+            except asyncio.CancelledError:
+                raise ClientClosedError("the read was closed before its end") from None
+            finally:
+                self._tasks.discard(task)
+
+        with self._submitting:
+            if self._is_stopped:
+                raise ClientClosedError("the read was closed before its end")
+            self.start()
+            return asyncio.run_coroutine_threadsafe(call(), self._loop)
+
+    def run(self, function: Callable[..., Coroutine[Any, Any, T]], *arguments: Any) -> T:
+        """Return the result of a call."""
+        return self.submit(function, *arguments).result()
+
+    async def topic(self, name: str) -> TopicLeaders:
+        """Return the id and the partitions of a topic."""
+        timeout_ms = self.session.settings.request_timeout_ms
+        return await self.session.metadata.topic(name, timeout_ms=timeout_ms)
+
+    async def check_topic(self, name: str, topic_id: bytes) -> None:
+        """Raise if the topic is gone, or is a new one. A fetch knows it only by name."""
+        await self.session.metadata.renew()
+        if (await self.topic(name)).topic_id != topic_id:
+            raise TableError(f"topic {name!r} was deleted and recreated during the read; retry")
+
+    async def is_compacted(self, name: str) -> bool:
+        """Return whether a topic is compacted."""
+        resource = ConfigResource.topic(name)
+        try:
+            found = await self.admin.describe_configs([resource], keys=["cleanup.policy"])
+        except TopicAuthorizationError as error:
+            raise TableError(
+                f"cannot determine whether topic {name!r} is compacted ({error}); specify "
+                "latest=False for all records, or latest=True for the latest of each key"
+            ) from error
+        return any("compact" in (entry.value or "") for entry in found[resource])
+
+    async def offsets(self, name: str, numbers: Iterable[int], question: int) -> dict[int, int]:
+        """Look up an offset in each partition; -1 if no record is as new as a timestamp."""
+        session = self.session
+        lookup = OffsetLookup(
+            session.connections, session.metadata, session.settings, read_committed=True
+        )
+        found = await lookup.find({TopicPartition(name, each): question for each in numbers})
+        return {partition.partition: each.offset for partition, each in found.items()}
+
+    async def versions(self, topic: str, schema_id: SchemaId) -> list[ResolvedSchema]:
+        """Return a value's schema, and then its newer versions."""
+        own, newer = await self.schema(schema_id), []
+
+        async def load(other_id: int) -> ResolvedSchema | None:
+            with suppress(SchemaNotFoundError):
+                return await self.schema(other_id)
+            return None
+
+        ids: list[Any] = await version_ids(self.registry, schema_id, f"{topic}-value", self._ids)
+        for schema in await for_each(
+            ids[: ids.index(schema_id)] if schema_id in ids else ids, load
+        ):
+            if schema == own:  # a record that names it by its GUID
+                break
+            newer.append(schema)
+        return [own, *filter(None, reversed(newer))]
+
+    async def schema(self, schema_id: SchemaId) -> ResolvedSchema:
+        """Return a schema."""
+        if schema_id not in self._resolved:
+            self._resolved[schema_id] = await self.registry.resolved(schema_id)
+        return self._resolved[schema_id]
+
+
+class Fetched(NamedTuple):
+    """Whole batches, the offset after them, and the last stable offset."""
+
+    content: bytes
+    next_offset: int
+    stable_offset: int
+
+
+class Log:
+    """One partition, which had committed records from ``start`` to ``end`` when the read began."""
+
+    def __init__(
+        self, cluster: Cluster, partition: TopicPartition, topic_id: bytes, start: int, end: int
+    ) -> None:
+        self.partition, self.start, self.end = partition, start, end
+        self._cluster, self._topic_id = cluster, topic_id
+        self._leader: PartitionLeader | None = None
+        self._end_epoch: int | None = None
+
+    async def fetch(self, offset: int, size_bytes: int) -> Fetched:
+        """Return committed batches. Waits through elections, and for the archive."""
+        return await self._at_leader(
+            offset, lambda leader: self._fetch(leader, offset, size_bytes, is_committed=True)
+        )
+
+    async def epoch_before(self, offset: int) -> int | None:
+        """Return the leader epoch of the previous offset; ``None`` if its batch was removed."""
+
+        async def find(leader: PartitionLeader) -> int | None:
+            return self._end_epoch if offset == self.end else await self._epoch(leader, offset)
+
+        return await self._at_leader(offset, find)
+
+    def truncated(self, offset: int) -> LogTruncatedError:
+        """Return the error for a log that has lost records."""
+        return LogTruncatedError(
+            f"{self.partition} has lost records below offset {offset}, by an unclean election or a "
+            "restore, so their offsets may now belong to other records; read it from the beginning",
+            topic_partition=self.partition,
+            offset=offset,
+        )
+
+    def expired(self, offset: int, start: int) -> OffsetOutOfRangeError:
+        """Return the error for records that are gone."""
+        return OffsetOutOfRangeError(
+            f"offsets {offset} to {start - 1} of {self.partition} were deleted before they were "
+            "read; start at a later time or offset, and raise the topic's retention"
+        )
+
+    async def _at_leader(
+        self, offset: int, call: Callable[[PartitionLeader], Coroutine[Any, Any, T]]
+    ) -> T:
+        session = self._cluster.session
+        backoff, began_ms = session.connections.backoff(), session.connections.now_ms()
+        while True:
+            try:
+                return await call(await self._checked_leader())
+            except OffsetOutOfRangeError:
+                await self._cluster.check_topic(self.partition.topic, self._topic_id)
+                start = await self._offset(EARLIEST)
+                raise (
+                    self.expired(offset, start) if offset < start else self.truncated(self.end)
+                ) from None
+            except OttlaError as error:
+                waited_ms = session.connections.now_ms() - began_ms
+                if waited_ms >= min(patience_ms(error), session.settings.request_timeout_ms):
+                    raise type(error)(
+                        f"cannot read {self.partition} at offset {offset}: {error}"
+                    ) from error
+            await asyncio.sleep(backoff.next_delay_ms() / 1000)
+            await session.metadata.renew()
+
+    async def _checked_leader(self) -> PartitionLeader:
+        snapshot = self._cluster.session.metadata.snapshot
+        if (leader := snapshot.leader_of(self.partition)) is None:
+            raise snapshot.why_no_leader(self.partition)
+        if leader != self._leader:
+            epoch = await self._epoch(leader, self.end)
+            if self._leader is None:
+                self._end_epoch = epoch
+            elif None not in (epoch, self._end_epoch) and epoch != self._end_epoch:
+                raise self.truncated(self.end)
+            self._leader = leader
+        return leader
+
+    async def _epoch(self, leader: PartitionLeader, offset: int) -> int | None:
+        if offset <= self.start:
+            return None
+        try:
+            fetched = await self._fetch(leader, offset - 1, 1, is_committed=False)
+        except OffsetOutOfRangeError:
+            if offset <= await self._offset(EARLIEST):
+                return None
+            raise
+        header = read_header(fetched.content) if fetched.content else None
+        if header is None or header.base_offset >= offset or not header.record_count:
+            return None
+        return header.partition_leader_epoch
+
+    async def _offset(self, question: int) -> int:
+        topic, number = self.partition
+        return (await self._cluster.offsets(topic, [number], question))[number]
+
+    async def _fetch(
+        self, leader: PartitionLeader, offset: int, size_bytes: int, *, is_committed: bool
+    ) -> Fetched:
+        session = self._cluster.session
+        if (address := session.metadata.snapshot.brokers.get(leader.broker_id)) is None:
+            raise session.metadata.snapshot.why_no_leader(self.partition)
+        requested = log_pb2.FetchPartition(
+            topic=self.partition.topic,
+            partition=self.partition.partition,
+            offset=offset,
+            max_bytes=size_bytes,
+            current_leader_epoch=leader.leader_epoch,
+        )
+        request = log_pb2.FetchRequest(
+            partitions=[requested],
+            max_bytes=size_bytes,
+            max_wait_ms=FETCH_WAIT_MS,
+            read_committed=is_committed,
+        )
+        response = await session.call_at(address, lambda broker: broker.fetch_serialized, request)
+        _, only = take_field(memoryview(response), log_pb2.FetchResponse.PARTITIONS_FIELD_NUMBER)
+        fields, batches = take_field(only, log_pb2.PartitionFetched.BATCHES_FIELD_NUMBER)
+        found = log_pb2.PartitionFetched.FromString(fields)
+        if found.error.code:
+            raise error_from_message(found.error)
+        if found.next_offset > offset:
+            return Fetched(bytes(batches), found.next_offset, found.last_stable_offset)
+        if await self._offset(LATEST) <= offset:
+            raise self.truncated(self.end)
+        raise OffsetNotAvailableError(
+            "the broker sent no records in time; if they are archived, check the object store, or "
+            "raise request_timeout_ms"
+        )

@@ -1,0 +1,18 @@
+"""The errors of :mod:`ottla.tables` that the client does not have."""
+
+from __future__ import annotations
+
+from ottla.client.errors import DeserializationError
+from ottla.model.errors import OttlaError
+
+
+class TableError(OttlaError):
+    """A read or a query is invalid, or cannot give a complete result."""
+
+    name = "TABLE_ERROR"
+
+
+class ColumnMismatchError(DeserializationError):
+    """A valid record has a field that the columns lack, or a value that its column cannot hold."""
+
+    name = "COLUMN_MISMATCH"

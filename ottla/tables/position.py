@@ -1,0 +1,46 @@
+"""Where a read has ended, as text that an application can store anywhere."""
+
+from __future__ import annotations
+
+from typing import Annotated, NamedTuple
+
+import msgspec
+
+from ottla.tables.errors import TableError
+
+
+class Mark(NamedTuple):
+    """The next offset of a partition, and the leader epoch of the previous one, if it is known."""
+
+    offset: Annotated[int, msgspec.Meta(ge=0)]
+    epoch: int | None = None
+
+
+class Position(msgspec.Struct):
+    """The marks of a topic's partitions, in their order; ``None`` for one that was never read."""
+
+    topic: str
+    topic_id: str
+    marks: list[Mark | None]
+
+    def __str__(self) -> str:
+        return msgspec.json.encode(self).decode()
+
+
+def marks_of(text: str, topic: str, topic_id: bytes, partitions: int) -> list[Mark | None]:
+    """Return a mark per partition. One that was added since then must be read from offset 0."""
+    try:
+        position = msgspec.json.decode(text, type=Position)
+    except (ValueError, TypeError):
+        raise TableError(
+            f"after is {text!r:.80}, which is not a position; use tables.position_of(table), or "
+            "the position of a scan"
+        ) from None
+    if position.topic != topic:
+        raise TableError(f"the position belongs to topic {position.topic!r}, not to {topic!r}")
+    if position.topic_id != topic_id.hex() or len(position.marks) > partitions:
+        raise TableError(
+            f"the position belongs to another topic named {topic!r}, which was deleted or is in "
+            "another cluster; read this one without a position"
+        )
+    return position.marks + [Mark(0)] * (partitions - len(position.marks))
