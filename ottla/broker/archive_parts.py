@@ -70,6 +70,7 @@ class ArchiveParts(NamedTuple):
             waiting_bytes=size_bytes,
             waiting_ms=0 if since_ms is None else max(0, self.clock.wall_ms() - since_ms),
             upload_error=error,
+            deletion_error=self.collector.problem,
         )
 
     async def _check_store(self) -> None:

@@ -139,13 +139,14 @@ async def ask_to_delete(page: Page) -> Response:
     (topic,) = await with_sizes(admin, await admin.describe_topics([name]))
     row = topic_row(topic, (await records_of_topics(admin, [topic]))[name])
     records = "all its records" if row.records is None else f"its {row.records.text()}"
+    archived = f" local, {as_size(row.archived_bytes)} archived" if row.archived_bytes else ""
     scheduled = await scheduled_count(admin, name)
     return await page.ask(
         f"Delete {name}",
         [
             (
                 f"This permanently deletes the topic {name}, its settings and {records} "
-                f"({as_size(row.amount.bytes)})."
+                f"({as_size(row.amount.bytes)}{archived})."
             ),
             *(
                 [f"Its {counted(scheduled, 'scheduled record')} will be dropped."]

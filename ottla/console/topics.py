@@ -13,7 +13,7 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.consequences import POLICY
 from ottla.client.admin.emptying import allows_emptying
 from ottla.client.admin.logs import Logs, records_of_topics
-from ottla.client.admin.sizes import with_sizes
+from ottla.client.admin.sizes import uploads_behind, with_sizes
 from ottla.client.admin.values import PartitionDescription, TopicDescription
 from ottla.client.errors import PartialFailureError
 from ottla.console.cluster_view import TopicRow, topic_row
@@ -194,7 +194,7 @@ async def partitions_page(page: Page) -> Response:
         rows=rows,
         counts={each.partition: count for each, count in (await logs.count(bounds)).items()},
         count=len(topic.partitions),
-        is_archived=any(each.archive for each in topic.partitions),
+        uploads_behind=uploads_behind(topic),
     )
 
 

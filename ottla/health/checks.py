@@ -7,6 +7,7 @@ from typing import Final
 
 from ottla.health import (
     access_checks,
+    archive_checks,
     client_checks,
     cluster_checks,
     machine_checks,
@@ -24,7 +25,9 @@ CHECKS: Final[tuple[Check, ...]] = (
     cluster_checks.check_partitions,
     cluster_checks.check_placement,
     cluster_checks.check_kept_records,
-    cluster_checks.check_archive,
+    archive_checks.check_uploads,
+    archive_checks.check_deletions,
+    archive_checks.check_store,
     machine_checks.check_addresses,
     machine_checks.check_disks,
     machine_checks.check_shared_disks,

@@ -7,7 +7,6 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from typing import Final
 
-from ottla.client.admin.sizes import describe_uploads
 from ottla.health.facts import Facts, number
 from ottla.health.finding import Finding, Severity, first_topics
 from ottla.model.ids import NO_BROKER
@@ -250,27 +249,6 @@ def check_retention(facts: Facts) -> Iterator[Finding]:
             remedy="Lower segment.ms: retention deletes only closed segments.",
             command=f"ottla topic alter {name} --config segment.ms={shorter_ms}",
             topics=first_topics(each for each, *_ in late),
-        )
-
-
-def check_archive(facts: Facts) -> Iterator[Finding]:
-    """Find partitions whose uploads fail or are slow."""
-    behind = {
-        partition.topic_partition: partition.archive
-        for answer in facts.answers.values()
-        for directory in answer.broker.log_directories
-        for partition in directory.partitions
-        if partition.archive is not None and partition.archive.is_behind
-    }
-    if behind:
-        problem = describe_uploads(behind)
-        yield Finding(
-            severity=Severity.WARNING,
-            check="archive",
-            problem=f"{problem[0].upper()}{problem[1:]}.",
-            remedy="Check the store and the brokers' keys for it. Nothing is lost, but the disks "
-            "fill up until the uploads succeed.",
-            topics=first_topics(each.topic for each in behind),
         )
 
 

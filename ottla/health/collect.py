@@ -47,6 +47,8 @@ _SETTINGS: Final = (
     "retention.bytes",
     "segment.bytes",
     "max.message.bytes",
+    "remote.storage.enable",
+    "remote.log.copy.disable",
 )
 _OPEN: Final = ("Ongoing", "PrepareCommit", "PrepareAbort")
 

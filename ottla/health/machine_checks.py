@@ -7,6 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from typing import Final
 
+from ottla.health.archive_checks import archives_of
 from ottla.health.facts import Endpoint, Facts, number
 from ottla.health.finding import Finding, Severity
 from ottla.model.administration import BrokerDescription, LogDirectory
@@ -22,7 +23,7 @@ OPEN_FILES_SHARE_HIGH: Final = 0.4
 OPEN_FILES_FEW: Final = 4_096
 """Connections get half of them, logs a quarter."""
 
-LOCAL_ADVISED_MS: Final = 60_000
+LOCAL_ADVISED_MS: Final = 600_000
 RETENTION_ADVISED_MS: Final = 86_400_000
 DISK_LEFT_SHARE_MIN: Final = 0.1
 DISK_FULL_SOON_HOURS: Final = 7 * 24
@@ -168,13 +169,7 @@ def _shorten_largest(facts: Facts, directory: LogDirectory) -> str:
     for partition in directory.partitions:
         if partition.topic_partition.topic not in INTERNAL_TOPICS:
             sizes[partition.topic_partition.topic] += partition.size_bytes
-    archived = {
-        partition.topic_partition.topic
-        for answer in facts.answers.values()
-        for each in answer.broker.log_directories
-        for partition in each.partitions
-        if partition.archive is not None
-    }
+    archived = {each.topic for each in archives_of(facts)}
     for name, _ in sizes.most_common():
         settings = facts.topic_settings.get(name, {})
         if name in archived:  # whose retention.ms would delete records from the archive instead

@@ -453,3 +453,14 @@ def test_a_failed_upload_is_reported_at_once_with_its_reason():
 
 def test_advice_for_a_full_disk_does_not_shorten_the_retention_of_an_archive():
     assert "--config local.retention.ms=" in only(archiving(free=50 * GB)).command
+
+
+def test_objects_that_are_not_deleted_are_reported_with_the_reason():
+    assert "another cluster" in only(archiving(deletion_error="another cluster uses it")).problem
+
+
+def test_a_topic_that_enables_the_archive_in_vain_is_a_warning():
+    enabled = {"web": {**SOUND.topic_settings["web"], "remote.storage.enable": "true"}}
+
+    assert "has no effect on web" in only(replace(SOUND, topic_settings=enabled)).problem
+    assert examine(replace(archiving(), topic_settings=enabled)) == []

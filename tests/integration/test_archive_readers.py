@@ -12,13 +12,21 @@ import confluent_kafka
 import grpc
 import pytest
 
-from ottla.client import NewTopic, TopicPartition
+from ottla.client import ConfigChange, ConfigResource, NewTopic, TopicPartition
 from ottla.client.blocking import Admin, Consumer, Producer
+from ottla.model.administration import ConfigResourceType
 from ottla.model.errors import StorageError
 from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.v1 import pubsub_pb2, pubsub_pb2_grpc
+from ottla.wire.api_keys import ApiKey
+from ottla.wire.messages.list_offsets import (
+    ListOffsetsPartition,
+    ListOffsetsRequest,
+    ListOffsetsTopic,
+)
 from tests.integration.group_members import kafka
+from tests.integration.kafka_frames import KafkaConnection
 from tests.integration.test_console import Browser
 
 pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
@@ -146,6 +154,34 @@ def test_aborted_records_at_the_end_of_the_archive_stall_no_kafka_consumer(site,
     )
 
     assert found == [b"kept", b"new"]
+
+
+def test_list_offsets_has_kafkas_positions_of_tiered_storage(site):
+    def offset_at(timestamp):
+        partitions = [ListOffsetsPartition(partition_index=0, timestamp=timestamp)]
+        topics = [ListOffsetsTopic(name="events", partitions=partitions)]
+        response = leader.ask(ApiKey.LIST_OFFSETS, 11, ListOffsetsRequest(topics=topics))
+        return response.topics[0].partitions[0].offset
+
+    with KafkaConnection(site.cluster.brokers[site.archived("events")["leader"]]) as leader:
+        found = [offset_at(timestamp) for timestamp in (-2, -3, -4, -5, -6)]
+
+    assert found == [0, RECORDS - 1, RECORDS, RECORDS - 1, RECORDS]
+
+
+def test_a_kafka_share_consumer_gets_every_archived_record(site):
+    with Admin(site.cluster.bootstrap) as admin:
+        earliest = ConfigChange("share.auto.offset.reset", "earliest")
+        admin.alter_configs({ConfigResource(ConfigResourceType.GROUP, "shared"): [earliest]})
+    settings = {"bootstrap.servers": site.cluster.kafka_bootstrap, "group.id": "shared"}
+    consumer, values = confluent_kafka.ShareConsumer(settings), []
+    consumer.subscribe(["events"])
+
+    while len(values) < RECORDS:
+        values += [message.value() for message in consumer.poll(0.5)]
+    consumer.close()
+
+    assert values == VALUES
 
 
 def test_the_python_consumer_reads_everything(site):

@@ -79,7 +79,8 @@ def describe_uploads(statuses: Mapping[TopicPartition, ArchiveStatus | None]) ->
         return ""
     name, worst = max(behind.items(), key=lambda it: (bool(it[1].upload_error), it[1].waiting_ms))
     which = "" if len(behind) == 1 else f"{name} has "
-    return f"archiving of {named(sorted(behind))} is behind ({which}{worst.backlog})"
+    reason = worst.upload_error and f": {worst.upload_error}"
+    return f"archiving of {named(sorted(behind))} is behind ({which}{worst.backlog}){reason}"
 
 
 async def compaction_of(
