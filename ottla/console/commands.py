@@ -37,7 +37,7 @@ def consume_record(
 ) -> str:
     """Return the command that prints one record, with its key and headers."""
     place = ["--partition", str(partition), "--offset", str(offset), "--max", "1", "--json"]
-    return _consume(program, topic, place + _registry_option(registry_url))
+    return _consume(program, topic, place + registry_option(registry_url))
 
 
 def consume_selection(
@@ -71,7 +71,7 @@ def consume_selection(
     options += filters
     if asked["committed"]:
         options.append("--committed")
-    options += _registry_option(registry_url)
+    options += registry_option(registry_url)
     if not is_offset(begin) or partition:
         return _consume(program, topic, options)
     # Each partition has its own offsets, and the command takes one.
@@ -86,7 +86,8 @@ def is_offset(begin: str) -> bool:
     return begin.isascii() and begin.isdecimal() and int(begin) < 10**12
 
 
-def _registry_option(url: str) -> list[str]:
+def registry_option(url: str) -> list[str]:
+    """Return the option that names another registry than the cluster's."""
     return ["--schema-registry", url] if url else []
 
 

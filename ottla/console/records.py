@@ -22,6 +22,7 @@ from ottla.console.commands import consume_selection, program_for
 from ottla.console.key_partition import partition_of
 from ottla.console.markup import Matches, matches_of
 from ottla.console.page import Page, number_in, places_in, places_text
+from ottla.console.queries import export_command
 from ottla.console.selection import ASKED, Places, chosen_partitions, filter_of, offsets_from
 from ottla.console.topics import summary_of
 from ottla.model.errors import InvalidRequestError
@@ -52,6 +53,8 @@ async def records_page(page: Page) -> Response:
     after = places_in(page.asked("after"), topic)
     found = await _find(page, logs, bounds, question, after)
     tail = after | {each: offsets.stop for each, offsets in bounds.items()}
+    program = program_for(reader.broker_addresses, page.user.username)
+    registry_url = await page.clients.other_registry_url()
     return await page.render(
         "records.html",
         topic=topic,
@@ -72,13 +75,9 @@ async def records_page(page: Page) -> Response:
         tail=places_text({each.partition: end for each, end in tail.items()}),
         missed=found.left if after else 0,
         command=consume_selection(
-            program_for(reader.broker_addresses, page.user.username),
-            topic,
-            asked,
-            newest=RECORDS_SHOWN,
-            partitions=count,
-            registry_url=await page.clients.other_registry_url(),
+            program, topic, asked, newest=RECORDS_SHOWN, partitions=count, registry_url=registry_url
         ),
+        export=export_command(program, topic, asked, registry_url),
         sent=page.asked("sent"),
     )
 

@@ -252,3 +252,12 @@ def test_truncated_file_is_rejected(topic, file):
 def test_option_for_text_is_rejected_with_parquet(topic, file):
     with pytest.raises(click.UsageError, match="Parquet and --encoding"):
         topic.produce(file, "--encoding", "cp1252")
+
+
+def test_table_that_was_read_is_written_with_the_same_keys_and_fields(servers, topic):
+    topic.write(pa.table(COLUMNS), key="name")
+    copy = Topic(servers)
+
+    copy.write(tables.scan(topic.name, bootstrap_servers=servers))
+
+    assert [(r.key, r.value) for r in copy.records()] == [(r.key, r.value) for r in topic.records()]
