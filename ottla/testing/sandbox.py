@@ -1,10 +1,9 @@
-"""Real brokers for other people's tests, with switches for faults.
+"""Real brokers for an application's tests, with fault injection.
 
-Each broker is a process of its own, which runs what ``ottla broker`` runs; nothing is synced to
-disk, and nothing is left behind. Clients come to it through proxies in this process
-(:mod:`ottla.testing.kafka_proxy`), which can be cut, delayed, or made to answer errors; the
-brokers give clients the proxies' addresses, so that no client finds a way around them. Between each
-two brokers there is a :class:`~ottla.testing.link_proxy.LinkProxy`.
+Each broker is a process that runs ``ottla broker``, syncs nothing, and leaves no files behind.
+Clients reach it through proxies in this process (:mod:`ottla.testing.kafka_proxy`), which can be
+cut, delayed, or made to return errors. Brokers advertise the proxies' addresses, so no client
+bypasses them. A :class:`~ottla.testing.link_proxy.LinkProxy` connects each pair of brokers.
 
     with OttlaCluster(size=3) as cluster:
         producer = Producer({"bootstrap.servers": cluster.kafka})
@@ -83,11 +82,11 @@ class OttlaCluster:
     """Brokers on loopback; a context manager, also an asynchronous one.
 
     Args:
-        size: how many; three or more replicate the records.
+        size: the number of brokers; three or more replicate the records.
         settings: of every broker, by key; see docs/configuration.md.
-        start_timeout_s: for all of them to be ready.
+        start_timeout_s: how long to wait until all are ready.
 
-    Raises :exc:`ValueError` for settings that are its own business, and for a size that is none.
+    Raises :exc:`ValueError` for an invalid size, and for settings that the cluster sets itself.
     """
 
     def __init__(
@@ -102,7 +101,7 @@ class OttlaCluster:
         if own := OWN_SETTINGS & (settings or {}).keys():
             raise ValueError(f"the cluster sets {', '.join(sorted(own))} itself; omit it")
         self.brokers: Sequence[OttlaBroker] = ()
-        """By id, from 0 on; there while it is started."""
+        """The brokers by id, from 0; empty unless the cluster is started."""
         self._size = size
         self._settings = {**SETTINGS, **(settings or {})}
         grpc_faults = str(self._settings.pop(GRPC_FAULTS, "true")).lower()
@@ -138,7 +137,7 @@ class OttlaCluster:
         return next(running, self._any_broker()).schema_registry_url
 
     def start(self) -> Self:
-        """Start every broker; return when all are ready. No error if they are.
+        """Start every broker; return when all are ready. Does nothing if they already run.
 
         Raises :exc:`~ottla.testing.broker_process.BrokerDidNotStartError`, with the broker's
         last output; all are stopped then.
@@ -152,7 +151,7 @@ class OttlaCluster:
         return self
 
     def stop(self) -> None:
-        """Kill every broker and forget everything. Harmless a second time."""
+        """Kill every broker and delete its data. Does nothing if they are stopped."""
         self._undo.close()
         self.brokers = ()
         self._processes = ()
@@ -186,7 +185,7 @@ class OttlaCluster:
     # --- Faults ---
 
     def cut(self, one: int, other: int) -> None:
-        """Let nothing pass between two brokers, in either direction.
+        """Block all traffic between two brokers, in both directions.
 
         Raises :exc:`ValueError` unless both are among the first three of three or more.
         """
@@ -199,7 +198,7 @@ class OttlaCluster:
             self._loop.call(self._links[link].cut)
 
     def isolate(self, broker_id: int) -> None:
-        """Let nothing pass between a broker and all others; clients still reach it."""
+        """Block all traffic between a broker and all others; clients still reach it."""
         for other in range(VOTERS_MAX):
             if other != broker_id:
                 self.cut(broker_id, other)

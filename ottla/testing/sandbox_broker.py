@@ -21,9 +21,9 @@ if TYPE_CHECKING:
 class OttlaBroker:
     """One broker of an :class:`~ottla.testing.sandbox.OttlaCluster`, which makes it.
 
-    Every method may be called from any thread. Those that set a fault return when it is in force,
-    within a millisecond; :meth:`start`, :meth:`stop`, :meth:`heal` and :meth:`topic` wait for the
-    broker, so that a coroutine calls them by ``asyncio.to_thread``.
+    Every method may be called from any thread. Those that inject a fault return within a
+    millisecond. :meth:`start`, :meth:`stop`, :meth:`heal` and :meth:`topic` wait for the broker, so
+    a coroutine should call them with ``asyncio.to_thread``.
     """
 
     def __init__(
@@ -87,7 +87,7 @@ class OttlaBroker:
         return self._process.stderr()
 
     def topic(self, name: str | None = None, *, partitions: int = 1, **configs: str) -> str:
-        """Create a topic and return its name, one of its own if none is given.
+        """Create a topic and return its name, which is generated if none is given.
 
         ``configs`` are settings of the topic with ``_`` for ``.``: ``retention_ms="1000"``. When
         this returns, every broker that runs knows who leads the partitions.
@@ -105,14 +105,14 @@ class OttlaBroker:
     # --- The process ---
 
     def kill(self) -> None:
-        """``kill -9``. No error if it does not run."""
+        """Kill the process, as ``kill -9`` does, if it runs."""
         self._is_paused = False
         self._process.kill()
         for proxy in self._proxies:
             self._loop.run(proxy.refuse_connections)
 
     def stop(self) -> None:
-        """Stop in good order, as for an upgrade; others lead what it led. No error if it did."""
+        """Shut down cleanly, as for an upgrade, if it runs. Other brokers take over as leaders."""
         self.resume()
         if self._process.is_running:
             self._process.stop()
@@ -120,7 +120,7 @@ class OttlaBroker:
             self._loop.run(proxy.refuse_connections)
 
     def start(self) -> None:
-        """Start again, with what it had; return when it is ready. No error if it runs."""
+        """Restart with its data, unless it runs; return when it is ready."""
         if self._process.has_ended:
             self._process.kill()  # one that ended by itself is not reaped yet
             self._process.start()
@@ -128,13 +128,13 @@ class OttlaBroker:
             self._loop.run(proxy.listen)
 
     def pause(self) -> None:
-        """Stop the process in its tracks: connections stay open, and nothing is answered."""
+        """Suspend the process: connections stay open, and requests get no response."""
         if not self._process.has_ended:
             self._process.pause()
             self._is_paused = True
 
     def resume(self) -> None:
-        """Let a paused process go on. No error if it was not paused."""
+        """Resume the process, if it is paused."""
         if self._is_paused:
             self._is_paused = False
             self._process.resume()
@@ -142,12 +142,12 @@ class OttlaBroker:
     # --- The way from its clients ---
 
     def refuse(self, api: str | int, error: str | int, *, times: int | None = None) -> None:
-        """Answer requests of one kind with an error, without asking the broker.
+        """Respond to requests of one kind with an error, without passing them to the broker.
 
         Args:
             api: Kafka's name of the request (``"Produce"``, ``"JoinGroup"``) or its number.
             error: Kafka's name of the error (``"NOT_LEADER_OR_FOLLOWER"``) or its number.
-            times: so often; ``None``: until :meth:`heal`. 0 cancels an earlier call.
+            times: how many requests fail; ``None``: all until :meth:`heal`; 0 ends the fault.
 
         The gRPC calls of :mod:`ottla.client` count as Kafka's requests of the same purpose:
         Produce, Fetch, ListOffsets, OffsetCommit, OffsetFetch, ShareFetch, ShareAcknowledge,
@@ -155,39 +155,39 @@ class OttlaBroker:
         EndTxn, CreateTopics, DeleteTopics, DescribeConfigs and IncrementalAlterConfigs. Refusing
         fetches first resets the open fetch streams.
 
-        One kind has one error: the last word counts. A Produce that wants no acknowledgement
-        (``acks=0``) costs its connection, as at a real broker. Raises :exc:`ValueError` for a name
-        or a number that is none.
+        A later call for the same kind replaces this one. A Produce with ``acks=0`` has its
+        connection closed, as by a real broker. Raises :exc:`ValueError` for an unknown name or
+        number.
         """
         self._order(api, Order(RequestOutcome.REFUSE, error_code_of(error), times))
 
     def lose_responses(self, api: str | int, *, times: int | None = 1) -> None:
         """Let the broker serve requests of one kind, and close the connection instead.
 
-        The client cannot know what became of its request: the case in which records are doubled.
-        ``api`` and ``times`` are as with :meth:`refuse`; for one kind, the last word counts.
+        The client cannot know the outcome of its request, which is how duplicates arise.
+        ``api`` and ``times`` are as with :meth:`refuse`, whose fault this replaces.
         """
         self._order(api, Order(RequestOutcome.LOSE, times=times))
 
     def delay(self, milliseconds: float) -> None:
-        """Have every request be so long on its way to the broker; 0: no more."""
+        """Delay every request on its way to the broker; 0 ends the delay."""
         if milliseconds < 0:
             raise ValueError(f"a request cannot arrive {-milliseconds} ms before it is sent")
         self._proxy.faults.delay_s = milliseconds / 1000
         self._loop.call(self._faults_changed)
 
     def cut(self, *, requests: bool = True, responses: bool = True) -> None:
-        """Let requests, responses or both not pass, while connections seem to live.
+        """Hold back requests, responses or both, while connections stay open.
 
         Nothing is lost: what was sent passes when the cut has healed, as in a network. With
-        ``requests=False`` the broker does what it is asked, and no response arrives.
+        ``requests=False`` the broker serves the requests, and no response arrives.
         """
         self._proxy.faults.cuts_requests |= requests
         self._proxy.faults.cuts_responses |= responses
         self._loop.call(self._faults_changed)
 
     def drop_connections(self) -> None:
-        """Close every connection; clients may come again."""
+        """Close every connection; clients may reconnect."""
         for proxy in self._proxies:
             self._loop.call(proxy.drop)
 
@@ -202,7 +202,7 @@ class OttlaBroker:
 
     @property
     def refused(self) -> list[Refused]:
-        """What was refused so far, the oldest first."""
+        """The requests that were rejected so far, the oldest first."""
         return list(self._proxy.faults.refused)
 
     def requests(self, api: str | int) -> int:
@@ -210,7 +210,7 @@ class OttlaBroker:
         return self._proxy.faults.requests[api_key_of(api)]
 
     def forget(self) -> None:
-        """Begin :attr:`refused` and :meth:`requests` again."""
+        """Reset :attr:`refused` and :meth:`requests`."""
         self._loop.call(self._proxy.faults.forget)
 
     def __repr__(self) -> str:

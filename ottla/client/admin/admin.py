@@ -39,7 +39,7 @@ from ottla.client.settings import (
 
 
 class Admin(VoterAdmin, MovesAdmin, QueueAdmin, JobAdmin, TransactionAdmin, AccessAdmin):
-    """Administers a cluster; see the module for errors.
+    """Administers a cluster; :mod:`ottla.client.admin.admin` describes the errors.
 
     Args:
         bootstrap_servers: ``host:port`` of one broker or several, by their gRPC ports.

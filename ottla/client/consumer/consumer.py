@@ -61,7 +61,7 @@ _ENDS_WAIT_MS: Final = 5_000
 
 
 class Consumer:
-    """Consumes records; the module describes its guarantees.
+    """Consumes records; :mod:`ottla.client.consumer.consumer` describes its guarantees.
 
     Args:
         *topics: the topics to read, including partitions that are added later. Without topics,

@@ -53,7 +53,7 @@ from ottla.model.topic_names import SCHEDULED_RECORDS
 
 
 class Producer:
-    """Produces records; the module describes its guarantees.
+    """Produces records; :mod:`ottla.client.producer.producer` describes its guarantees.
 
     Args:
         bootstrap_servers: ``host:port`` of the gRPC port of one or more brokers.

@@ -128,7 +128,7 @@ class _Discovery(ClusterAdmin):
 
 
 class SchemaRegistry(RegistryClient):
-    """See the module. For the cluster's own registry, use :meth:`of_cluster`.
+    """A client of a schema registry. For the cluster's own, use :meth:`of_cluster`.
 
     Args:
         url: one URL, or several that are separated by commas. It may include ``user:password@``.

@@ -35,7 +35,7 @@ _log = logging.getLogger(__name__)
 
 
 class Worker:
-    """Runs the jobs of one queue; the module describes its guarantees.
+    """Runs the jobs of one queue; :mod:`ottla.client.worker.worker` describes its guarantees.
 
     Args:
         queue: the queue's name. It is created if it does not exist.
