@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Final
 
 from ottla.cluster.api.share import AcquireLimits, PartitionAcquired
+from ottla.cluster.archive.cache import ArchiveReadError
 from ottla.cluster.delivery.partition import Member, SharePartition
 from ottla.cluster.delivery.windows import Window
 from ottla.delivery.machine import DeliveryMachine, Offer
@@ -193,12 +194,20 @@ class Acquisition:
     async def _read(self, partition: SharePartition, offer: Offer) -> Window | None:
         self._forget_grant()
         guess_bytes = (offer.end_offset - offer.first_offset) * KIB
-        return await partition.window_at(
-            offer.first_offset,
-            read_bytes=min(max(guess_bytes, READ_BYTES_MIN), READ_BYTES_MAX),
-            is_first=not self._size_bytes,
-            reservation=self._reservation,
-        )
+        try:
+            return await partition.window_at(
+                offer.first_offset,
+                read_bytes=min(max(guess_bytes, READ_BYTES_MIN), READ_BYTES_MAX),
+                is_first=not self._size_bytes,
+                reservation=self._reservation,
+            )
+        except ArchiveReadError:
+            machine = partition.state.machine
+            if machine is None or not machine.is_held_by(self._member):
+                raise
+            # The error would end its locks, and others would run the jobs that it is running.
+            partition.wait_for_archive()
+            return None
 
     async def _lock_offer(
         self, taken: _Taken, window: Window, offer: Offer, records_max: int

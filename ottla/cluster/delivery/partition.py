@@ -21,6 +21,7 @@ from functools import partial
 from typing import Any, Final
 
 from ottla.cluster.api.services import PartitionFetched, PartitionToFetch
+from ottla.cluster.archive.cache import RETRY_MS
 from ottla.cluster.delivery.dead_letters import DeadLetterWriter
 from ottla.cluster.delivery.group import DeliveryGroup
 from ottla.cluster.delivery.stored_state import Stored, StoredState
@@ -279,6 +280,11 @@ class SharePartition:
             self.keep(window)
         return window
 
+    def wait_for_archive(self) -> None:
+        """Give nobody the turn until a failed download is worth repeating."""
+        self.is_downloading = True
+        self._timer.ring_by(self._context.clock.now_ms() + RETRY_MS)
+
     def keep(self, window: Window) -> None:
         """Cache a window that was just used."""
         if self.ended_by is None:
@@ -347,7 +353,7 @@ class SharePartition:
             )
         if self.state.machine is not None:
             _tell(self.state.machine.tick(now_ms))
-        self.changed()
+        self._log_changed()
 
     def metadata_changed(self) -> None:
         """Apply the group's settings, and notice a change of leader."""

@@ -442,6 +442,25 @@ async def test_a_member_that_waits_for_a_download_does_not_spin(world):
     assert await taking == [(0, 5, 1)]
 
 
+async def test_a_failed_download_ends_no_lock_and_is_reported_once_the_member_holds_nothing(world):
+    await world.fill(1, where=JOBS)
+    await world.fill(1, where=JOBS)
+    del world.bucket.objects[world.chunk_names()[1]]
+    member = world.member()
+    assert await member.take() == [(0, 1, 1)]
+    shared = world.delivery.partition(GROUP, JOBS)
+
+    fetching = asyncio.ensure_future(member.fetch())
+    await until(lambda: len(world.held.downloads) > 1 and not world.held.in_progress)
+    await settle()
+    assert (fetching.done(), shared.state.machine.locked_records) == (False, 1)
+
+    await member.acknowledge(0, 1, AcknowledgeType.ACCEPT)
+    world.clock.passed_ms += RETRY_MS
+    (failed,) = await fetching
+    assert "archived offsets 1 to 1" in str(failed.error)
+
+
 async def test_the_dead_letter_of_an_archived_job_has_its_record(world):
     await world.create_topic("dlq.jobs", errors_deadletterqueue_group_enable="true")
     await world.configure(
