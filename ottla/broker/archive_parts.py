@@ -144,7 +144,7 @@ def wire_archive(
         clock=surroundings.clock,
         delay_ms=int(_value(config, ARCHIVE_DELETE_DELAY)),
     )
-    archiver = surroundings.archiver(
+    archiver = Archiver(
         replicas,
         objects,
         claims=claims,

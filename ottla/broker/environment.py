@@ -12,7 +12,7 @@ from uuid import UUID
 import grpc
 from msgspec import Struct, field
 
-from ottla.cluster.archive.archiver import Archiver, ArchiveSizes
+from ottla.cluster.archive.archiver import ArchiveSizes
 from ottla.cluster.archive.process import UploadProcess, UploadRunner
 from ottla.cluster.compaction.process import CompactionProcess, CompactionRunner
 from ottla.cluster.controller.catch_up import MetadataCatchUp
@@ -83,7 +83,6 @@ class BrokerEnvironment(Struct, frozen=True, kw_only=True):
     uploads: Callable[[str], UploadRunner] = UploadProcess
     """Makes what uploads segments to a location."""
     archive_sizes: ArchiveSizes = ArchiveSizes()
-    archiver: type[Archiver] = Archiver
     schema_checker: Callable[[], SchemaChecker] = _schema_checker
     engine: Callable[..., RaftEngine] = RaftEngine
     partition: type[Partition] = Partition
