@@ -213,6 +213,10 @@ bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=ordinary,s
 bench-celery: $(BENCH) ## Celery on Redis, on one broker and on three; ROUNDS=3 SCALE=1
 	@$(PY) -m benchmarks.celery_brokers $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SCALE),--scale $(SCALE))
 
+.PHONY: bench-tables
+bench-tables: $(READY) ## topics to Arrow, pandas and SQL, beside confluent-kafka; ONLY=rates,formats,memory ROUNDS=3 SCALE=1
+	@$(PY) -m benchmarks.tables $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SCALE),--scale $(SCALE))
+
 .PHONY: bench-compare
 bench-compare: $(BENCH) ## two versions in turns; BASE=COMMIT|DIRECTORY NEW=. ONLY=waiting,lone ROUNDS=3 BASE_PYTHON= NEW_PYTHON=
 	@$(PY) -m benchmarks.compare --base "$(or $(BASE),HEAD)" $(if $(NEW),--new "$(NEW)") $(if $(ONLY),--only $(ONLY)) \
