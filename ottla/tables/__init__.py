@@ -1,4 +1,4 @@
-"""Topics as tables: Arrow holds the data, and DuckDB runs the SQL.
+"""Topics as tables: Arrow holds the data, and DuckDB runs the SQL. See docs/tables.md.
 
 ``pip install 'ottla[tables]'`` installs what this package needs.
 """

@@ -74,8 +74,7 @@ class Json:
             # value. So no two values merge, and an equal number of rows proves that none has split.
             if not pc.all(pc.and_(pc.starts_with(texts, "{"), pc.ends_with(texts, "}"))).as_py():
                 return None
-            lines = with_suffix(texts.cast(pa.large_binary()), b"\n")
-            data = lines.buffers()[2][: np.frombuffer(lines.buffers()[1], np.int64)[len(lines)]]
+            data = joined(texts, pa.scalar("\n", texts.type))
             whole = pyarrow.json.ReadOptions(use_threads=False, block_size=data.size + 1)
             table = pyarrow.json.read_json(pa.BufferReader(data), whole, options)
             table.validate(full=True)
@@ -87,10 +86,11 @@ class Json:
         return struct_of(columns, wanted, len(bodies))
 
 
-def with_suffix(values: pa.Array, suffix: bytes) -> pa.Array:
-    """Return each value followed by ``suffix``."""
-    parts = (pa.scalar(each, values.type) for each in (suffix, b""))
-    return pc.binary_join_element_wise(values, *parts)
+def joined(one: pa.Array, other: pa.Array | pa.Scalar) -> pa.Buffer:
+    """Return all values of two large arrays in one buffer, alternating."""
+    pairs = pc.binary_join_element_wise(one, other, pa.scalar("", one.type))
+    _, offsets, data = pairs.buffers()
+    return data[: np.frombuffer(offsets, np.int64)[len(pairs)]]
 
 
 def struct_of(columns: list[pa.Array], kind: pa.StructType, length: int) -> pa.StructArray:

@@ -12,9 +12,13 @@ from contextlib import suppress
 from functools import cached_property
 from importlib.util import find_spec
 from typing import Any, Final
+from uuid import uuid4
 
+import numpy as np
 import pyarrow as pa
+import pyarrow.compute as pc
 import pyruhvro
+from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from google.protobuf.message import DecodeError
 from google.protobuf.message_factory import GetMessageClass
 
@@ -31,7 +35,7 @@ from ottla.schemas.codec.shapes import unchanged
 from ottla.schemas.model import ResolvedSchema, SchemaType
 from ottla.tables.column_types import JSON, NULL, fields_of, inner_types, united
 from ottla.tables.evolution import column_of
-from ottla.tables.formats import Format, Json, struct_of, with_suffix
+from ottla.tables.formats import Format, Json, joined, struct_of
 
 _END: Final = 0x2F6B_91D4_07A3_C85E
 """Follows each Avro value as a further field, because pyruhvro ignores surplus bytes."""
@@ -146,8 +150,8 @@ def _avro_decoder(root: Type) -> _Decode:
     text = json.dumps(document)
 
     def decode(bodies: pa.Array) -> pa.StructArray:
-        ended = with_suffix(bodies, varint.encode(_END)).to_numpy(zero_copy_only=False).tolist()
-        rows = pyruhvro.deserialize_array(ended, text)
+        ended = pc.binary_replace_slice(bodies, 2**62, 2**62, varint.encode(_END))
+        rows = pyruhvro.deserialize_array(ended.to_numpy(zero_copy_only=False).tolist(), text)
         if (rows[end].to_numpy() != _END).any():
             raise ValueError("the data is longer than its value")
         return rows.to_struct_array()
@@ -179,18 +183,26 @@ def _protobuf_decoder(message: Descriptor) -> _Decode | None:
         return None
     import ptars  # noqa: PLC0415 -- not available for every Python
 
-    config = ptars.PtarsConfig(timestamp_unit="us")
-    handler = ptars.HandlerPool([message.file], config).get_for_message(message)
-    cls = GetMessageClass(message)
-
-    def normalized(body: bytes) -> bytes:
-        """Ptars accepts some invalid data, and does not merge a field that occurs twice."""
-        parsed = cls.FromString(body)
-        parsed.DiscardUnknownFields()
-        return parsed.SerializePartialToString()
+    # ptars accepts some invalid data, and does not merge a field that occurs twice. So Protobuf's
+    # own parser normalizes the values first: all at once, as the repeated field of one message.
+    name, pool = f"OttlaRows{uuid4().hex}", message.file.pool
+    file = FileDescriptorProto(name=name, syntax="proto3", dependency=[message.file.name])
+    file.message_type.add(name=name).field.add(
+        name="rows", number=1, label="LABEL_REPEATED", type_name=f".{message.full_name}"
+    )
+    pool.Add(file)
+    rows = pool.FindMessageTypeByName(name)
+    handlers = ptars.HandlerPool([rows.file], ptars.PtarsConfig(timestamp_unit="us"))
+    handler, parse = handlers.get_for_message(rows), GetMessageClass(rows).FromString
 
     def decode(bodies: pa.Array) -> pa.StructArray:
-        normal = pa.array(list(map(normalized, bodies.to_numpy(zero_copy_only=False))), pa.binary())
-        return handler.array_to_record_batch(normal).to_struct_array()
+        starts = np.full((len(bodies), 6), 0x0A, np.uint8)  # the tag, and a length of five bytes
+        starts[:, 1:] = pc.binary_length(bodies).to_numpy()[:, None] >> np.arange(0, 35, 7) & 0x7F
+        starts[:, 1:5] |= 0x80
+        prefixes = pa.Array.from_buffers(pa.binary(6), len(bodies), [None, pa.py_buffer(starts)])
+        parsed = parse(joined(prefixes.cast(bodies.type), bodies).to_pybytes())
+        parsed.DiscardUnknownFields()
+        normal = pa.array([parsed.SerializePartialToString()], pa.binary())
+        return handler.array_to_record_batch(normal)["rows"].values
 
     return decode
