@@ -9,6 +9,7 @@ threads, so it depends little on other load. The readers take turns in each roun
 from __future__ import annotations
 
 import argparse
+import asyncio
 import gc
 import json
 import os
@@ -30,8 +31,9 @@ import msgspec
 import pandas as pd
 
 from ottla import tables
-from ottla.client import NewTopic
+from ottla.client import NewTopic, SchemaRegistry
 from ottla.client.blocking import Admin, Consumer, Producer
+from ottla.schemas.model import Schema, SchemaType
 from ottla.testing.broker_process import BrokerProcess
 
 PARTITIONS: Final = 4
@@ -39,6 +41,13 @@ DISTINCT: Final = 100_000
 """Different records; a topic repeats them."""
 
 AGGREGATE: Final = "select country, count(*), sum(amount) from {} group by 1"
+
+PROTO: Final = """syntax = "proto3";
+message Order {
+  int64 id = 1; string customer = 2; string country = 3; double amount = 4; bool paid = 5;
+  int64 at = 6; string note = 7; Address address = 8; repeated string tags = 9;
+}
+message Address { string city = 1; string zip = 2; }"""
 
 
 @dataclass
@@ -89,7 +98,11 @@ def fill(broker: BrokerProcess, kind: str, count: int, batch_records: int) -> st
             return topic
         admin.create_topics([NewTopic(topic, PARTITIONS, 1)])
     if kind != "json":
-        with Producer(broker.grpc_address, value_schema=kind) as writer:
+        if kind == "protobuf":
+            registry = SchemaRegistry.of_cluster(broker.grpc_address)
+            asyncio.run(registry.register("protobuf-value", Schema(SchemaType.PROTOBUF, PROTO)))
+        schema = "latest" if kind == "protobuf" else kind
+        with Producer(broker.grpc_address, value_schema=schema) as writer:
             for order in orders():
                 writer.send(kind, order)
         options = {"bootstrap_servers": broker.grpc_address, "auto_offset_reset": "earliest"}

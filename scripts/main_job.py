@@ -1,11 +1,14 @@
 """Do the main job with the Ottla that is installed: a broker up, records in, the same records out.
 
-By the command line and by the Python client. The argument says what this is a trial of.
+By the command line and by the Python client. The argument says what this is a trial of. With
+the tour's page as a second argument, it runs the tour's query instead, which needs an extra.
 """
 
 from __future__ import annotations
 
 import json
+import os
+import re
 import subprocess
 import sys
 from importlib.metadata import version
@@ -29,9 +32,8 @@ def main() -> None:
     try:
         ready = up.stdout.readline()
         assert ready, up.communicate()[1].decode()
-        by_command_line(json.loads(ready)["grpc"])
-        by_client(json.loads(ready)["grpc"])
-        without_the_extra(json.loads(ready)["grpc"])
+        for job in (by_sql,) if sys.argv[2:] else (by_command_line, by_client, without_the_extra):
+            job(json.loads(ready)["grpc"])
         assert up.poll() is None, "the broker has ended"
     finally:
         up.terminate()
@@ -67,8 +69,22 @@ def by_client(address: str) -> None:
         assert admin.list_topics() == ["tour"]
 
 
+def by_sql(address: str) -> None:
+    """Type the tour's commands for its topic ``ports``, which end with a query."""
+    lines = Path(sys.argv[2]).read_text().splitlines()
+    typed = [line for line in lines if re.match(r"ottla (topic create|produce|sql) .*ports", line)]
+    path = f"{Path(OTTLA).parent}:{os.environ['PATH']}"
+    environment = os.environ | {"OTTLA_BOOTSTRAP": address, "PATH": path}
+    printed = subprocess.check_output(["sh", "-ec", "\n".join(typed)], env=environment, text=True)
+    tcp = re.findall(r"(?m)^[^#\n].*?\d/(\w+)", Path("/etc/services").read_text()).count("tcp")
+    assert f"tcp\t{tcp}" in printed.splitlines(), printed
+
+
 def without_the_extra(address: str) -> None:
-    """Check that registering a schema says what to install, and does not blame the file."""
+    """Check that schemas and SQL say what to install, and do not blame their input."""
+    command = [OTTLA, "--bootstrap", address, "sql", "from tour"]
+    done = subprocess.run(command, capture_output=True, check=False)
+    assert done.stderr.endswith(b"pip install 'ottla[tables]'\n"), done
     command = [OTTLA, "--bootstrap", address, "schema", "register", "web-value", "-"]
     done = subprocess.run(
         [*command, "--type", "avro"], input=b'"int"', capture_output=True, check=False

@@ -237,6 +237,8 @@ def _names_in(database: Any, query: str, topics: Sequence[str]) -> tuple[list[st
     columns: set[str] = set()
     for node in _nodes(tree):
         columns.update(name.lower() for name in node.get("column_names", ()))
+        if node.get("show_type") == "SHOW_SPECIAL":  # it would list nothing
+            raise TableError(f"SHOW does not list topics; they are {named(topics) or 'none'}")
         if node.get("type") == "BASE_TABLE":
             name = ".".join(path := node["qualified_name"]["path"])
             same = [name] if name in topics else [t for t in topics if t.lower() == name.lower()]

@@ -34,6 +34,9 @@ EXPECTED = {
     "ottla produce ports < /etc/services": r"acknowledged: \d+ records",
     "ottla consume ports --from-beginning --max 5 --format '%p %o %v'": r"\A(\d \d+ .*\n){5}\Z",
     "ottla topic describe ports": r"retention.ms\t604800000",
+    r"""ottla sql "select regexp_extract(value, '\d/(\w+)', 1) as protocol, count(*) from ports """
+    """where protocol <> '' and value not like '#%' """
+    """group by 1 order by 2 desc\"""": r"\Atcp\t\d+\nudp\t",
     "ottla topic create logins --partitions 3": r"created topic logins with 3 partitions",
     r"printf 'alice:login\nbob:login\nalice:logout\n' | ottla produce logins --key-separator : "
     "--header source=tour": r"acknowledged: 3 records",
@@ -52,7 +55,11 @@ EXPECTED = {
 README_COMMANDS = 5
 """``make test`` types these; ``make slow`` types the whole tour."""
 
-INSTALL = ("python3 -m venv ~/ottla-env && . ~/ottla-env/bin/activate", "pip install .")
+INSTALL = (
+    "python3 -m venv ~/ottla-env && . ~/ottla-env/bin/activate",
+    "pip install .",
+    "pip install '.[tables]'",
+)
 """These are not typed here, because they would download packages."""
 
 WITHOUT_END = ("ottla up", "--follow", "--watch", "--group readers")

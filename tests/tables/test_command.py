@@ -6,12 +6,14 @@ import io
 import json
 import os
 import pty
+import re
 import signal
 import struct
 import subprocess
 import sys
 import termios
 from contextlib import suppress
+from pathlib import Path
 
 import pyarrow as pa
 import pyarrow.parquet as pq
@@ -151,9 +153,9 @@ def test_unusable_output_is_explained(sql, words, status, message):
     assert message in sql("select 1", *words, status=status)
 
 
-def test_without_the_extra_the_install_command_is_printed():
+def test_without_the_extra_the_install_command_is_printed(topics):
     program = "import sys; sys.modules['duckdb'] = None; from ottla.cli.main import main; main()"
-    command = [sys.executable, "-c", program, "sql", "select 1", "--bootstrap", "127.0.0.1:1"]
+    command = [sys.executable, "-c", program, "sql", "select 1", "--bootstrap", topics.bootstrap]
 
     done = subprocess.run(command, capture_output=True, text=True, check=False)
 
@@ -205,3 +207,22 @@ def test_closed_pipe_and_limit_end_the_read_quietly(topics):
         assert (process.stderr.read(), process.wait()) == (b"", 141)
     with start(topics, f"select _offset from {topic} limit 1", **streams) as process:
         assert (process.communicate(), process.returncode) == ((b"0\n", b""), 0)
+
+
+@pytest.mark.slow
+def test_commands_and_programs_of_the_manual_run(topics, tmp_path):
+    page = (Path(__file__).parents[2] / "docs" / "tables.md").read_text()
+    topics.new([{"customer": 1, "country": "DE", "amount": 11}], name="orders")
+    (tmp_path / "customers.csv").write_text("customer,name\n1,Ann\n")
+    (profile := tmp_path / "own.toml").write_text(f'bootstrap_servers = "{topics.bootstrap}"')
+    path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    place = {"cwd": tmp_path, "env": {"OTTLA_PROFILE": str(profile), "PATH": path}}
+    commands = "\n".join(re.findall(r"^ottla sql .*", page, re.MULTILINE))
+    programs = [each for each in re.findall(r"(?s)```python\n(.*?)```", page) if "print(" in each]
+
+    assert subprocess.check_output(["sh", "-ec", commands], **place) == b"DE\t11\n"
+    assert pq.read_table(tmp_path / "orders.parquet")["name"].to_pylist() == ["Ann"]
+    assert [
+        subprocess.check_output([sys.executable, "-c", each], **place)
+        for each in (*programs, programs[-1])
+    ] == [b"rows 1\n", b"rows 1\n", b"rows 0\n"]

@@ -267,6 +267,7 @@ def test_fields_that_differ_only_in_case_are_not_confused(topics):
     ("query", "message"),
     [
         ("from nothing_here", "there is no topic 'nothing_here'"),
+        ("show tables", "SHOW does not list topics"),
         ("selec 1", "not valid SQL"),
         ("select 1; select 2", "not a single SELECT"),
         ("create table t (a int)", "not a single SELECT"),
