@@ -150,6 +150,7 @@ class Profile:
     topics_min: int = 1
     topics_max: int = 3
     replication_factors: Sequence[int] = (1, 2, 3, 3, 3)
+    recovery_max_ms: int = RECOVERY_MAX_MS
     has_archive: bool = False
     """Whether all topics are archived, except compacted ones."""
     services: Sequence[tuple[float, Callable[[Plan], ServiceWorkload]]] = ()
@@ -318,7 +319,7 @@ class Scenario:
             workload.end()
         for service in self.services:
             service.end()
-        world.run_until_nothing(self._has_recovered, RECOVERY_MAX_MS, "Recovers")
+        world.run_until_nothing(self._has_recovered, self._profile.recovery_max_ms, "Recovers")
         self._await_compaction()
         ledgers = [self.invariants.ledger(each) for each in partitions_of(self._all_topics())]
         values = check_everything(self.machines, ledgers, self.history)
@@ -663,6 +664,7 @@ BACKUPS: Final = replace(
 ARCHIVE: Final = replace(
     QUEUES,
     has_archive=True,
+    recovery_max_ms=60_000,  # Slow workers may have to catch up with all jobs of an outage.
     weights={**WEIGHTS, "deleted records": 4, "reassignment": 4, "preferred leaders": 4},
     interval_ms=(500, 2_000),
     transactions=1 / 3,

@@ -221,6 +221,27 @@ async def test_report_is_repeated_until_the_metadata_log_says_who_leads() -> Non
     assert [request.logs[0].end_offset for request in controller.requests] == [40, 40]
 
 
+async def test_report_is_repeated_although_other_metadata_keeps_changing() -> None:
+    controller, hosted = Controller(), Hosted({WEB: HeldLog()}, leaderless={WEB})
+    metadata, clock = MetadataCache(image_of(leader=NO_BROKER)), ManualClock()
+    reporter = LogReporter(
+        broker_id=ME,
+        controller=controller,
+        metadata=metadata,
+        due=DueReports(ME, hosted),
+        clock=clock,
+    )
+    running = asyncio.ensure_future(reporter.run())
+
+    for _ in range(20):
+        clock.passed_ms += 100
+        metadata.publish(metadata.image)
+        await asyncio.sleep(0)
+    running.cancel()
+
+    assert len(controller.requests) == 2
+
+
 def test_report_says_where_the_log_begins() -> None:
     (report,) = due(Hosted({WEB: HeldLog()}, leaderless={WEB}), image_of(leader=NO_BROKER))
 
