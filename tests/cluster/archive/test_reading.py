@@ -489,7 +489,7 @@ async def test_archived_jobs_are_listed_and_purged(world):
     assert await change_jobs(shared, JobAction.PURGE, ()) == 30
 
 
-# --- Restores ---
+# --- Writing ---
 
 
 class EverythingAllowed:
@@ -525,3 +525,18 @@ async def test_a_topic_that_is_being_restored_waits_for_its_uploads(world):
         await restore_next()
     await world.archive()
     await restore_next()
+
+
+async def test_partitions_that_are_due_together_close_their_segments_a_few_at_a_time(world):
+    await world.publish(broker_configs={None: {"archive.location": "/store"}})
+    await world.alter_topic("web", remote_storage_enable="true", local_retention_ms="8000")
+    for number in range(20):
+        await world.write(batch(), where=TopicPartition("web", number))
+    world.clock.passed_ms += 8_001
+    closed = []
+
+    for _ in range(7):
+        await world.maintenance.run_due()
+        closed.append(sum(world.partition("web", n).log.closed_end_offset for n in range(20)))
+
+    assert closed == [3, 6, 9, 12, 15, 18, 20]
