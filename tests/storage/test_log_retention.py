@@ -9,6 +9,7 @@ from ottla.simulation.disk import SimulatedDisk
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log_config import LogConfig
 from tests.storage.data_directories import DATA, TOPIC, WALL_MS, WEB, append, new_disk, started
+from tests.storage.world import batch
 
 
 @pytest.fixture
@@ -162,3 +163,18 @@ def test_active_segment_goes_when_all_its_records_are_deleted(disk, deleted, pla
 
     assert [retain(manager, high_watermark=10) for _ in range(3)] == [plans, plans, 0]
     assert (log.size_bytes == 0) == bool(plans)
+
+
+def test_producers_are_known_after_a_crash_although_their_segments_are_gone(disk) -> None:
+    manager = started(disk)
+    log = manager.create(WEB, TOPIC, LogConfig(retention_ms=0), wall_ms=WALL_MS)
+    log.append([batch(producer=7, sequence=0, at_ms=0)], leader_epoch=0, now_ms=WALL_MS)
+    log.flush()
+    for _ in ("roll", "remove"):
+        (plan,) = manager.plan_retention({WEB: Offset(1)}, wall_ms=2 * WALL_MS)
+        manager.remove_later(manager.retain(plan, wall_ms=2 * WALL_MS), due_ms=0)
+    for removal in manager.take_due_removals(now_ms=0):
+        removal.run()
+    disk.crash()
+
+    assert started(disk).logs[WEB].producer_states.last_sequence(7, 0) == 0

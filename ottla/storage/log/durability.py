@@ -20,6 +20,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Sequence
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -188,22 +189,26 @@ class Durability:
         era.durable_end = max(era.durable_end, end_offset)
 
     def sync_names(self, segments: Segments) -> None:
-        """Sync the directory, which takes no free space. On any thread; raises as :meth:`sync`."""
+        """Sync the directory, and the snapshots that stand in for earlier segments.
+
+        It takes no free space. On any thread; raises as :meth:`sync`.
+        """
         present = segments.all
+        for path in list(self._unsynced_files):
+            self._sync_file(path)
         synced(partial(self._file_system.sync_directory, self._directory))
         for segment in present:
             segment.name_synced = True
 
     def _sync_files(self) -> None:
         while self._unsynced_files:
-            path = self._unsynced_files[0]
-            if self._file_system.exists(path):
-                file = self._file_system.open(path)
-                try:
-                    synced(file.sync)
-                finally:
-                    file.close()
+            self._sync_file(self._unsynced_files[0])
             self._unsynced_files.popleft()
+
+    def _sync_file(self, path: Path) -> None:
+        if self._file_system.exists(path):
+            with closing(self._file_system.open(path)) as file:
+                synced(file.sync)
 
     def _write_epochs(self) -> None:
         entries = self._leader_epochs.entries

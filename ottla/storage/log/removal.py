@@ -12,8 +12,9 @@ removed (:meth:`~ottla.storage.directory.log_manager.LogManager.remove_later` en
 there is no mark and the first segment begins after the checkpointed log start offset, a segment was
 lost.
 
-A segment is marked only after the name of its successor has been synced. Otherwise a crash could
-keep the mark and lose the successor, and the log would have no segment, or start too late.
+A segment is marked only after the name and the producer snapshot of its successor have been synced.
+Otherwise a crash could keep the mark and lose these. The log would have no segment, start too late,
+or forget its producers.
 
 At the *end* of the log, new segments will reuse the file names, so the old files give them up at
 once.
