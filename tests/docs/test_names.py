@@ -32,9 +32,7 @@ def test_every_warning_and_error_of_the_log_is_explained_and_no_other() -> None:
 
 
 def test_every_invariant_of_the_simulation_is_explained() -> None:
-    names = set(
-        found(r'^\s*(?:raise Violation\(|.*)"([A-Z][a-z]+[A-Z]\w+)"', SOURCE / "simulation")
-    )
+    names = set(found(r'^.*(?<!cast\()"([A-Z][a-z]+[A-Z]\w+)"', SOURCE / "simulation"))
     page = (DOCS / "simulation.md").read_text()
 
     assert {name for name in names if f"`{name}`" not in page} == set()
