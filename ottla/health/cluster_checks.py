@@ -7,11 +7,12 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from typing import Final
 
+from ottla.client.admin.values import PartitionDescription
 from ottla.health.facts import Facts, number
 from ottla.health.finding import Finding, Severity, first_topics
 from ottla.model.ids import NO_BROKER
 from ottla.model.limits import REPLICAS_FOR_FAILOVER
-from ottla.model.replica_health import is_under_replicated
+from ottla.model.replica_health import is_under_replicated, lagging_replicas, required_replicas
 from ottla.model.wording import counted, duration, named, plural
 
 CERTIFICATE_WARNING_MS: Final = 30 * 86_400_000
@@ -26,19 +27,59 @@ LEADERS_BEYOND_SHARE_MIN: Final = 3
 
 
 def check_brokers(facts: Facts) -> Iterator[Finding]:
-    """Find brokers that are not serving or do not respond."""
-    remedy = "Check its log and restart it; if it is permanently lost, remove it."
+    """Find brokers that are not serving or do not respond, with what follows from that."""
+    down = _down(facts)
+    lacking, is_explained = _under_replicated(facts)
+    voters = (
+        {node.broker_id for node in facts.quorum.nodes if node.is_voter} if facts.quorum else ()
+    )
     for broker in facts.cluster.brokers:
-        if broker.broker_id in facts.answers or broker.broker_id in facts.hidden_brokers:
+        if broker.broker_id not in down:
             continue
         state = "is not serving" if broker.is_fenced else "does not respond"
+        remedy = "Check that it is running and reachable."
+        if broker.is_fenced:
+            remedy = "Check its log and restart it; if it is permanently lost, remove it."
+        if broker.broker_id in voters:
+            remedy += " It is a voter, and the controller needs a majority of them."
+        affected = lacking if is_explained and broker.broker_id == min(down) else []
+        if affected:
+            state += f", and {_lacking_text(affected)}"
         yield Finding(
             severity=Severity.ERROR,
             check="brokers",
             problem=f"Broker {broker.broker_id} at {broker.address} {state}.",
-            remedy=remedy if broker.is_fenced else "Check that it is running and reachable.",
+            remedy=remedy,
             command="ottla cluster status",
+            topics=first_topics(name.rpartition("-")[0] for name in affected),
         )
+
+
+def _down(facts: Facts) -> set[int]:
+    brokers = {broker.broker_id for broker in facts.cluster.brokers}
+    return brokers - facts.answers.keys() - facts.hidden_brokers
+
+
+def _partitions(facts: Facts) -> list[tuple[str, PartitionDescription]]:
+    """Return all partitions with their names, those of internal topics last."""
+    topics = sorted(facts.topics, key=lambda topic: topic.is_internal)
+    return [(f"{t.name}-{p.partition}", p) for t in topics for p in t.partitions]
+
+
+def _under_replicated(facts: Facts) -> tuple[list[str], bool]:
+    """Return their names, and whether only replicas on brokers that are down are lagging."""
+    found = {name: part for name, part in _partitions(facts) if is_under_replicated(part)}
+    lagging = {
+        replica
+        for part in found.values()
+        for replica in lagging_replicas(required_replicas(part), part.in_sync_replicas)
+    }
+    return list(found), lagging <= _down(facts)
+
+
+def _lacking_text(names: list[str]) -> str:
+    are = plural(len(names), "is", "are")
+    return f"{counted(len(names), 'partition')} {are} under-replicated: {named(names)}"
 
 
 def check_quorum(facts: Facts) -> Iterator[Finding]:
@@ -57,8 +98,8 @@ def check_quorum(facts: Facts) -> Iterator[Finding]:
             command="ottla cluster status",
         )
     elif len(linked) < len(voters):
-        missing = [n.broker_id for n in voters if not n.is_connected and not n.offered_directory_id]
-        if missing:
+        unlinked = {n.broker_id for n in voters if not (n.is_connected or n.offered_directory_id)}
+        if missing := sorted(unlinked - _down(facts)):
             yield Finding(
                 severity=Severity.WARNING,
                 check="metadata quorum",
@@ -110,7 +151,7 @@ def check_voter_racks(facts: Facts) -> Iterator[Finding]:
 
 def check_partitions(facts: Facts) -> Iterator[Finding]:
     """Find partitions without a leader, without all replicas, or with leaders elsewhere."""
-    partitions = [(f"{t.name}-{p.partition}", p) for t in facts.topics for p in t.partitions]
+    partitions = _partitions(facts)
     offline = [name for name, part in partitions if part.leader == NO_BROKER]
     if offline:
         yield Finding(
@@ -124,15 +165,14 @@ def check_partitions(facts: Facts) -> Iterator[Finding]:
             topics=first_topics(name.rpartition("-")[0] for name in offline),
             command="ottla cluster status",
         )
-    lacking = [name for name, part in partitions if is_under_replicated(part)]
-    if lacking:
+    lacking, is_explained = _under_replicated(facts)
+    if not is_explained:
         yield Finding(
             severity=Severity.WARNING,
             check="partitions",
-            problem=f"{counted(len(lacking), 'partition')} {plural(len(lacking), 'is', 'are')} "
-            f"under-replicated: {named(lacking)}.",
+            problem=f"{_lacking_text(lacking)}.",
             remedy="Start any stopped brokers and wait; if it persists, check their disks.",
-            command="ottla cluster status --watch",
+            command="ottla cluster status",
             topics=first_topics(name.rpartition("-")[0] for name in lacking),
         )
     elsewhere = [

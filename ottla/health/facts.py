@@ -46,7 +46,7 @@ class Backlog:
     """Of the oldest."""
     partitions: tuple[TopicPartition, ...]
     unmoved: tuple[TopicPartition, ...] = ()
-    """Those of them that a member has, and in which it committed nothing while it was watched."""
+    """Those of them whose member committed nothing at all while it was watched."""
     watched_ms: int = 0
     """0: the group has no members, or has not been watched for long enough."""
 

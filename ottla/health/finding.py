@@ -46,4 +46,4 @@ class Finding:
 
 def first_topics(names: Iterable[str]) -> tuple[str, ...]:
     """Return the value for :attr:`Finding.topics`."""
-    return tuple(sorted(set(names))[:_TOPICS_MAX])
+    return tuple(sorted(set(names), key=lambda name: (name.startswith("__"), name))[:_TOPICS_MAX])

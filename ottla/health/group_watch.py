@@ -5,10 +5,11 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from ottla.client.admin.lags import GroupLag
+from ottla.client.admin.lags import GroupLag, PartitionLag
 from ottla.health.facts import Backlog
 from ottla.model.ids import TopicPartition
 
@@ -37,7 +38,7 @@ class _Seen(NamedTuple):
 
     behind_since_ms: int | None = None
     offsets: Mapping[TopicPartition, tuple[int, int]] = {}
-    """The next offset of each partition with old records, and since when."""
+    """For each partition with old records, the sum of its member's offsets, and since when."""
     rebalance: tuple[int, int] | None = None
     """The epoch of a rebalance in progress, and since when."""
 
@@ -53,8 +54,12 @@ class GroupWatch:
         group = lag.group
         before = self._seen.pop(group.group_id, _Seen())
         # A topic that the members no longer read is not their backlog.
+        # A consumer may work through its partitions one at a time.
+        progress = Counter[str]()
+        for each in lag.partitions:
+            progress[_owner(each)] += each.next_offset
         old = {
-            each.topic_partition: (each.next_offset, each.oldest_ms)
+            each.topic_partition: (progress[_owner(each)], each.oldest_ms)
             for each in lag.partitions
             if (each.member is not None or not group.members)
             and each.oldest_ms is not None
@@ -90,6 +95,10 @@ class GroupWatch:
             rebalancing_ms if rebalancing_ms >= WATCH_MS else None,
             needs_second_look=bool(offsets or rebalance),
         )
+
+
+def _owner(partition: PartitionLag) -> str:
+    return "" if partition.member is None else partition.member.member_id
 
 
 def _since(before: tuple[int, int] | None, value: int, now_ms: int) -> tuple[int, int]:

@@ -145,11 +145,8 @@ def test_broker_that_cannot_be_drained_is_undrained(user, cluster):
 def test_offline_partition_gets_a_leader_and_lost_records_are_dumped(user, cluster):
     place(user, SPARE, 0)
     stop(user, cluster, 0)
-    watch = user.copy(
-        "health/cluster_checks.py", "cluster status --watch", user.finding("under-replicated")
-    )
-    with running(*watch) as status:
-        read_until(status, "web-0")
+    lacking = user.finding("under-replicated")
+    assert "web-0" in user.follow("health/cluster_checks.py", "cluster status", lacking)
     with Producer(cluster.bootstrap) as producer:
         producer.send_and_wait("web", b"only on one broker")
     cluster.brokers[SPARE].stop()

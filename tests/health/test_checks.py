@@ -104,6 +104,21 @@ def test_healthy_cluster_is_one_line() -> None:
     assert line.startswith("Nothing is wrong with 3 brokers, 1 partition")
 
 
+def test_dead_voter_is_one_finding_that_names_the_users_topics_first() -> None:
+    lacking = partition(in_sync=(0, 1))
+    internal = replace(topic("__consumer_offsets", lacking), is_internal=True)
+    nodes = (*SOUND.quorum.nodes[:2], QuorumNode(2, True, False, None))  # noqa: FBT003
+    facts = replace(
+        SOUND,
+        cluster=replace(SOUND.cluster, brokers=(*BROKERS[:2], replace(BROKERS[2], is_fenced=True))),
+        answers={each: SOUND.answers[each] for each in (0, 1)},
+        topics=(internal, topic("web", lacking)),
+        quorum=replace(SOUND.quorum, nodes=nodes),
+    )
+
+    assert only(facts).problem.endswith("under-replicated: web-0, __consumer_offsets-0.")
+
+
 def test_dead_broker_is_a_finding() -> None:
     brokers = (replace(BROKERS[0], is_fenced=True), *BROKERS[1:])
     answers = {each: SOUND.answers[each] for each in (1, 2)}

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import pytest
+
 from ottla.client.admin.groups import GroupDescription
 from ottla.client.admin.lags import GroupLag, PartitionLag
 from ottla.health.group_watch import WATCH_MS, GroupWatch
 from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
 from tests.health.test_checks import NOW_MS, member
 
-WEB = TopicPartition("web", 0)
+WEB, OTHER = TopicPartition("web", 0), TopicPartition("web", 1)
 
 
 def lag(committed, *, state="Stable", epoch=1, reader=True):
@@ -47,3 +50,11 @@ def test_only_one_long_rebalance_is_reported():
 
     assert last_observation((0, first), (WATCH_MS, first)).rebalancing_ms == WATCH_MS
     assert last_observation((0, first), (WATCH_MS, second)).rebalancing_ms is None
+
+
+@pytest.mark.parametrize(("owner", "unmoved"), [("m", ()), ("other", (OTHER,))])
+def test_waiting_partition_is_stuck_only_if_its_member_commits_nothing(owner, unmoved):
+    waiting = PartitionLag(OTHER, 0, replace(member(1), member_id=owner), range(99), 9, oldest_ms=1)
+    first, second = (GroupLag(each.group, [*each.partitions, waiting]) for each in (lag(1), lag(2)))
+
+    assert last_observation((0, first), (WATCH_MS, second)).backlog.unmoved == unmoved
