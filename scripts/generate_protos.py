@@ -2,7 +2,8 @@
 
 There are two import roots: ``proto`` for the public API, and ``proto/internal`` for what only
 brokers use. Below its root, the path of a file mirrors the import path of the generated code, so
-the generated modules import one another without rewriting.
+the generated modules import one another without rewriting. The public files are copied there too,
+so that users can generate clients from an installed package.
 
 Both compilers put a check on top of their modules that refuses every library older than
 themselves, whether or not the code would run with it. People have other packages beside Ottla that
@@ -49,7 +50,7 @@ def main() -> int:
         _generate(Path(directory))
         if check:
             return _compare(fresh)
-        for stale in GENERATED.glob("*_pb2*"):
+        for stale in _generated():
             stale.unlink()
         GENERATED.mkdir(exist_ok=True)
         for path in fresh.iterdir():
@@ -77,6 +78,8 @@ def _generate(target: Path) -> None:
         ],
         check=True,
     )
+    for path in SOURCES[0].glob("ottla/v1/*.proto"):
+        shutil.copy(path, target / "ottla" / "v1")
     for names, checks in CHECKS.items():
         for path in target.rglob(names):
             text = path.read_text()
@@ -86,9 +89,13 @@ def _generate(target: Path) -> None:
             path.write_text(text)
 
 
+def _generated() -> list[Path]:
+    return [*GENERATED.glob("*_pb2*"), *GENERATED.glob("*.proto")]
+
+
 def _compare(fresh: Path) -> int:
     expected = {path.name for path in fresh.iterdir()}
-    present = {path.name for path in GENERATED.glob("*_pb2*")}
+    present = {path.name for path in _generated()}
     _, different, _ = filecmp.cmpfiles(fresh, GENERATED, expected & present, shallow=False)
     stale = sorted(different) + sorted(expected ^ present)
     if stale:
