@@ -38,15 +38,15 @@ EXPECTED = {
     """where protocol <> '' and value not like '#%' """
     """group by 1 order by 2 desc\"""": r"\Atcp\t\d+\nudp\t",
     "ottla topic create logins --partitions 3": r"created topic logins with 3 partitions",
-    r"printf 'alice:login\nbob:login\nalice:logout\n' | ottla produce logins --key-separator : "
-    "--header source=tour": r"acknowledged: 3 records",
+    r"printf 'alice:login\ncarol:login\ndave:login\nalice:logout\n' | ottla produce logins "
+    "--key-separator : --header source=tour": r"acknowledged: 4 records",
     "ottla consume logins --from-beginning --json": r'"key": "alice", "value": "logout", '
     r'"headers": \[{"key": "source", "value": "tour"}\]',
     "ottla consume logins --follow": r"\A\Z",
     "ottla cluster status --watch": r"^cluster\t",
     "kill -9 $(cat ~/.local/share/ottla/broker-1/.lock)": r"\A\Z",
-    "ottla consume ports --group readers --from-beginning": r"tcp",
-    "ottla group lag readers": r"readers\tports\t0\t",
+    "ottla consume logins --group readers --from-beginning": r"login",
+    "ottla group lag readers": r"readers\tlogins\t0\t",
     "ottla log dump ~/.local/share/ottla/broker-0/logins-0 --records": r'key "alice" value "login"',
     "curl -s localhost:8092/metrics | grep ottla_ | head": r"ottla_requests_total",
 }

@@ -237,7 +237,7 @@ def _parse_time_zone(
     "--partition",
     type=click.IntRange(min=0),
     metavar="N",
-    help="Send every record to this partition.  [default: by key; without a key, spread evenly]",
+    help="Send every record to this partition.  [default: by key, or else batch by batch in turn]",
 )
 @click.option(
     "--partitioner",
