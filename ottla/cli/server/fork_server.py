@@ -172,7 +172,7 @@ def main() -> None:
     os.environ.clear()
     os.environ.update(start.environment)
     sys.argv = ["ottla", *start.arguments]
-    from ottla.__main__ import main as run_command  # noqa: PLC0415 -- imported by now
+    from ottla.cli.main import main as run_command  # noqa: PLC0415 -- imported by now
 
     run_command()
 
