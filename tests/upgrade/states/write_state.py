@@ -223,6 +223,9 @@ async def write(servers: str, kafka: str, brokers: int) -> None:
 
 
 async def main(servers: str, kafka: str, level: int, brokers: int, sequence: int = 0) -> None:
+    if level < 3:  # These releases reject them, and 0.3.0 ignores them.
+        for key in [key for key in SETTINGS if key.startswith(("local.", "remote."))]:
+            del SETTINGS[key]
     if sequence and brokers > 1:
         # After a restart, 0.2.0 also throttles followers that are in sync.
         await finish_move(servers)
