@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.model.errors import OffsetOutOfRangeError
 from ottla.model.ids import Offset
 from ottla.simulation.disk import SimulatedDisk
 from ottla.storage.directory.log_manager import LogManager
@@ -178,3 +179,13 @@ def test_producers_are_known_after_a_crash_although_their_segments_are_gone(disk
     disk.crash()
 
     assert started(disk).logs[WEB].producer_states.last_sequence(7, 0) == 0
+
+
+def test_verifying_deleted_offsets_fails_instead_of_making_no_progress(disk) -> None:
+    log = started(disk).create(WEB, TOPIC, LogConfig(segment_bytes=1000), wall_ms=WALL_MS)
+    append(log, 100)
+    log.flush()
+    log.delete_records_before(log.closed_end_offset)
+
+    with pytest.raises(OffsetOutOfRangeError):
+        log.verify(Offset(0), max_bytes=1000)
