@@ -591,7 +591,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             weights=_COORDINATORS_DIE,
             interval_ms=(300, 500),
         ),
-        found_by=frozenset({"CommittedOffsetIsKept"}),
+        found_by=frozenset({"CommittedOffsetIsKept", "OneOwner"}),
         seeds_max=40,
     ),
 }
