@@ -189,3 +189,20 @@ def test_verifying_deleted_offsets_fails_instead_of_making_no_progress(disk) -> 
 
     with pytest.raises(OffsetOutOfRangeError):
         log.verify(Offset(0), max_bytes=1000)
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_deleted_log_does_not_return_after_a_crash_once_its_files_are_removed(seed) -> None:
+    disk = SimulatedDisk(seed=seed)
+    disk.make_directory(DATA.parent)
+    disk.settle()
+    manager = started(disk)
+    log = manager.create(WEB, TOPIC, LogConfig(file_delete_delay_ms=0), wall_ms=WALL_MS)
+    append(log, 10)
+    log.flush()
+    manager.delete(WEB, now_ms=0)
+    for removal in manager.take_due_removals(now_ms=0):
+        removal.run()
+    disk.crash()
+
+    assert not disk.exists(DATA / "web-0")

@@ -114,6 +114,8 @@ def remove_deleted_partition(
     one.
     """
     if file_system.exists(directory):
+        # Otherwise a crash could undo the renaming, and bring back a log that lacks segments.
+        file_system.sync_directory(directory.parent)
         for name in file_system.list(directory):
             if name.endswith(LOG_SUFFIX):
                 file_system.remove(directory / name)
