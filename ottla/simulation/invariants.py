@@ -219,7 +219,7 @@ class Invariants:
             self.archives.deletion_acknowledged(name, offset, epoch)
 
     def out_of_range(self, name: TopicPartition, offset: Offset, start_offset: Offset) -> None:
-        """Only what was deleted is before the start."""
+        """A fetch is out of range only for offsets that were deleted."""
         if self.archives is not None:
             self.archives.out_of_range(self.ledger(name), offset, start_offset)
 

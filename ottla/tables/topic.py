@@ -183,7 +183,7 @@ class Topic:
                 break
 
     def finish(self) -> None:
-        """Raise if what was read is not from one topic."""
+        """Raise if the topic was deleted or recreated during the read."""
         self._cluster.run(self._cluster.check_topic, self.name, self._id)
 
     def learn_all(self) -> None:

@@ -198,4 +198,4 @@ def test_backup_unit_creates_backups_and_stops_cleanly(site):
     wait_until(has_succeeded, "no backup was created")
     server.run(f"systemctl stop {unit}")
     state = server.run(f"systemctl show {unit} --property=Result --property=ExecMainCode").stdout
-    assert state.split() == ["Result=success", "ExecMainCode=1"]  # it exited by itself
+    assert state.split() == ["Result=success", "ExecMainCode=1"]  # exited, not killed
