@@ -92,7 +92,8 @@ def write(
                 records = _records(some, keys, values, first_row=count)
                 writer.write_batch(records)
                 count += records.num_rows
-                oldest_ms = min(oldest_ms, pc.min(records["timestamp_ms"]).as_py() or oldest_ms)
+                if (first_ms := pc.min(records["timestamp_ms"]).as_py()) is not None:
+                    oldest_ms = min(oldest_ms, first_ms)
         spool.seek(0)
         with blocking.Producer(settings.bootstrap_servers, **options) as producer:
             producer.partitions_for(topic)

@@ -173,9 +173,10 @@ def test_unsuitable_column_is_rejected(topic, options, problem):
         topic.write(pa.table({"x": [1.0], "naive": [NEW_YEAR.replace(tzinfo=None)]}), **options)
 
 
-def test_rows_older_than_the_retention_get_a_warning(servers):
+@pytest.mark.parametrize("at", [ORDERS["at"], pa.array([0], pa.timestamp("ms", "UTC"))])
+def test_rows_older_than_the_retention_get_a_warning(servers, at):
     with pytest.warns(UserWarning, match="raise its retention.ms"):
-        Topic(servers, **{"retention.ms": "60000"}).write(ORDERS.select(["at"]), timestamp="at")
+        Topic(servers, **{"retention.ms": "60000"}).write(pa.table({"at": at}), timestamp="at")
 
 
 @pytest.mark.parametrize(("options", "written"), [({}, 2), ({"transactional_id": "all"}, 0)])
