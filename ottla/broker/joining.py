@@ -1,0 +1,82 @@
+"""The steps of a broker's start that need a majority of the voters.
+
+Each waits for as long as it takes, and periodically logs what it is waiting for.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Final
+
+from ottla.broker.wiring import (
+    BrokerParts,
+)
+from ottla.controller.requests import RegisterBroker
+from ottla.model.errors import (
+    OttlaError,
+    RequestTimedOutError,
+    RetriableError,
+)
+from ottla.runtime.logging import Event, Severity, emit
+
+WAITING_FOR_QUORUM = Event("broker.waiting_for_quorum", Severity.WARNING)
+
+QUORUM_REMINDER_MS: Final = 10_000
+"""How often a starting broker logs that it is waiting for a majority of the voters."""
+
+
+async def join_cluster(parts: BrokerParts) -> None:
+    """Wait for the quorum's cluster id, and check that it is ours."""
+    if parts.control.is_sole_voter:
+        # Then everything that was ever committed is applied.
+        await parts.control.driver.wait_active()
+    while True:
+        try:
+            image = await parts.control.applied.wait_for(
+                lambda image: bool(image.cluster_id),
+                timeout_ms=QUORUM_REMINDER_MS,
+                what="contact with a majority of the voters",
+            )
+            break
+        except RequestTimedOutError as error:
+            _log_what_is_awaited(parts, error)
+    await asyncio.get_running_loop().run_in_executor(
+        parts.log_thread, parts.logs.join_cluster, image.cluster_id
+    )
+
+
+async def register(parts: BrokerParts, request: RegisterBroker) -> None:
+    """Register the broker with the controller."""
+    membership = parts.control.membership
+    await _until_controlled(
+        partial(membership.register, request, timeout_ms=QUORUM_REMINDER_MS), parts
+    )
+
+
+async def unfence(parts: BrokerParts) -> None:
+    """Ask the controller to let the broker lead and follow."""
+    await _until_controlled(
+        partial(parts.control.membership.unfence, timeout_ms=QUORUM_REMINDER_MS), parts
+    )
+
+
+async def _until_controlled(work: Callable[[], Awaitable[object]], parts: BrokerParts) -> None:
+    """Do what needs a controller, however long there is none."""
+    while True:
+        try:
+            await work()
+        except RetriableError as error:
+            _log_what_is_awaited(parts, error)
+        else:
+            return
+
+
+def _log_what_is_awaited(parts: BrokerParts, error: OttlaError) -> None:
+    emit(
+        WAITING_FOR_QUORUM,
+        voters=sorted(parts.control.voters.ids),
+        linked=sorted(parts.control.links.present),
+        reason=str(error),
+    )

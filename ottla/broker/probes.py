@@ -1,0 +1,56 @@
+"""The results of a broker's health and readiness probes."""
+
+from __future__ import annotations
+
+import asyncio
+
+from ottla.broker.certificates import BrokerCertificates
+from ottla.cluster.api.gate import Gate, GateState
+from ottla.cluster.partitions.data_directory import DataDirectory
+from ottla.cluster.raft.majority import Majority
+
+
+class Probes:
+    """Derives health and readiness from the state of a broker's components."""
+
+    def __init__(
+        self,
+        gate: Gate,
+        directory: DataDirectory,
+        certificates: BrokerCertificates,
+        failed: asyncio.Future[BaseException],
+    ) -> None:
+        self._gate = gate
+        self._directory = directory
+        self._certificates = certificates
+        self._failed = failed
+        self.majority: Majority | None = None
+        """Set once the broker's components are built."""
+
+    def health(self) -> str | None:
+        """Return why the broker is unhealthy; ``None`` if it is healthy."""
+        if self._failed.done():
+            return f"The broker failed: {self._failed.result()}."
+        if self._directory.failure is not None:
+            return (
+                f"{self._directory.path} has failed and rejects writes: {self._directory.failure}."
+            )
+        return None
+
+    def readiness(self) -> str | None:
+        """Return why the broker is not ready; ``None`` if it is ready."""
+        # First, because a broker of a cluster cannot finish its start with an expired certificate.
+        if useless := self._certificates.watch.why_useless():
+            return useless
+        if self._directory.stall is not None:
+            return f"The broker rejects records: {self._directory.stall}."
+        if self._gate.state is not GateState.SERVING:
+            return f"The broker is {self._gate.state.value}."
+        if self.majority is not None and not self.majority.is_reached:
+            return (
+                "The broker cannot reach a majority of the voters: writes fail, but existing "
+                "records can be read."
+            )
+        if self._directory.is_full:
+            return f"{self._directory.path} temporarily rejects records: {self._directory.trouble}."
+        return self.health()
