@@ -203,7 +203,7 @@ class SimulatedBroker(Broker):
             ),
         )
         assert isinstance(logs, WatchedLogs)
-        logs.machine = machine
+        logs.watch(machine)
         self._voters = load_voters(self._config, file_system=self._file_system)
         machine.directory_id = logs.meta.directory_id.bytes
         return logs

@@ -23,6 +23,7 @@ from ottla.simulation.machine import Machine
 from ottla.simulation.world import Violation
 from ottla.storage.directory.log_creation import NewLog
 from ottla.storage.directory.log_manager import LogManager
+from ottla.storage.directory.log_retention import LogRetention
 from ottla.storage.directory.opening_report import OpeningReport
 from ottla.storage.journal.entries import Part
 from ottla.storage.log.log import Appended, PartitionLog
@@ -218,10 +219,36 @@ def watched(machine: Machine) -> type[Partition]:
     )
 
 
+class WatchedRetention(LogRetention):
+    """Tells the watcher which records expire."""
+
+    machine: Machine
+
+    def retain(self, plan: RetentionPlan, *, wall_ms: int) -> RemovedSegments | None:
+        start_offset = plan.log.log_start_offset
+        end_offset = min(plan.log_start_offset, plan.log.log_end_offset)
+        is_lost = self.machine.watcher.expiring(plan.log, end_offset)
+        try:
+            return super().retain(plan, wall_ms=wall_ms)
+        finally:
+            if plan.log.log_start_offset > start_offset:
+                self.machine.world.counts["expired segments"] += 1
+                if is_lost:
+                    self.machine.watcher.expired(
+                        plan.log.topic_partition, plan.log.log_start_offset
+                    )
+
+
 class WatchedLogs(LogManager):
     """The logs of a simulated broker."""
 
+    retention_type = WatchedRetention
     machine: Machine
+
+    def watch(self, machine: Machine) -> None:
+        """Report to the watcher of this machine."""
+        assert isinstance(self.retention, WatchedRetention)
+        self.machine = self.retention.machine = machine
 
     def open_all(self, *arguments: Any, **named: Any) -> OpeningReport:  # noqa: ANN401
         report = super().open_all(*arguments, **named)
@@ -249,20 +276,6 @@ class WatchedLogs(LogManager):
         machine = self.machine
         if failed and not (machine.has_wrong_files or machine.disk_was_hurt):
             raise Violation("DurableSurvives", f"broker {machine.id} cannot use {failed}")
-
-    def retain(self, plan: RetentionPlan, *, wall_ms: int) -> RemovedSegments | None:
-        start_offset = plan.log.log_start_offset
-        end_offset = min(plan.log_start_offset, plan.log.log_end_offset)
-        is_lost = self.machine.watcher.expiring(plan.log, end_offset)
-        try:
-            return super().retain(plan, wall_ms=wall_ms)
-        finally:
-            if plan.log.log_start_offset > start_offset:
-                self.machine.world.counts["expired segments"] += 1
-                if is_lost:
-                    self.machine.watcher.expired(
-                        plan.log.topic_partition, plan.log.log_start_offset
-                    )
 
     def delete(self, topic_partition: TopicPartition, *, now_ms: int) -> None:
         self._dropped(topic_partition)

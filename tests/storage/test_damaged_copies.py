@@ -90,9 +90,9 @@ def test_damaged_copy_goes_when_the_new_one_is_in_sync(disk: SimulatedDisk) -> N
     stop(manager)
     manager = started(disk)
 
-    manager.forget_damaged(ORDERS)
+    manager.kept.forget_damaged(ORDERS)
     kept = disk.exists(kept_as)
-    manager.forget_damaged(WEB)
+    manager.kept.forget_damaged(WEB)
 
     assert (kept, disk.exists(kept_as)) == (True, False)
     assert WEB in manager.logs

@@ -39,7 +39,7 @@ def test_deletion_after_a_new_lower_start_is_kept_in_a_crash(disk: SimulatedDisk
     log.delete_records_before(Offset(28))
     log.flush()
 
-    manager.checkpoint_log_starts()
+    manager.retention.checkpoint_log_starts()
     disk.crash()
 
     assert started(disk).logs[WEB].log_start_offset == 28
@@ -51,7 +51,7 @@ def test_records_deleted_on_request_do_not_come_back_after_a_crash(disk: Simulat
     append(log, 5)
     log.flush()
     log.delete_records_before(Offset(3))
-    manager.checkpoint_log_starts()
+    manager.retention.checkpoint_log_starts()
     disk.crash()
 
     assert started(disk).logs[WEB].log_start_offset == 3
@@ -63,7 +63,7 @@ def test_deletion_before_the_first_checkpoint_makes_no_log_suspect(disk: Simulat
     append(log, 5)
     log.flush()
     log.delete_records_before(Offset(3))
-    manager.checkpoint_log_starts()
+    manager.retention.checkpoint_log_starts()
     disk.crash()
 
     assert started(disk).logs[WEB].recovery.condition is LogCondition.RECOVERED
@@ -79,8 +79,8 @@ def test_log_starts_of_all_partitions_are_made_durable_with_one_file(disk: Simul
         log.delete_records_before(Offset(3))
     before = disk.counts["sync"]
 
-    manager.checkpoint_log_starts()
-    manager.checkpoint_log_starts()
+    manager.retention.checkpoint_log_starts()
+    manager.retention.checkpoint_log_starts()
 
     assert disk.counts["sync"] - before == 1
 
@@ -90,7 +90,7 @@ def test_log_starts_that_cannot_be_written_are_an_error(disk: SimulatedDisk) -> 
     disk.fail("sync", errno.EIO, name_suffix="log-start-offset-checkpoint.tmp")
 
     with pytest.raises(StorageError, match="writing the log start offsets of /var/data failed"):
-        manager.checkpoint_log_starts()
+        manager.retention.checkpoint_log_starts()
 
 
 def with_deleted_segments(disk: SimulatedDisk) -> LogManager:
@@ -100,7 +100,7 @@ def with_deleted_segments(disk: SimulatedDisk) -> LogManager:
     append(log, 30)
     log.flush()
     manager.checkpoint({WEB: Offset(30)})
-    manager.remove_later(log.delete_records_before(Offset(18)), due_ms=60)
+    manager.retention.remove_later(log.delete_records_before(Offset(18)), due_ms=60)
     return manager
 
 
@@ -111,7 +111,7 @@ def bases(disk: SimulatedDisk) -> list[int]:
 
 def test_files_of_deleted_segments_go_after_the_log_start_is_durable(disk: SimulatedDisk) -> None:
     manager = with_deleted_segments(disk)
-    for removal in manager.take_due_removals(now_ms=60):
+    for removal in manager.retention.take_due_removals(now_ms=60):
         removal.run()
     disk.crash()
 
@@ -126,7 +126,7 @@ def test_files_of_deleted_segments_go_although_the_disk_is_full(disk: SimulatedD
     disk.capacity_bytes = 0
     used = disk.usable_bytes(DATA)[0]
     assert used == 0
-    [removal] = manager.take_due_removals(now_ms=60)
+    [removal] = manager.retention.take_due_removals(now_ms=60)
     disk.capacity_bytes = sum(
         disk.open(DATA / "web-0" / name).size for name in disk.list(DATA / "web-0")
     )

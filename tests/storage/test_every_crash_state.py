@@ -299,8 +299,8 @@ def test_deleting_segments_leaves_no_gap_after_any_crash() -> None:
     def delete() -> None:
         removed = manager.logs[WEB].delete_records_before(Offset(16))
         assert len(removed.segments) == 2
-        manager.remove_later(removed, due_ms=0)
-        for removal in manager.take_due_removals(now_ms=0):
+        manager.retention.remove_later(removed, due_ms=0)
+        for removal in manager.retention.take_due_removals(now_ms=0):
             removal.run()
 
     check_every_crash(disk, delete, during=check_no_gap)
@@ -316,7 +316,7 @@ def test_start_that_finishes_a_deletion_leaves_no_gap_after_any_crash() -> None:
     disk.crash()
 
     def start() -> None:
-        for removal in Broker(disk, Acknowledged()).manager.take_due_removals(now_ms=0):
+        for removal in Broker(disk, Acknowledged()).manager.retention.take_due_removals(now_ms=0):
             removal.run()
         assert not disk.exists(second.with_suffix(".log.deleted"))
 
@@ -338,7 +338,7 @@ def test_records_kept_before_a_truncation_survive_any_crash() -> None:
     disk = EnumeratingDisk(seed=0)
     manager = producing_broker(disk, 3).manager
 
-    kept = manager.keep_end(manager.logs[WEB], Offset(1))
+    kept = manager.kept.keep_end(manager.logs[WEB], Offset(1))
 
     path = kept.directory / f"{1:020d}.log"
     assert {dict(files).get(path) for files in disk.crash_states()} == {disk.read(path)}

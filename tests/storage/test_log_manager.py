@@ -487,8 +487,8 @@ def test_deleted_log_is_gone_at_once_and_its_files_after_the_delay(disk: Simulat
     deleted = DATA / "web-0.00000000000000000000000000000007-delete"
     assert manager.get(WEB) is None
     assert disk.exists(deleted)
-    assert manager.take_due_removals(now_ms=1059) == []
-    for removal in manager.take_due_removals(now_ms=1060):
+    assert manager.retention.take_due_removals(now_ms=1059) == []
+    for removal in manager.retention.take_due_removals(now_ms=1060):
         removal.run()
     assert not disk.exists(deleted)
 
@@ -531,7 +531,7 @@ def test_removal_that_failed_can_be_run_again(disk: SimulatedDisk) -> None:
     manager = started(disk)
     manager.create(WEB, TOPIC, CONFIG, wall_ms=WALL_MS)
     manager.delete(WEB, now_ms=0)
-    [removal] = manager.take_due_removals(now_ms=60)
+    [removal] = manager.retention.take_due_removals(now_ms=60)
     disk.fail("remove", errno.EIO)
     with pytest.raises(OSError, match="Input/output"):
         removal.run()
@@ -594,7 +594,7 @@ def test_nothing_is_held_open_after_a_stop(tmp_path: Path) -> None:
     for partition in range(3):
         log = manager.create(TopicPartition("web", partition), TOPIC, CONFIG, wall_ms=WALL_MS)
         append(log, 30)
-    manager.remove_later(log.delete_records_before(Offset(20)), due_ms=60)
+    manager.retention.remove_later(log.delete_records_before(Offset(20)), due_ms=60)
     manager.delete(WEB, now_ms=0)
     manager.close({}, broker_epoch=BrokerEpoch(1))
 

@@ -66,13 +66,13 @@ class Broker:
 
     def maintain(self) -> None:
         ends = {partition: log.recovery_point for partition, log in self.manager.logs.items()}
-        for plan in self.manager.plan_retention(ends, wall_ms=0):
+        for plan in self.manager.retention.plan(ends, wall_ms=0):
             self.told.start[plan.log.topic_partition] = plan.log_start_offset
-            removed = self.manager.retain(plan, wall_ms=0)
+            removed = self.manager.retention.retain(plan, wall_ms=0)
             assert removed is not None
-            self.manager.remove_later(removed, due_ms=0)
+            self.manager.retention.remove_later(removed, due_ms=0)
         self.manager.checkpoint(ends)
-        for removal in self.manager.take_due_removals(now_ms=0):
+        for removal in self.manager.retention.take_due_removals(now_ms=0):
             removal.run()
 
     def delete(self, partition: TopicPartition) -> None:

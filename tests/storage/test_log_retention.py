@@ -20,11 +20,11 @@ def disk() -> SimulatedDisk:
 
 def retain(manager: LogManager, *, high_watermark: int) -> int:
     """Do what a broker does from time to time; return how many logs lost something."""
-    plans = manager.plan_retention({WEB: Offset(high_watermark)}, wall_ms=WALL_MS)
+    plans = manager.retention.plan({WEB: Offset(high_watermark)}, wall_ms=WALL_MS)
     for plan in plans:
-        removed = manager.retain(plan, wall_ms=WALL_MS)
+        removed = manager.retention.retain(plan, wall_ms=WALL_MS)
         assert removed is not None
-        manager.remove_later(removed, due_ms=60)
+        manager.retention.remove_later(removed, due_ms=60)
     return len(plans)
 
 
@@ -62,7 +62,7 @@ def test_old_segments_leave_the_log_at_once_and_the_disk_after_the_delay(
 
     assert 0 < log.log_start_offset <= 10
     assert len(log_files(disk)) == before
-    for removal in manager.take_due_removals(now_ms=60):
+    for removal in manager.retention.take_due_removals(now_ms=60):
         removal.run()
     assert len(log_files(disk)) == log.segment_count < before
 
@@ -98,7 +98,7 @@ def test_planning_for_a_partition_that_is_deleted_meanwhile_is_no_disk_failure(
     append(log, 5, age_ms=1000)
     disk.rename(log.directory, DATA / "web-0.deleted")
 
-    manager.plan_retention({WEB: Offset(5)}, wall_ms=WALL_MS)
+    manager.retention.plan({WEB: Offset(5)}, wall_ms=WALL_MS)
 
     assert log.failure is None
 
@@ -107,10 +107,10 @@ def test_active_segment_that_was_appended_to_since_the_plan_stays(disk: Simulate
     manager = started(disk)
     log = manager.create(WEB, TOPIC, LogConfig(retention_ms=500), wall_ms=WALL_MS)
     append(log, 5, age_ms=1000)
-    [plan] = manager.plan_retention({WEB: Offset(5)}, wall_ms=WALL_MS)
+    [plan] = manager.retention.plan({WEB: Offset(5)}, wall_ms=WALL_MS)
     append(log)
 
-    assert manager.retain(plan, wall_ms=WALL_MS) is None
+    assert manager.retention.retain(plan, wall_ms=WALL_MS) is None
     assert log.log_start_offset == 0
 
 
@@ -126,17 +126,17 @@ def test_log_deleted_since_the_plan_is_left_alone(disk: SimulatedDisk) -> None:
     manager = started(disk)
     log = manager.create(WEB, TOPIC, LogConfig(retention_ms=500), wall_ms=WALL_MS)
     append(log, 5, age_ms=1000)
-    [plan] = manager.plan_retention({WEB: Offset(5)}, wall_ms=WALL_MS)
+    [plan] = manager.retention.plan({WEB: Offset(5)}, wall_ms=WALL_MS)
     manager.delete(WEB, now_ms=0)
 
-    assert manager.retain(plan, wall_ms=WALL_MS) is None
+    assert manager.retention.retain(plan, wall_ms=WALL_MS) is None
 
 
 def test_log_whose_high_watermark_is_unknown_is_left_alone(disk: SimulatedDisk) -> None:
     manager = started(disk)
     append(manager.create(WEB, TOPIC, LogConfig(retention_ms=0), wall_ms=WALL_MS), age_ms=9)
 
-    assert manager.plan_retention({}, wall_ms=WALL_MS) == []
+    assert manager.retention.plan({}, wall_ms=WALL_MS) == []
 
 
 def test_retained_log_starts_there_after_a_crash_too(disk: SimulatedDisk) -> None:
@@ -147,7 +147,7 @@ def test_retained_log_starts_there_after_a_crash_too(disk: SimulatedDisk) -> Non
     append(log, 100)
     log.flush()
     retain(manager, high_watermark=100)
-    for removal in manager.take_due_removals(now_ms=60):
+    for removal in manager.retention.take_due_removals(now_ms=60):
         removal.run()
     start_offset = log.log_start_offset
     disk.crash()
@@ -172,9 +172,11 @@ def test_producers_are_known_after_a_crash_although_their_segments_are_gone(disk
     log.append([batch(producer=7, sequence=0, at_ms=0)], leader_epoch=0, now_ms=WALL_MS)
     log.flush()
     for _ in ("roll", "remove"):
-        (plan,) = manager.plan_retention({WEB: Offset(1)}, wall_ms=2 * WALL_MS)
-        manager.remove_later(manager.retain(plan, wall_ms=2 * WALL_MS), due_ms=0)
-    for removal in manager.take_due_removals(now_ms=0):
+        (plan,) = manager.retention.plan({WEB: Offset(1)}, wall_ms=2 * WALL_MS)
+        manager.retention.remove_later(
+            manager.retention.retain(plan, wall_ms=2 * WALL_MS), due_ms=0
+        )
+    for removal in manager.retention.take_due_removals(now_ms=0):
         removal.run()
     disk.crash()
 
@@ -201,7 +203,7 @@ def test_deleted_log_does_not_return_after_a_crash_once_its_files_are_removed(se
     append(log, 10)
     log.flush()
     manager.delete(WEB, now_ms=0)
-    for removal in manager.take_due_removals(now_ms=0):
+    for removal in manager.retention.take_due_removals(now_ms=0):
         removal.run()
     disk.crash()
 

@@ -56,7 +56,7 @@ def test_partition_whose_files_were_removed_after_its_deletion_is_not_missing(
     log.flush()
     manager.checkpoint({WEB: Offset(9)})
     manager.delete(WEB, now_ms=0)
-    for removal in manager.take_due_removals(now_ms=CONFIG.file_delete_delay_ms):
+    for removal in manager.retention.take_due_removals(now_ms=CONFIG.file_delete_delay_ms):
         removal.run()
     disk.settle()
     manager.abandon()

@@ -79,7 +79,7 @@ def test_file_put_into_a_deleted_partition_stays(disk: SimulatedDisk) -> None:
     append(manager.create(WEB, TOPIC, CONFIG, wall_ms=WALL_MS), 30)
     write(disk, DATA / "web-0" / "notes.txt")
     manager.delete(WEB, now_ms=0)
-    for removal in manager.take_due_removals(now_ms=CONFIG.file_delete_delay_ms):
+    for removal in manager.retention.take_due_removals(now_ms=CONFIG.file_delete_delay_ms):
         removal.run()
     assert disk.list(DATA / DELETED) == ["notes.txt"]
     stop(manager)

@@ -57,7 +57,7 @@ class LogStarts:
     async def _write(self, partitions: dict[LogStartOwner, None]) -> None:
         try:
             kept = await asyncio.get_running_loop().run_in_executor(
-                self._log_thread, self._logs.checkpoint_log_starts
+                self._log_thread, self._logs.retention.checkpoint_log_starts
             )
         except StorageError as error:
             for partition in partitions:

@@ -472,7 +472,7 @@ class ReplicaManager:
 
         def forget() -> None:
             try:
-                self._logs.forget_damaged(topic_partition)
+                self._logs.kept.forget_damaged(topic_partition)
             except StorageError as error:
                 emit(NOT_FORGOTTEN, partition=topic_partition, reason=str(error))
 
@@ -516,7 +516,7 @@ class ReplicaManager:
             partition.archive = assigned.image.archive
             self._partitions[topic_partition] = partition
             self._by_topic_id[partition.topic_id, topic_partition.partition] = partition
-            if self._logs.keeps_damaged(topic_partition):
+            if self._logs.kept.keeps_damaged(topic_partition):
                 self._rebuilding.add(topic_partition)
         await self._give_roles(image, [assigned.topic_partition for assigned in new])
 

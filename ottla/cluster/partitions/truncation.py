@@ -98,7 +98,7 @@ class LogTruncator:
             # Retention may have deleted more here than the leader ever had.
             first_offset = max(planned.offset, planned.log.log_start_offset)
             if planned.keeps_records and first_offset < planned.log.log_end_offset:
-                kept = self._logs.keep_end(planned.log, first_offset)
+                kept = self._logs.kept.keep_end(planned.log, first_offset)
                 emit(
                     RECORDS_KEPT,
                     partition=planned.log.topic_partition,

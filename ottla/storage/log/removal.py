@@ -8,9 +8,9 @@ At the *start* of the log, files are first renamed to ``….deleted``, oldest fi
 and not synced. A crash may undo some of the renames and keep others, and the gap would look like
 data loss. So when a log is opened, a segment that is marked as deleted implies that all earlier
 ones are deleted too. The marks and the log start offset are durable before the first marked file is
-removed (:meth:`~ottla.storage.directory.log_manager.LogManager.remove_later` ensures that). So if
-there is no mark and the first segment begins after the checkpointed log start offset, a segment was
-lost.
+removed (:meth:`~ottla.storage.directory.log_retention.LogRetention.remove_later` ensures that). So
+if there is no mark and the first segment begins after the checkpointed log start offset,
+a segment was lost.
 
 A segment is marked only after the name and the producer snapshot of its successor have been synced.
 Otherwise a crash could keep the mark and lose these. The log would have no segment, start too late,

@@ -424,8 +424,8 @@ async def test_files_go_after_the_delay_of_the_topic(world: World) -> None:
     await fill_segments(world)
     await delete(world, 2, of=BIG)
 
-    assert not world.logs.take_due_removals(now_ms=world.clock.now_ms() + DELAY_MS - 1)
-    for removal in world.logs.take_due_removals(now_ms=world.clock.now_ms() + DELAY_MS):
+    assert not world.logs.retention.take_due_removals(now_ms=world.clock.now_ms() + DELAY_MS - 1)
+    for removal in world.logs.retention.take_due_removals(now_ms=world.clock.now_ms() + DELAY_MS):
         removal.run()
     assert not deleted_logs(world)
 
@@ -433,7 +433,7 @@ async def test_files_go_after_the_delay_of_the_topic(world: World) -> None:
 async def test_deletion_within_a_segment_leaves_no_files_to_remove(filled: World) -> None:
     await delete(filled, 3)
 
-    assert not filled.logs.take_due_removals(now_ms=filled.clock.now_ms() + 10**9)
+    assert not filled.logs.retention.take_due_removals(now_ms=filled.clock.now_ms() + 10**9)
 
 
 async def test_lookup_that_waits_for_a_stalled_disk_fails(filled: World) -> None:

@@ -1,0 +1,84 @@
+"""The directories beside the logs that hold deleted, stray, damaged or truncated records."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from uuid import UUID
+
+from ottla.model.ids import (
+    Offset,
+    TopicId,
+    TopicPartition,
+)
+from ottla.runtime.files import FileSystem
+from ottla.storage.directory.kept_records import KeptRecords, keep_records
+from ottla.storage.directory.partition_directories import (
+    damaged_directories,
+    truncated_directory,
+)
+from ottla.storage.directory.partition_files import remove_partition
+from ottla.storage.io_errors import storage_error
+from ottla.storage.log.log import PartitionLog
+
+
+class KeptDirectories:
+    """Names, fills and removes the directories that are set aside in a data directory."""
+
+    def __init__(
+        self,
+        directory: Path,
+        topic_ids: Mapping[TopicPartition, TopicId],
+        *,
+        file_system: FileSystem,
+    ) -> None:
+        """``topic_ids`` is the log manager's own mapping, which it keeps current."""
+        self._directory = directory
+        self._topic_ids = topic_ids
+        self._file_system = file_system
+        self.damaged_at_start: tuple[str, ...] = ()
+        """The directories of damaged replicas that existed when the logs were opened."""
+
+    def unused_name(
+        self, topic_partition: TopicPartition, name: Callable[[TopicPartition, UUID], str]
+    ) -> Path:
+        """Return a path for the files of a partition that does not exist yet."""
+        # Deterministic, and different for each topic id; counted up if a partition
+        # went and came back within the delay.
+        topic_id = self._topic_ids.get(topic_partition)
+        number = 0 if topic_id is None else topic_id.int
+        while True:  # ends: there are fewer directories than numbers
+            unique = UUID(int=number % (1 << 128))
+            target = self._directory / name(topic_partition, unique)
+            if not self._file_system.exists(target):
+                return target
+            number += 1
+
+    def keep_end(self, log: PartitionLog, offset: Offset) -> KeptRecords:
+        """Copy what ``log`` has from ``offset`` on to a directory that is kept for the operator.
+
+        Waits for the disk: when it returns, that may be truncated.
+
+        Raises:
+            StorageError: the log is damaged, or the disk is full or failed.
+        """
+        target = self.unused_name(log.topic_partition, truncated_directory)
+        return keep_records(log, offset, target, file_system=self._file_system)
+
+    def keeps_damaged(self, topic_partition: TopicPartition) -> bool:
+        """Whether a damaged replica of the partition was set aside before the start."""
+        return bool(damaged_directories(topic_partition, self.damaged_at_start))
+
+    def forget_damaged(self, topic_partition: TopicPartition) -> None:
+        """Remove the damaged replicas of a partition, because the new one is in sync.
+
+        Waits for the disk. Does nothing if there is nothing. Raises :exc:`StorageError` if the disk
+        fails; what is left then stays until this is called again.
+        """
+        try:
+            names = self._file_system.list(self._directory)
+            for name in damaged_directories(topic_partition, names):
+                remove_partition(self._directory / name, file_system=self._file_system)
+        except OSError as error:
+            doing = f"removing the damaged replica of {topic_partition} from {self._directory}"
+            raise storage_error(doing, self._directory, error) from error
