@@ -46,6 +46,31 @@ def test_results_of_another_commit_do_not_count(project):
     assert resume(project) == (1, ["site", "fuzz"])
 
 
+def commit_recipes(project, site, fuzz):
+    (project / "Makefile").write_text(f"site:\n\t@echo ran site; {site}\nfuzz:\n\t@{fuzz}\n")
+    git(project, "commit", "-am", "Continue")
+
+
+def test_part_during_which_the_source_changed_is_repeated(project):
+    commit_recipes(project, site="touch new.py", fuzz="true")
+    resume(project)
+    (project / "new.py").unlink()
+
+    assert resume(project) == (77, ["site"])
+
+
+def test_interruption_keeps_the_results_of_the_parts_that_it_did_not_reach(project):
+    commit_recipes(project, site="kill -TERM $$FULL; false", fuzz="true")
+    script = "export FULL=$$; .ci/full fuzz; exec .ci/full site fuzz"
+
+    done = subprocess.run(
+        ["/bin/sh", "-c", script], cwd=project, check=False, capture_output=True, env={"PATH": PATH}
+    )
+
+    rows = [line.split(b" s  ")[1] for line in done.stdout.splitlines()[-2:]]
+    assert rows == [b"not run: interrupted", b"passed"]
+
+
 def test_changed_checkout_cannot_resume(project):
     (project / "new.py").touch()
 
