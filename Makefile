@@ -127,8 +127,8 @@ values: $(READY)     ## generated classes, schemas and values, judged by other l
 workflows:           ## check .github/workflows with actionlint
 	@scripts/check-workflows
 
-package: $(READY)    ## install it as users do, with the newest and the oldest of what it needs, and use it
-	@scripts/try_package
+package: $(READY)    ## install it as users do, with each extra, and use it; ON=3.14 takes that Python from conda-forge
+	@scripts/try_package $(ON)
 
 # mypy and the tidiness tests take longest and use one core each, so they start first.
 check: $(READY)      ## what a change must pass besides the tests

@@ -1,7 +1,7 @@
 """Do the main job with the Ottla that is installed: a broker up, records in, the same records out.
 
-By the command line and by the Python client. The argument says what this is a trial of. With
-the tour's page as a second argument, it runs the tour's query instead, which needs an extra.
+By the command line and by the Python client. The first argument says what this is a trial of.
+Further arguments name installed extras, each of which is used instead. ``--extras`` lists them.
 """
 
 from __future__ import annotations
@@ -11,6 +11,8 @@ import os
 import re
 import subprocess
 import sys
+import tempfile
+from collections.abc import Callable
 from importlib.metadata import version
 from pathlib import Path
 
@@ -18,6 +20,7 @@ from ottla.client.blocking import Admin, Consumer, Producer
 
 OTTLA = str(Path(sys.executable).parent / "ottla")
 ANY_PORTS = ("--grpc-port", "0", "--kafka-port", "0", "--http-port", "0")
+TOUR = Path(__file__).resolve().parent.parent / "docs" / "getting-started.md"
 LINES = [b"one", b"two", b"three"]
 
 
@@ -32,8 +35,11 @@ def main() -> None:
     try:
         ready = up.stdout.readline()
         assert ready, up.communicate()[1].decode()
-        for job in (by_sql,) if sys.argv[2:] else (by_command_line, by_client, without_the_extra):
-            job(json.loads(ready)["grpc"])
+        addresses = json.loads(ready)
+        for extra in sys.argv[2:]:
+            EXTRAS[extra](addresses["kafka" if extra == "streams" else "grpc"])
+        for job in () if sys.argv[2:] else (by_command_line, by_client, without_the_extra):
+            job(addresses["grpc"])
         assert up.poll() is None, "the broker has ended"
     finally:
         up.terminate()
@@ -71,7 +77,7 @@ def by_client(address: str) -> None:
 
 def by_sql(address: str) -> None:
     """Type the tour's commands for its topic ``ports``, which end with a query."""
-    lines = Path(sys.argv[2]).read_text().splitlines()
+    lines = TOUR.read_text().splitlines()
     typed = [line for line in lines if re.match(r"ottla (topic create|produce|sql) .*ports", line)]
     path = f"{Path(OTTLA).parent}:{os.environ['PATH']}"
     environment = os.environ | {"OTTLA_BOOTSTRAP": address, "PATH": path}
@@ -93,5 +99,90 @@ def without_the_extra(address: str) -> None:
     assert b"pip install 'ottla[schemas]'" in done.stderr, done
 
 
+def with_schemas(address: str) -> None:
+    """Register a schema of each type; each has a library of its own."""
+    for kind, text in {
+        "avro": b'"int"',
+        "json": b'{"type": "integer"}',
+        "protobuf": b'syntax = "proto3"; import "google/type/date.proto"; '
+        b"message Day { google.type.Date date = 1; }",
+    }.items():
+        command = [OTTLA, "--bootstrap", address, "schema", "register", f"{kind}-value", "-"]
+        subprocess.run([*command, "--type", kind], input=text, stdout=subprocess.PIPE, check=True)
+
+
+def with_celery(address: str) -> None:
+    """Send a task."""
+    from celery import Celery
+
+    import ottla.celery  # noqa: F401 -- registers ottla://
+
+    with Celery(broker=f"ottla://{address}") as app:
+        app.send_task("welcome", queue="mail")
+    with Admin(address) as admin:
+        assert "mail" in admin.list_topics()
+
+
+def with_streams(address: str) -> None:
+    """Count the records of a topic through Kafka's protocol."""
+    from ottla.streams import Application
+
+    with tempfile.TemporaryDirectory() as state:
+        app = Application(address, consumer_group="count", state_dir=state)
+        topic = app.topic("views")
+        with app.get_producer() as producer:
+            producer.produce(topic.name, b'{"url": "/"}')
+        app.dataframe(topic)
+        assert app.run(count=1, timeout=60) == [{"url": "/"}]
+
+
+def with_buckets(_: str) -> None:
+    """Load the library; ``make buckets`` uses it with servers."""
+    from obstore.store import AzureStore, GCSStore, S3Store  # noqa: F401
+
+
+def with_tracing(_: str) -> None:
+    """Load the SDK and both exporters, which connect only to send a span."""
+    from ottla.tracing.export import exporting_provider
+
+    exporting_provider(["otlp_proto_http", "otlp_proto_grpc"], "trial").shutdown()
+
+
+def with_opensearch(address: str) -> None:
+    """Create the sink, which connects only to write."""
+    from ottla.streams.search import OpenSearchSink
+
+    OpenSearchSink(f"http://{address}", "logs")
+
+
+def with_elasticsearch(address: str) -> None:
+    """Create the sink, which connects only to write."""
+    from ottla.streams.search import ElasticsearchSink
+
+    ElasticsearchSink(f"http://{address}", "logs")
+
+
+def with_postgresql(_: str) -> None:
+    """Load the sink and its driver, which fails without a libpq."""
+    import psycopg  # noqa: F401
+
+    import ottla.streams.postgresql  # noqa: F401
+
+
+EXTRAS: dict[str, Callable[[str], None]] = {
+    "buckets": with_buckets,
+    "celery": with_celery,
+    "elasticsearch": with_elasticsearch,
+    "opensearch": with_opensearch,
+    "postgresql": with_postgresql,
+    "schemas": with_schemas,
+    "streams": with_streams,
+    "tables": by_sql,
+    "tracing": with_tracing,
+}
+
 if __name__ == "__main__":
-    main()
+    if sys.argv[1:] == ["--extras"]:
+        print(*EXTRAS)
+    else:
+        main()
