@@ -148,8 +148,8 @@ GROUP_ROWS: Final = (
         section=Section.GROUPS,
         kind=Number(minimum=1, maximum=REPLICATION_FACTOR_MAX, unit="replicas"),
         default="3",
-        documentation="Replication factor of `__consumer_offsets`. If the cluster has fewer "
-        "brokers when the first group creates the topic, each broker gets a replica.",
+        documentation="Replication factor of `__consumer_offsets`. A cluster with fewer "
+        "brokers adds the other replicas as brokers join.",
     ),
     BrokerSetting(
         key="offsets.topic.segment.bytes",

@@ -46,8 +46,8 @@ TRANSACTION_ROWS: Final = (
         section=Section.TRANSACTIONS,
         kind=Number(minimum=1, maximum=REPLICATION_FACTOR_MAX, unit="replicas"),
         default="3",
-        documentation="Replication factor of `__transaction_state` and `__scheduled_records`. If "
-        "the cluster has fewer brokers when such a topic is created, each broker gets a replica.",
+        documentation="Replication factor of `__transaction_state` and `__scheduled_records`. A "
+        "cluster with fewer brokers adds the other replicas as brokers join.",
     ),
     BrokerSetting(
         key="transaction.state.log.min.isr",
@@ -56,7 +56,8 @@ TRANSACTION_ROWS: Final = (
         default="2",
         documentation="`min.insync.replicas` of `__transaction_state` and `__scheduled_records`. "
         "If such a topic is created with fewer replicas than configured, the value is lowered so "
-        "that one replica may be down.",
+        "that one replica may be down. It rises again with the replicas, up to the brokers' "
+        "`min.insync.replicas`.",
     ),
     BrokerSetting(
         key="transaction.state.log.segment.bytes",

@@ -27,6 +27,7 @@ from ottla.controller.elections import (
     after_unfencing,
     available_brokers,
 )
+from ottla.controller.internal_topics import goals_after_broker_change
 from ottla.controller.partition_steps import partition_steps
 from ottla.controller.requests import (
     BeginShutdown,
@@ -44,6 +45,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerEpoch, BrokerId
 from ottla.model.image import BrokerImage, PartitionImage
+from ottla.model.replacing import replace
 from ottla.model.wording import plural
 
 
@@ -105,13 +107,18 @@ def begin_shutdown(
     return decided(state, still_led, *steps)
 
 
-def set_draining(state: MetadataState, request: SetDraining) -> Decision[None]:
+def set_draining(
+    state: MetadataState, request: SetDraining, *, rules: ElectionRules
+) -> Decision[None]:
     """Decide whether a broker may get new replicas."""
     broker = _known_broker(state, request.broker_id)
     if broker.draining == request.draining:
         return decided(state, None)
     changed = records.broker_draining_changed(broker.broker_id, draining=request.draining)
-    return decided(state, None, (changed,))
+    goals = goals_after_broker_change(
+        state.image, replace(broker, draining=request.draining), rules
+    )
+    return decided(state, None, (changed, *goals))
 
 
 def unregister_broker(state: MetadataState, request: UnregisterBroker) -> Decision[None]:

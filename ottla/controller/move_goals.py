@@ -1,7 +1,8 @@
 """Decisions about move goals, which are stored in the metadata log and so outlive a controller.
 
 An operator requests and cancels goals. A broker that joins a cluster with topics gets the goal to
-be filled. :mod:`ottla.controller.mover` works towards the goals, and reports each of its steps with
+be filled, and :mod:`ottla.controller.internal_topics` adds goals for those topics.
+:mod:`ottla.controller.mover` works towards the goals, and reports each of its steps with
 :class:`~ottla.controller.requests.AdvanceMoves`.
 
 A goal also ends with its subject: when the topic is deleted, the broker is unregistered, or the
@@ -11,11 +12,14 @@ broker starts or stops draining (:mod:`ottla.controller.state`).
 from __future__ import annotations
 
 from ottla.controller import records
+from ottla.controller.configs import alter_topic_configs
 from ottla.controller.decisions import Decision, Step, decided
 from ottla.controller.elections import available_brokers
+from ottla.controller.internal_topics import raised_min_insync
 from ottla.controller.reassignments import reassign
 from ottla.controller.requests import (
     AdvanceMoves,
+    AlterTopicConfigs,
     PartitionResult,
     Reassign,
     Reassignment,
@@ -118,10 +122,13 @@ def advance_moves(
         for move in request.moves
     )
     begun = reassign(state, Reassign(partitions=wanted), rules=rules)
+    raised = AlterTopicConfigs(topics=tuple(raised_min_insync(image, request.reached, rules)))
     return decided(
         state,
         begun.response,
         *begun.steps,
+        # A topic whose goal is reached has no moves in this step.
+        *alter_topic_configs(state, raised, rules=rules).steps,
         *((records.move_goal_changed(replace(g, has_started=True)),) for g in request.started),
         *((records.move_goal_changed(goal, removed=True),) for goal in request.reached),
     )

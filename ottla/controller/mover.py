@@ -12,9 +12,8 @@ if that plan has nothing for it. One step is::
   still receiving. Otherwise it waits, and the goal reports why.
 * A goal moves a partition at most once. So it ends, and does not undo an operator's cancellation.
 * No goal comes from a broker's absence, because a restart would then copy its whole disk.
-* Filling is the only automatic goal, and gives way to everything else. It starts when the broker
-  has served for a while and nothing moves, and pauses while a partition lacks a replica or an
-  operator's goal is pending.
+* Filling gives way to everything else. It starts when the broker has served for a while and nothing
+  moves, and pauses while a partition lacks a replica or another goal is pending.
 """
 
 from __future__ import annotations

@@ -11,9 +11,10 @@ these reasons for a move, in order:
 4. *Leaders*: a broker is the preferred leader of at least two more partitions than another. This is
    fixed by reordering replicas, which copies no data.
 
-A *drain* has only the first reason. A change of the *replication factor* adds the replicas that
-spread a partition best, or removes those that are least useful. *Filling* moves replicas only to
-one broker, largest first, until it has its share of the bytes or no more free space.
+A *drain* has only the first reason; internal topics lose a replica if the cluster becomes too small
+for them. A change of the *replication factor* adds the replicas that spread a partition best, or
+removes those that are least useful. *Filling* moves replicas only to one broker, largest first,
+until it has its share of the bytes or no more free space.
 
 Draining brokers receive no replicas, and nor do those that have been down since a goal was
 requested. Replicas on a fenced broker stay: it will probably return, and otherwise it is drained
@@ -39,6 +40,7 @@ from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.image import ClusterImage, PartitionImage
 from ottla.model.limits import MIB
 from ottla.model.moves import MoveGoal, MoveGoalKind, added_replicas, removed_replicas
+from ottla.model.topic_names import INTERNAL_TOPICS
 
 SMALL_PARTITION_BYTES: Final = MIB
 """Filling spreads partitions up to this size by number: their bytes say nothing about their load.
@@ -135,10 +137,7 @@ class _Plan:
                 self.even_out_replicas()
                 self.even_out_leaders()
             case MoveGoalKind.REPLICATION_FACTOR:
-                for partition in self._partitions:
-                    if partition.name.topic == goal.topic:
-                        self.add_replicas(partition)
-                        self.remove_replicas(partition)
+                self.change_replication_factor(goal.topic)
             case MoveGoalKind.GROW:
                 own = {other.topic for other in self._image.move_goals}
                 for partition in self._partitions:
@@ -147,6 +146,7 @@ class _Plan:
                 self.choose_leaders()
             case MoveGoalKind.DRAIN:
                 self.empty(goal.brokers)
+                self.drop_internal_replicas(BrokerId(goal.brokers[0]))
                 self.choose_leaders()
             case MoveGoalKind.FILL:
                 self.fill(BrokerId(goal.brokers[0]))
@@ -193,6 +193,14 @@ class _Plan:
 
     # --- Other goals ---
 
+    def change_replication_factor(self, topic: str) -> None:
+        for partition in self._partitions:
+            if partition.name.topic == topic:
+                self.add_replicas(partition)
+                self.remove_replicas(partition)
+        if topic in INTERNAL_TOPICS:  # or the first broker would coordinate everything
+            self.choose_leaders()
+
     def add_replicas(self, partition: _Partition) -> None:
         while len(partition.replicas) < self._goal.replication_factor:
             best = self._best_receiver(partition, None)
@@ -214,6 +222,16 @@ class _Plan:
             least = min(partition.replicas, key=usefulness)
             partition.replicas.remove(least)
             del self._on[least][partition.name]
+
+    def drop_internal_replicas(self, broker: BrokerId) -> None:
+        """Remove the replicas of a broker that only internal topics keep from leaving."""
+        left = self._on.get(broker, {})
+        others = self._image.brokers.keys() - self._draining
+        if others and all(name.topic in INTERNAL_TOPICS for name in left):
+            for partition in tuple(left.values()):
+                if not partition.fixed and others.issubset(partition.replicas):
+                    partition.replicas.remove(broker)
+                    del left[partition.name]
 
     def fill(self, receiver: BrokerId) -> None:
         if receiver not in self._receivers:

@@ -40,6 +40,7 @@ from ottla.controller.elections import (
     after_unclean_restart,
     available_brokers,
 )
+from ottla.controller.internal_topics import goals_after_broker_change
 from ottla.controller.move_goals import goals_of_new_broker
 from ottla.controller.partition_steps import partition_steps
 from ottla.controller.requests import RegisterBroker
@@ -127,6 +128,7 @@ def register_broker(
         last.append(records.broker_registered(broker, clean_shutdown=request.clean_shutdown))
     if known is None:
         last.extend(goals_of_new_broker(state.image, request.broker_id))
+    last.extend(goals_after_broker_change(state.image, broker, rules))
     admitted = state.image.voters.get(request.broker_id)
     if _is_voter(state, request) and admitted != request.directory_id:
         last.append(records.voter_admitted(request.broker_id, request.directory_id))

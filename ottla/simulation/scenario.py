@@ -386,7 +386,7 @@ class Scenario:
             )
 
     def _submit(self, request: Request) -> None:
-        """Run until the controller has accepted a request that has a result for each resource."""
+        """Run until the controller has accepted a request, with each of its resources."""
         results: list[Any] = []
         process = self.machines[0].process
         assert process is not None
@@ -396,7 +396,9 @@ class Scenario:
 
         def answered(answer: object) -> None:
             if isinstance(answer, tuple):
-                results.extend(answer)
+                results.extend(each.error for each in answer)
+            elif answer is None:
+                results.append(None)
             else:
                 assert isinstance(answer, RetriableError), answer
                 submit()
@@ -406,7 +408,7 @@ class Scenario:
             lambda: None if results else f"no response to {request}", FORMING_MAX_MS, "ClusterForms"
         )
         for each in results:
-            assert each.error is None or isinstance(each.error, TopicAlreadyExistsError), each
+            assert each is None or isinstance(each, TopicAlreadyExistsError), each
 
     def _start_clients(self) -> None:
         world, profile = self.world, self._profile
@@ -644,6 +646,8 @@ MOVES: Final = replace(
     # An operator's own reassignment could undo a goal.
     weights={**WEIGHTS, "reassignment": 0},
     five_brokers=1.0,
+    groups=1 / 2,
+    transactions=1 / 4,
     topics_max=3,
     services=((1.0, MoveWorkload),),
 )

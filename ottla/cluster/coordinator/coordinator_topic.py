@@ -5,9 +5,9 @@ compacted and never deleted by age or size, because a record is valid until it i
 Acknowledged records are synced on the in-sync replicas, regardless of the cluster's default for
 other topics.
 
-The replication factor is the number of brokers, up to the configured value. A cluster that is just
-starting would be left with too few replicas, so creation waits for voters that have not registered
-yet.
+The replication factor is the number of brokers, up to the configured value; the controller adds
+the others later (:mod:`ottla.controller.internal_topics`). So that a cluster that is just starting
+has them from the first record, creation waits for voters that have not registered yet.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from typing import Final, Protocol
 from msgspec import Struct
 
 from ottla.cluster.metadata_cache import MetadataCache
+from ottla.controller.internal_topics import usable_broker_count
 from ottla.controller.requests import CreatedTopic, NewTopic
 from ottla.model.errors import (
     CoordinatorNotAvailableError,
@@ -170,4 +171,4 @@ class CoordinatorTopic:
             )
 
     def _brokers(self, image: ClusterImage) -> int:
-        return max(1, len(image.brokers))
+        return max(1, usable_broker_count(image))
