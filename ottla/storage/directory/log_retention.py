@@ -28,7 +28,7 @@ from ottla.storage.directory.log_removals import LogRemovals, Removal
 from ottla.storage.io_errors import storage_error
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log.removal import RemovedSegments, empty, remove_deleted
-from ottla.storage.log.retention_plan import RetentionPlan, carry_out, plan_retention
+from ottla.storage.log.retention_plan import CheckBudget, RetentionPlan, carry_out, plan_retention
 from ottla.storage.segment.damage import DamagedLogError
 
 
@@ -60,13 +60,15 @@ class LogRetention:
         Logs without a high watermark, failed and damaged ones are passed over. Raises
         :exc:`StorageError` if the disk fails.
         """
-        plans = []
+        plans, budget = [], CheckBudget()
         for topic_partition, log in list(self._logs.items()):
             high_watermark = high_watermarks.get(topic_partition)
             if high_watermark is None or log.failure is not None:
                 continue
             try:
-                plan = plan_retention(log, high_watermark=high_watermark, wall_ms=wall_ms)
+                plan = plan_retention(
+                    log, high_watermark=high_watermark, wall_ms=wall_ms, budget=budget
+                )
             except DamagedLogError:
                 continue  # A reader there gets the error.
             except OSError as error:

@@ -5,16 +5,42 @@ runs on that thread and does not wait. Anything that has changed in between is c
 
 An active segment takes two plans. The first rolls it and hides its records; the second removes it,
 once the name of the new segment is synced (:mod:`ottla.storage.log.removal`).
+
+A segment's age comes from its time index. If that was read from the disk, it may have lost its end,
+so the batches after its last entry are checked before the segment expires. These are few, unless
+the timestamps are out of order; then the check can take several plans.
 """
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from ottla.model.ids import Offset
+from ottla.model.limits import KIB, MIB
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log.removal import RemovedSegments
-from ottla.storage.log.retention import Deletable, RetentionRules, deletable_segments, is_expired
+from ottla.storage.log.retention import (
+    Deletable,
+    Reason,
+    RetentionRules,
+    deletable_segments,
+    is_expired,
+)
+
+CHECKED_BYTES_MAX: Final = 32 * MIB
+"""Bytes of all logs whose timestamps one round of plans checks. That takes under a second with the
+smallest batches, while checkpoints and truncations wait.
+"""
+
+_CHECKED_BYTES_MIN: Final = 64 * KIB
+"""Checked of any segment, so that one with timestamps in order never waits for another."""
+
+
+class CheckBudget:
+    """The bytes that one round of plans may still check."""
+
+    def __init__(self, size_bytes: int = CHECKED_BYTES_MAX) -> None:
+        self.size_bytes = size_bytes
 
 
 class RetentionPlan(NamedTuple):
@@ -22,21 +48,26 @@ class RetentionPlan(NamedTuple):
 
     log: PartitionLog
     deletable: tuple[Deletable, ...]
-    """Oldest first; at least one. The last may be the active segment."""
+    """Oldest first; at least one, unless ``is_partial``. The last may be the active segment."""
+    is_partial: bool = False
+    """Whether the next segment seems to have expired, and the next plan continues to check it."""
 
     @property
     def log_start_offset(self) -> Offset:
         """Where the log will start."""
+        if not self.deletable:
+            return self.log.log_start_offset
         return Offset(self.deletable[-1].segment.next_offset)
 
     @property
     def is_done(self) -> bool:
         """Whether all of the segments have left the log."""
-        return self.log.segments.all[0].base_offset >= self.log_start_offset
+        first_offset = self.log.segments.all[0].base_offset
+        return not self.is_partial and first_offset >= self.log_start_offset
 
 
 def plan_retention(
-    log: PartitionLog, *, high_watermark: Offset, wall_ms: int
+    log: PartitionLog, *, high_watermark: Offset, wall_ms: int, budget: CheckBudget
 ) -> RetentionPlan | None:
     """Find what should leave ``log``; ``None``: nothing. Changes nothing; may wait for the disk.
 
@@ -45,6 +76,25 @@ def plan_retention(
         OSError: an index cannot be read.
         StorageError: the directory cannot be synced.
     """
+    deletable = _deletable(log, high_watermark, wall_ms)
+    for count, (summary, reason) in enumerate(deletable):
+        if reason is not Reason.TIME:
+            continue
+        segment = log.segments.from_offset(summary.base_offset)[0]
+        indexes = segment.checked_indexes()
+        if indexes.unverified:
+            bytes_max = max(budget.size_bytes, _CHECKED_BYTES_MIN)
+            budget.size_bytes -= indexes.verify_largest(segment.log, bytes_max=bytes_max)
+        if indexes.unverified or indexes.unindexed_ms > summary.largest_timestamp_ms:
+            log.sync_names()
+            return RetentionPlan(log, tuple(deletable[:count]), is_partial=True)
+    if not deletable:
+        return None
+    log.sync_names()
+    return RetentionPlan(log, tuple(deletable))
+
+
+def _deletable(log: PartitionLog, high_watermark: Offset, wall_ms: int) -> list[Deletable]:
     rules = RetentionRules(log.config.retention_ms, log.config.retention_bytes)
     segments = log.closed_segments()
     active = log.active_segment()
@@ -56,7 +106,7 @@ def plan_retention(
         # It will be rolled, and goes as a closed one.
         segments.append(active)
         active_size_bytes = 0
-    deletable = deletable_segments(
+    return deletable_segments(
         segments,
         rules,
         active_size_bytes=active_size_bytes,
@@ -64,10 +114,6 @@ def plan_retention(
         high_watermark=high_watermark,
         now_ms=wall_ms,
     )
-    if not deletable:
-        return None
-    log.sync_names()
-    return RetentionPlan(log, tuple(deletable))
 
 
 def carry_out(plan: RetentionPlan, *, wall_ms: int) -> RemovedSegments | None:
@@ -77,6 +123,8 @@ def carry_out(plan: RetentionPlan, *, wall_ms: int) -> RemovedSegments | None:
         StorageError: the disk failed or is full, now or earlier.
     """
     log = plan.log
+    if not plan.deletable:
+        return None
     if plan.log_start_offset > log.active_segment().base_offset:
         if plan.log_start_offset != log.log_end_offset:
             return None  # It was appended to, or cut, since then. The next plan will see.

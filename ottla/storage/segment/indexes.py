@@ -42,6 +42,8 @@ class SegmentIndexes:
         "offset",
         "roomy_within",
         "time",
+        "unindexed_ms",
+        "unverified",
     )
 
     def __init__(
@@ -72,6 +74,10 @@ class SegmentIndexes:
         """Whether so many entries wait in memory that :meth:`spill_if_due` writes them."""
         self.roomy_within = -1
         """A limit for which :meth:`is_full` is known to be false; each entry resets it."""
+        self.unverified = range(0)
+        """The positions of batches that a time index from the disk may have lost."""
+        self.unindexed_ms = NO_TIMESTAMP_MS
+        """The largest timestamp that :meth:`verify_largest` found, if the index had lost it."""
 
     @property
     def paths(self) -> tuple[Path, Path]:
@@ -113,6 +119,26 @@ class SegmentIndexes:
             return self._disagreement(log, size_bytes)
         except CorruptMessageError as error:
             return str(error)
+
+    def verify_largest(self, log: File, *, bytes_max: int) -> int:
+        """Compare some ``bytes_max`` of :attr:`unverified` with the index; return how many.
+
+        A truncated time index looks like that of a segment whose later batches are all older. Only
+        their headers tell the difference. Damaged batches do not overrule the index.
+        """
+        start, end = self.unverified.start, self.unverified.stop
+        largest_ms, rest = self.largest().timestamp_ms, end
+        with suppress(CorruptMessageError):
+            for position, header in walk_headers(log, position=start, end=end):
+                if position - start >= bytes_max:
+                    rest = position
+                    break
+                if header.newest_record_ms > max(largest_ms, self.unindexed_ms) and crc_matches(
+                    RecordBatch.at(read_bytes(log, position, header.size_bytes))
+                ):
+                    self.unindexed_ms = header.newest_record_ms
+        self.unverified = range(rest, end)
+        return max(0, rest - start)
 
     # --- Writing --------------------------------------------------------------------
 
@@ -167,6 +193,7 @@ class SegmentIndexes:
         self.time.entries.discard()
         self._largest = NO_LARGEST
         self._bytes_since_entry = 0
+        self.unverified, self.unindexed_ms = range(0), NO_TIMESTAMP_MS
 
     def close(self) -> None:
         """Give the descriptors back."""
@@ -219,8 +246,10 @@ class SegmentIndexes:
             check_entry(entry, read_header(read_bytes(log, entry.position, HEADER_BYTES)), log)
         elif self._entry_is_due(log, size_bytes):
             return "the offset index has no entries"
+        before = None if largest is None else self.offset.at_or_before(largest.offset)
+        self.unverified = range(0 if before is None else before.position, size_bytes)
         if largest is not None:
-            if self._has_later_batch(log, size_bytes, largest):
+            if self._has_later_batch(log, size_bytes, largest, entry):
                 return "the end of the time index is missing"
             return self._largest_is_wrong(log, size_bytes, largest)
         if size_bytes and read_header(read_bytes(log, 0, HEADER_BYTES)).newest_record_ms >= 0:
@@ -233,13 +262,11 @@ class SegmentIndexes:
                 return True
         return False
 
-    def _has_later_batch(self, log: File, size_bytes: int, largest: TimestampOffset) -> bool:
-        """Look at the batches behind ``largest``, and at the last ones.
-
-        Retention deletes a segment by ``largest``, and on all replicas.
-        """
-        for entry in dict.fromkeys((self.offset.at_or_before(largest.offset), self.offset.last())):
-            start = 0 if entry is None else entry.position
+    def _has_later_batch(
+        self, log: File, size_bytes: int, largest: TimestampOffset, last: OffsetPosition | None
+    ) -> bool:
+        """Check the first batches after ``largest``, and those from the ``last`` entry on."""
+        for start in dict.fromkeys((self.unverified.start, 0 if last is None else last.position)):
             # If it is the log that is wrong, what lies before can still be read.
             with suppress(CorruptMessageError):
                 headers = walk_headers(log, position=start, end=size_bytes)
@@ -250,9 +277,7 @@ class SegmentIndexes:
         return False
 
     def _largest_is_wrong(self, log: File, size_bytes: int, largest: TimestampOffset) -> str | None:
-        entry = self.offset.at_or_before(largest.offset)
-        position = 0 if entry is None else entry.position
-        for at, header in walk_headers(log, position=position, end=size_bytes):
+        for at, header in walk_headers(log, position=self.unverified.start, end=size_bytes):
             if header.last_offset == largest.offset and (
                 header.newest_record_ms == largest.timestamp_ms
                 # A damaged batch does not overrule the index.

@@ -247,7 +247,7 @@ class Segment:
 
         If none has one, that is when the segment was last written, or ``NO_TIMESTAMP_MS``.
         """
-        timestamp_ms = indexes.largest().timestamp_ms
+        timestamp_ms = max(indexes.largest().timestamp_ms, indexes.unindexed_ms)
         if timestamp_ms != NO_TIMESTAMP_MS or self.extent.size_bytes == 0:
             return timestamp_ms
         if read_header(read_bytes(self.log, 0, HEADER_BYTES)).record_count == 0:
@@ -317,7 +317,9 @@ class Segment:
             OSError: the disk failed; what the log holds now is not known.
         """
         self.synced = False
-        self.checked_indexes().truncate_to(next_offset)
+        indexes = self.checked_indexes()
+        indexes.truncate_to(next_offset)
+        indexes.unverified = range(indexes.unverified.start, min(indexes.unverified.stop, position))
         self.transactions.truncate_to(next_offset)
         self.positions = KnownPositions()
         self.positions.note(next_offset, position)
