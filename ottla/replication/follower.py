@@ -49,6 +49,10 @@ If the leader's compaction has removed a tombstone or a transaction marker beyon
 hold records that it applied to. Then we start empty at the leader's log start
 (:mod:`ottla.replication.removals`).
 
+We also start empty if the leader's log starts exactly at our end, and our last records are not
+known to be committed. The leader has deleted them with their epochs, so it cannot compare them. If
+they have diverged, their producers' sequence numbers and transactions must not outlive them.
+
 What is acknowledged
 --------------------
 Only what survives a crash: the durable end or, for a topic with write caching, the end of the log.
@@ -344,6 +348,8 @@ class PartitionFollower:
         self._durable_log_start_offset = Offset(0)
         self._acknowledged_log_start_offset = Offset(0)
         self._append_pending = False
+        self._may_have_diverged = False
+        """Whether the last ``Begin`` is unanswered, and our log ends with unconfirmed records."""
         self._leader_high_watermark = Offset(0)
         self._leader_log_start_offset = Offset(0)
         self._backoff_ms = FOLLOWER_BACKOFF_MIN_MS
@@ -444,7 +450,7 @@ class PartitionFollower:
             case _:
                 assert_never(event)
 
-    def on_sent(self, event: LeaderSent, now_ms: int) -> list[Effect]:
+    def on_sent(self, event: LeaderSent, now_ms: int) -> list[Effect]:  # noqa: PLR0911
         """Step a :class:`LeaderSent`."""
         if event.generation != self._generation or self._state is not _State.STREAMING:
             return []
@@ -452,6 +458,9 @@ class PartitionFollower:
         self._leader_high_watermark = max(self._leader_high_watermark, event.high_watermark)
         self._leader_log_start_offset = max(self._leader_log_start_offset, event.log_start_offset)
         self._replicated_offset = event.replicated_offset
+        may_have_diverged, self._may_have_diverged = self._may_have_diverged, False
+        if may_have_diverged and event.log_start_offset >= self._accepted_end_offset:
+            return self._start_at(event.log_start_offset)
         if event.first_offset is None or event.end_offset is None:
             return self.on_appended(self._log_end_offset)
         if event.has_removal_mark and self._removal_guard.must_rebuild(
@@ -604,6 +613,11 @@ class PartitionFollower:
         )
         self._acknowledged_log_start_offset = self._durable_log_start_offset
         latest = self._epochs.latest
+        self._may_have_diverged = (
+            latest is not None
+            and latest[0] < self._leader_epoch
+            and (self._high_watermark < self._log_end_offset or latest[0] < self._unclean_epoch)
+        )
         return [
             Begin(
                 generation=self._generation,

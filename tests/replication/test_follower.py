@@ -400,3 +400,36 @@ def test_it_can_be_looked_at() -> None:
     assert repr(copy.follower) == (
         "<PartitionFollower epoch 7 generation 1 streaming: [0,40) durable 40, high watermark 0>"
     )
+
+
+# --- Records that the leader has deleted cannot be compared ---
+
+
+def test_unconfirmed_tail_that_ends_at_the_leaders_start_is_dropped() -> None:
+    copy = Copy((3, 0), (4, 40), end=50, high_watermark=40)
+    copy.open()
+
+    assert copy.send(50, 60, high_watermark=60, log_start=50) == [start_at(50)]
+    assert copy.begin_anew_at(50) == [begin(2, at=50)]
+
+
+def test_committed_tail_from_before_an_unclean_election_is_dropped_likewise() -> None:
+    copy = Copy((4, 0), end=50, high_watermark=50, unclean_epoch=5)
+    copy.open()
+
+    assert copy.send(high_watermark=50, log_start=50) == [start_at(50)]
+
+
+def test_committed_tail_that_ends_at_the_leaders_start_keeps_its_producers() -> None:
+    copy = Copy((4, 0), end=50, high_watermark=50)
+    copy.open()
+
+    assert copy.send(high_watermark=50, log_start=50) == [delete_before(50)]
+
+
+def test_tail_that_the_leader_has_compared_is_only_deleted() -> None:
+    copy = Copy((4, 0), end=50, high_watermark=40)
+    copy.open()
+    copy.send(high_watermark=40, log_start=49)
+
+    assert copy.send(high_watermark=50, log_start=50) == [committed(50), delete_before(50)]
