@@ -61,8 +61,8 @@ HEADER: Final = Struct(">qiibIhiqqqhii")
 STAMPED: Final = Struct(">qii")
 CHECKED: Final = Struct(">hiqqqhii")
 """The header from the attributes on."""
-_OUTLINE: Final = Struct(">qi4xbI2xi")
-"""Base offset, length, magic, checksum and last offset delta."""
+_OUTLINE: Final = Struct(">qiibI2xi")
+"""Base offset, length, leader epoch, magic, checksum and last offset delta."""
 _CODECS: Final = tuple(sorted(Codec))
 
 
@@ -286,24 +286,24 @@ def crc_matches(batch: RecordBatch) -> bool:
 
 def sound_prefix(
     buffer: Buffer, *, base_offset: int, end_offset: int, batches_max: int
-) -> tuple[int, int, bool] | None:
+) -> tuple[int, int, bool, int | None] | None:
     """Return size and next offset of the sound batches that ``buffer`` begins with.
 
     Those are whole, have the right checksum, follow each other from ``base_offset`` on, and end at
     or before ``end_offset``. ``None``: there are more than ``batches_max`` of them. The third
-    value is false if all of them have records.
+    value is false if all of them have records. The fourth is their leader epoch, if they have one.
     """
     view = memoryview(buffer)
     size = len(view)
-    position, next_offset, has_empty = 0, base_offset, False
+    position, next_offset, has_empty, common_epoch = 0, base_offset, False, None
     for _ in range(batches_max + 1):
         if position + HEADER_BYTES > size:
-            return position, next_offset, has_empty
-        base, length, magic, crc, last_delta = _OUTLINE.unpack_from(view, position)
+            return position, next_offset, has_empty, common_epoch
+        base, length, epoch, magic, crc, last_delta = _OUTLINE.unpack_from(view, position)
         end = position + BASE_BYTES + length
         if not position + HEADER_BYTES < end <= size:
             if position + HEADER_BYTES != end:
-                return position, next_offset, has_empty
+                return position, next_offset, has_empty, common_epoch
             has_empty = True
         if (
             base != next_offset
@@ -311,7 +311,9 @@ def sound_prefix(
             or base + last_delta >= end_offset
             or crc32c(view[position + CHECKED_FROM : end]) != crc
         ):
-            return position, next_offset, has_empty
+            return position, next_offset, has_empty, common_epoch
+        if epoch != common_epoch:
+            common_epoch = None if position else epoch
         position, next_offset = end, base + last_delta + 1
     return None
 

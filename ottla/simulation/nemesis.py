@@ -428,7 +428,10 @@ class Nemesis:
             case _:
                 ledgers = self._invariants.ledgers.items()
                 committed = {str(partition): ledger.committed_end for partition, ledger in ledgers}
-                wrong_files.flip_bits(disk, DATA, random, committed)
+                # Compaction and uploads copy a batch's epoch from its segment.
+                plain = {str(name) for name, ledger in ledgers if not ledger.is_compacted}
+                with_epochs = plain if self._invariants.archives is None else ()
+                wrong_files.flip_bits(disk, DATA, random, committed, with_epochs=with_epochs)
                 machine.may_be_damaged = True
         self._got_wrong_files(machine)
 

@@ -6,7 +6,7 @@ voter loses the votes and acknowledged entries that came after the backup.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 from random import Random
 from typing import Final
@@ -71,20 +71,27 @@ def lose_checkpoints(disk: SimulatedDisk, directory: Path) -> None:
 
 
 def flip_bits(
-    disk: SimulatedDisk, directory: Path, random: Random, committed: Mapping[str, Offset]
+    disk: SimulatedDisk,
+    directory: Path,
+    random: Random,
+    committed: Mapping[str, Offset],
+    *,
+    with_epochs: Collection[str] = (),
 ) -> None:
     """Change one bit in a few files of any kind.
 
-    Not in the leader epoch that a batch carries: no checksum of the format covers that. Nor in a
-    batch beyond what is committed: perhaps no other replica has it, and this one may lead.
+    Not in a batch beyond what is committed: perhaps no other replica has it, and this one may lead.
+    A batch's leader epoch changes only in the logs ``with_epochs``, and not near its first or last
+    batch, where a corrupt epoch can look like a change of leader.
     """
     files = [path for path in _files(disk, directory) if disk.open(path).size]
     for path in random.sample(files, min(len(files), random.randint(1, 3))):
         content = bytearray(disk.read(path))
         position = random.randrange(len(content))
         bit = 1 << random.randrange(8)
+        name = path.parent.name
         if path.suffix != ".log" or _is_repairable(
-            content, position, committed.get(path.parent.name, Offset(0))
+            content, position, committed.get(name, Offset(0)), in_epoch=name in with_epochs
         ):
             content[position] ^= bit
         file = disk.open(path)
@@ -93,15 +100,24 @@ def flip_bits(
     disk.settle()
 
 
-def _is_repairable(content: bytes | bytearray, position: int, committed_end: Offset) -> bool:
-    start = 0
-    while (rest := content[start:]) and len(rest) >= HEADER_BYTES:
-        header = BatchHeader(*HEADER.unpack_from(rest))
-        size = BASE_BYTES + header.batch_length
-        if position < start + size:
-            return position - start not in _LEADER_EPOCH and header.next_offset <= committed_end
+def _is_repairable(
+    content: bytes | bytearray, position: int, committed_end: Offset, *, in_epoch: bool
+) -> bool:
+    start, headers, hit = 0, list[BatchHeader](), None
+    while len(content) - start >= HEADER_BYTES:
+        headers.append(BatchHeader(*HEADER.unpack_from(content, start)))
+        size = BASE_BYTES + headers[-1].batch_length
+        if hit is None and position < start + size:
+            hit = len(headers) - 1, position - start
         start += max(size, HEADER_BYTES)
-    return True
+    if hit is None:
+        return True
+    index, inside = hit
+    if inside not in _LEADER_EPOCH:
+        return headers[index].next_offset <= committed_end
+    around = headers[max(0, index - 2) : index + 3]
+    epochs = [each.partition_leader_epoch for each in around if each.next_offset <= committed_end]
+    return in_epoch and epochs == [headers[index].partition_leader_epoch] * 5
 
 
 def _files(disk: SimulatedDisk, directory: Path, *, kept: frozenset[str] = _KEPT) -> Iterator[Path]:

@@ -29,10 +29,12 @@ from tests.storage.data_directories import (
     start,
     stop,
 )
-from tests.storage.world import batch, marker, values_in
+from tests.storage.world import batch, batches_in, marker, values_in
 
 SMALL = replace(CONFIG, segment_bytes=750, index_interval_bytes=150)
 START, END = 1, 24
+AMBIGUOUS = {(5, 2), (6, 2), *((END - 1, bit) for bit in (0, 1, 2, 4))}
+"""Offsets and bits of epochs whose change moves a change of leader, or adds one at the end."""
 
 
 @cache
@@ -75,6 +77,7 @@ def shown(contents):
         "records": values_in(log),
         "aborted": log.aborted_transactions(start_offset=Offset(START), end_offset=Offset(END)),
         "epochs": log.leader_epochs.entries,
+        "batches": [bytes(each.view) for each in batches_in(log)],
         "ages": [segment.largest_timestamp_ms for segment in log.closed_segments()],
         "stable": log.last_stable_offset(Offset(END)),
     }
@@ -117,8 +120,8 @@ def test_log_shows_the_same_or_is_not_trusted(kind, stopped, step):
 
 
 @pytest.mark.parametrize("stopped", [True, False], ids=["stopped", "killed"])
-def test_wrong_leader_epoch_in_a_batch_hides_no_record(stopped):
-    """No checksum covers it."""
+def test_corrupt_leader_epoch_in_a_batch_is_corrected_and_hides_no_record(stopped):
+    """No checksum covers it. At the ends of an epoch, it can look like a change of leader."""
     sound = files(stopped=stopped)
     expected = shown(sound)
 
@@ -128,8 +131,10 @@ def test_wrong_leader_epoch_in_a_batch_hides_no_record(stopped):
             for bit in range(5):
                 content = bytearray(sound[path])
                 content[position + 15] ^= 1 << bit
-                found = shown({**sound, path: content}) or expected
+                found = shown({**sound, path: content})
                 assert found["records"] == expected["records"], (path, position, bit)
+                if (each.header.base_offset, bit) not in AMBIGUOUS:
+                    assert found == expected, (each.header.base_offset, bit)
             position += len(each.view)
 
 

@@ -32,7 +32,8 @@ If ``x`` is below the recovery point, durable records were lost. Then nothing is
 After either kind of stop, an index is rebuilt if it is missing, has a partial entry, is out of
 order or points past the log. So are leader epochs that begin after the log's start, or that do not
 match the batches at its end or at its last four leader changes. Leader epochs and producer state
-beyond the log's end are truncated.
+beyond the log's end are truncated. For a corrupt epoch in a batch, see
+:mod:`ottla.storage.log.batch_epochs`.
 """
 
 from __future__ import annotations
@@ -46,15 +47,15 @@ from typing import Final
 
 from msgspec import Struct
 
-from ottla.model.errors import CorruptMessageError, InvalidRecordError, StorageError
-from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
+from ottla.model.errors import InvalidRecordError, StorageError
+from ottla.model.ids import Offset, TopicPartition
 from ottla.model.log_condition import LogCondition
-from ottla.record.batch import BatchHeader
 from ottla.runtime.files import FileSystem
 from ottla.storage.format import LOG_SUFFIX, segment_file
 from ottla.storage.io_errors import storage_error
 from ottla.storage.journal.entries import NO_EPOCH, Part
 from ottla.storage.journal.replay import continuation
+from ottla.storage.log.batch_epochs import EpochScan, epoch_of_batch
 from ottla.storage.log.durability import Durability
 from ottla.storage.log.leader_epochs import FILE_NAME as EPOCHS_FILE
 from ottla.storage.log.leader_epochs import EpochStart, LeaderEpochs
@@ -81,7 +82,6 @@ from ottla.storage.log_config import INT64_MAX, LogConfig
 from ottla.storage.segment.batch_scan import BatchScan
 from ottla.storage.segment.damage import Damage, DamagedLogError
 from ottla.storage.segment.intact_batches import sound_end_beyond
-from ottla.storage.segment.reader import SegmentReader
 from ottla.storage.segment.segment import Extent, Segment, Segments
 
 _LEADER_CHANGES_COMPARED: Final = 4
@@ -190,6 +190,7 @@ class _Recovery:
         self._is_new = False
         self._epochs = LeaderEpochs()
         self._epochs_written: Sequence[EpochStart] = ()
+        self._epoch_scan = EpochScan(self._epochs)
         self._producers = ProducerStates(expiration_ms=opening.config.producer_id_expiration_ms)
         self._snapshots = ProducerSnapshots(self._directory, (), file_system=self._file_system)
         self._snapshots_written: list[Path] = []
@@ -211,6 +212,7 @@ class _Recovery:
             self._take_as_it_is()
         else:
             self._recover()
+            self._epoch_scan.finish()
             self._replay()
             self._note_journaled_loss()
         self._settle_loss()
@@ -308,6 +310,7 @@ class _Recovery:
             segment.synced = True
         self._refuse_if_emptied(self._segments[:-1])
         self._derive(self._segments, end_offset=self._recovery_point)
+        self._epoch_scan.finish()
         self._refuse_if_beheaded()
 
     # --- After a crash --------------------------------------------------------------------
@@ -332,7 +335,7 @@ class _Recovery:
         self._snapshots.remove_above(start.next_offset)
         for index in range(first, len(self._segments)):
             scan = scan_segment(
-                self._segments[index], start, leader_epochs=self._epochs, producers=self._producers
+                self._segments[index], start, epochs=self._epoch_scan, producers=self._producers
             )
             self._scans.append(scan)
             if not self._accept(index, scan):
@@ -350,7 +353,8 @@ class _Recovery:
             return
         start = active.extent
         active.log.append([batches])
-        scan = scan_segment(active, start, leader_epochs=self._epochs, producers=self._producers)
+        scan = scan_segment(active, start, epochs=self._epoch_scan, producers=self._producers)
+        self._epoch_scan.finish()
         self._replayed_bytes = scan.position - start.size_bytes
         if scan.unsound is not None:  # held parts are not covered by an entry's checksum
             self._cut_tail(active, (), scan, scan.unsound)
@@ -386,7 +390,7 @@ class _Recovery:
         if not self._load_epochs(trusted):
             for segment in trusted:
                 for _, header in segment.headers():
-                    enter_epoch(self._epochs, header)
+                    self._epoch_scan.enter(header)
         self._epochs.truncate_to_end(Offset(end_offset))
         for segment in trusted:
             if segment.transactions.unsound() is not None:
@@ -408,10 +412,12 @@ class _Recovery:
             self._epochs = LeaderEpochs.decode(self._file_system.read(path))
         except ValueError:
             return False
+        stored = self._epochs.entries
+        self._epoch_scan = EpochScan(self._epochs, stored=stored, stored_end=self._recovery_point)
         if not self._epochs_agree(trusted):
-            self._epochs = LeaderEpochs()
+            self._epochs.clear()
             return False
-        self._epochs_written = self._epochs.entries
+        self._epochs_written = stored
         return bool(self._epochs_written)
 
     def _epochs_agree(self, trusted: Sequence[Segment]) -> bool:
@@ -578,7 +584,7 @@ class _Recovery:
 
 
 def scan_segment(
-    segment: Segment, start: Extent, *, leader_epochs: LeaderEpochs, producers: ProducerStates
+    segment: Segment, start: Extent, *, epochs: EpochScan, producers: ProducerStates
 ) -> BatchScan:
     """Read every batch up to the first that is not sound, and derive everything from them.
 
@@ -597,7 +603,7 @@ def scan_segment(
             header.last_offset, header.size_bytes, header.newest_record_ms, position
         )
         segment.indexes.spill_if_due()
-        enter_epoch(leader_epochs, header)
+        epochs.enter(header)
         try:
             aborted = remember(producers, batch)
         except InvalidRecordError as error:
@@ -607,14 +613,6 @@ def scan_segment(
     assert scan.next_offset is not None
     segment.extent = Extent(scan.next_offset, scan.position)
     return scan
-
-
-def enter_epoch(leader_epochs: LeaderEpochs, header: BatchHeader) -> None:
-    """Take note of the leader epoch that a batch of the log was written under."""
-    epoch = header.partition_leader_epoch
-    latest = leader_epochs.latest
-    if epoch >= 0 and (latest is None or latest.epoch != epoch):
-        leader_epochs.assign(LeaderEpoch(epoch), Offset(header.base_offset))
 
 
 def epochs_match(leader_epochs: LeaderEpochs, segments: Segments) -> bool:
@@ -628,18 +626,10 @@ def epochs_match(leader_epochs: LeaderEpochs, segments: Segments) -> bool:
     changes = [entry.start_offset for entry in entries[1:][-_LEADER_CHANGES_COMPARED:]]
     for offset in (*changes, *(offset - 1 for offset in changes), end_offset - 1):
         if first_offset <= offset < end_offset:
-            epoch = _epoch_at(segments.from_offset(offset)[0], offset)
+            epoch = epoch_of_batch(segments, offset)
             if epoch not in {leader_epochs.epoch_at(Offset(offset)), NO_EPOCH}:
                 return False
     return True
-
-
-def _epoch_at(segment: Segment, offset: int) -> int:
-    with suppress(CorruptMessageError, DamagedLogError):
-        for _, header in SegmentReader(segment).headers_from(offset):
-            if header.next_offset > offset:
-                return header.partition_leader_epoch
-    return NO_EPOCH
 
 
 def sound_end_after(scan: BatchScan, segment: Segment, later: Sequence[Segment]) -> int | None:

@@ -59,6 +59,8 @@ class LogRead(Struct, frozen=True, kw_only=True):
     """False if all batches have records, as in a log that was never compacted."""
     oversized_bytes: int = 0
     """The size of the first batch, if nothing was read because that exceeds ``max_bytes``."""
+    leader_epoch: int | None = None
+    """The epoch in the headers of all batches; ``None`` if they may differ."""
 
     @property
     def size_bytes(self) -> int:
@@ -122,7 +124,7 @@ class SegmentReader:
         )
         if sound is None:
             raise WouldWaitError
-        size, next_offset, has_empty_batches = sound
+        size, next_offset, has_empty_batches, leader_epoch = sound
         if not size:
             raise self._unsound(start)
         self._positions.note(next_offset, start + size)
@@ -131,6 +133,7 @@ class SegmentReader:
             base_offset=first.base_offset,
             next_offset=next_offset,
             has_empty_batches=has_empty_batches,
+            leader_epoch=leader_epoch,
         )
 
     def place_of(self, offset: int) -> tuple[int, int]:
