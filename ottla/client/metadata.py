@@ -39,6 +39,7 @@ from ottla.model.errors import (
     StorageError,
     UnknownTopicOrPartitionError,
 )
+from ottla.runtime.waiting import wait_for_event
 from ottla.v1 import cluster_pb2
 
 UNKNOWN_TOPIC_WAIT_MS: Final = 2_000
@@ -152,11 +153,7 @@ class MetadataCache:
         """
         backoff = self._connections.backoff()
         while True:
-            try:
-                async with asyncio.timeout(self._settings.metadata_max_age_ms / 1000):
-                    await self._requested.wait()
-            except TimeoutError:
-                pass
+            await wait_for_event(self._requested, self._settings.metadata_max_age_ms)
             self._requested.clear()
             if await self._is_updated_soon():
                 continue
@@ -355,12 +352,7 @@ class MetadataCache:
         if not self._watch.is_live:
             return False
         self._updated.clear()
-        try:
-            async with asyncio.timeout(self._settings.retry_backoff_ms / 1000):
-                await self._updated.wait()
-        except TimeoutError:
-            return False
-        return True
+        return await wait_for_event(self._updated, self._settings.retry_backoff_ms)
 
     def _no_brokers(self, error: OttlaError, timeout_ms: int) -> NoBrokersAvailableError:
         tried = ", ".join(str(address) for address in self._bootstrap)

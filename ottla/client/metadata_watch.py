@@ -23,6 +23,7 @@ from ottla.client.errors import BrokerUnavailableError
 from ottla.client.settings import ConnectionSettings
 from ottla.client.stream_tasks import StreamTasks
 from ottla.model.errors import OttlaError, UnsupportedVersionError
+from ottla.runtime.waiting import wait_for_event
 from ottla.v1 import cluster_pb2
 
 _log = logging.getLogger(__name__)
@@ -129,10 +130,7 @@ class MetadataWatch:
         self._received(answer)
 
     async def _expect_first_answer(self) -> None:
-        try:
-            async with asyncio.timeout(FIRST_ANSWER_MS / 1000):
-                await self._first_answer.wait()
-        except TimeoutError:
+        if not await wait_for_event(self._first_answer, FIRST_ANSWER_MS):
             self._end(BrokerUnavailableError(f"{self.address} does not send its metadata"))
 
     def _end(self, reason: OttlaError) -> None:

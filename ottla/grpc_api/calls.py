@@ -31,6 +31,7 @@ from ottla.model.errors import (
 from ottla.model.limits import GRPC_CALLS_MAX
 from ottla.runtime.broker_memory import BrokerMemory
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.waiting import wait_for_event
 from ottla.security.passwords import logged_reason
 
 AUTHENTICATION_FAILED: Final = Event("grpc.authentication_failed", Severity.WARNING)
@@ -71,12 +72,7 @@ class Calls:
 
     async def wait_idle(self, *, timeout_ms: int) -> bool:
         """Wait until no request is being served; return whether that was so in time."""
-        try:
-            async with asyncio.timeout(timeout_ms / 1000):
-                await self._idle.wait()
-        except TimeoutError:
-            return False
-        return True
+        return await wait_for_event(self._idle, timeout_ms)
 
     async def interrupt(self, reason: str) -> None:
         """End the calls being served, so that their clients retry on another broker.

@@ -22,9 +22,10 @@ from ottla.cluster.api.gate import StreamEnd
 from ottla.cluster.api.services import FetchFailed, FetchService, FetchStream, PartitionFetched
 from ottla.grpc_api import convert
 from ottla.grpc_api.slow_readers import start_sending
-from ottla.grpc_api.structured import ANSWER_BYTES_MAX, in_background
+from ottla.grpc_api.structured import ANSWER_BYTES_MAX
 from ottla.grpc_common.streams import WRITE_ENDS_MS, next_request
 from ottla.model.ids import TopicPartition
+from ottla.runtime.decoding import decode_off_loop
 from ottla.runtime.response_memory import Reservation
 from ottla.v1 import log_pb2
 
@@ -135,7 +136,7 @@ async def _write_records(
     failed: list[TopicPartition] = []
     responses = convert.streamed_records(results, failed)
     unsent_bytes = size_bytes = size_of(results)
-    while response := await in_background(size_bytes, partial(next, responses, None)):
+    while response := await decode_off_loop(size_bytes, partial(next, responses, None)):
         stream.remove(failed)
         failed.clear()
         response_bytes = response.ByteSize()

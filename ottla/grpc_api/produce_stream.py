@@ -33,7 +33,6 @@ from ottla.cluster.api.services import (
 from ottla.grpc_api import convert
 from ottla.grpc_api.admission import Reception
 from ottla.grpc_api.calls import StreamCall
-from ottla.grpc_api.structured import in_background
 from ottla.grpc_common.streams import next_request
 from ottla.model.errors import RequestTimedOutError, Result, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicPartition
@@ -44,6 +43,7 @@ from ottla.model.limits import (
     MIB,
 )
 from ottla.runtime.clock import Clock
+from ottla.runtime.decoding import decode_off_loop
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.memory import memory_limit_bytes
 from ottla.v1 import log_pb2
@@ -89,7 +89,7 @@ async def begin_produce(
             structured_bytes += requested.ByteSize()
     if structured_bytes:
         translate = partial(_to_append, request, clock.wall_ms())
-        parts, size_bytes = await in_background(structured_bytes, translate)
+        parts, size_bytes = await decode_off_loop(structured_bytes, translate)
     else:
         parts, size_bytes = _to_append(request, clock.wall_ms())
     acks, timeout_ms = request.acks, request.timeout_ms

@@ -38,7 +38,6 @@ from ottla.grpc_api.share_records import (
     record_responses,
 )
 from ottla.grpc_api.slow_readers import start_sending
-from ottla.grpc_api.structured import in_background
 from ottla.grpc_common.errors import to_message
 from ottla.grpc_common.streams import WRITE_ENDS_MS, next_request
 from ottla.model.errors import OttlaError
@@ -46,6 +45,7 @@ from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, TopicPartition
 from ottla.model.limits import FETCH_WAIT_MAX_MS, PARTITIONS_PER_REQUEST_MAX
 from ottla.model.share_delivery import Acknowledgement, AcknowledgeType, Reclaim
 from ottla.runtime.busy_time import measured
+from ottla.runtime.decoding import decode_off_loop
 from ottla.runtime.response_memory import Reservation
 from ottla.v1 import share_groups_pb2 as pb
 
@@ -277,7 +277,7 @@ class _ConsumeStream:
 
     async def _send(self, responses: Iterator[pb.ShareConsumeResponse], decoded_bytes: int) -> None:
         reservation = self._reservation
-        while response := await in_background(decoded_bytes, partial(next, responses, None)):
+        while response := await decode_off_loop(decoded_bytes, partial(next, responses, None)):
             response.lock_duration_ms = self._session.lock_duration_ms
             response.delivery_count_limit = self._session.delivery_count_limit
             if decoded_bytes:

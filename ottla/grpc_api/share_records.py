@@ -6,11 +6,11 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from ottla.cluster.api.share import PartitionAcquired
-from ottla.grpc_api.structured import RECORD_BYTES_MAX, message_bytes
+from ottla.grpc_api.structured import message_bytes
 from ottla.grpc_common.errors import to_message
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
-from ottla.model.limits import MIB
+from ottla.model.limits import DECODED_RECORD_BYTES_MAX, MIB
 from ottla.record.batch import split_batches
 from ottla.record.records import Record, iterate_records
 from ottla.v1 import share_groups_pb2 as pb
@@ -99,12 +99,12 @@ def _sendable(
                     return
                 if offset < ranges[number].first_offset:
                     continue
-                if (size_bytes := message_bytes(record)) <= RECORD_BYTES_MAX:
+                if (size_bytes := message_bytes(record)) <= DECODED_RECORD_BYTES_MAX:
                     yield record, ranges[number].delivery_count, size_bytes
                     continue
                 reason = (
                     f"the record has {size_bytes} bytes, but decoded records are limited to "
-                    f"{RECORD_BYTES_MAX}; consume it as a batch"
+                    f"{DECODED_RECORD_BYTES_MAX}; consume it as a batch"
                 )
                 failed.append(Undeliverable(result.topic_partition, offset, next_offset, reason))
         except OttlaError as error:

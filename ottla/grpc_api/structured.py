@@ -1,7 +1,7 @@
 """Converts between ``Record`` messages and batches.
 
 The services see only batches. Conversion costs work for every record, so more than a few are
-converted on a thread (:func:`in_background`), and other calls do not wait.
+converted on a thread (:mod:`ottla.runtime.decoding`), and other calls do not wait.
 
 A batch may expand to far more than one message can hold. So a response ends when it is large
 enough, in the middle of a batch if necessary; a client that continues at ``next_offset`` gets the
@@ -10,31 +10,25 @@ rest of that batch.
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Callable, Iterator
-from typing import Final, TypeVar
+from collections.abc import Iterator
+from typing import Final
 
 from ottla.cluster.api.services import PartitionFetched
 from ottla.model.errors import InvalidRecordError, MessageTooLargeError, OttlaError
-from ottla.model.limits import BATCH_BYTES_MAX, MIB
+from ottla.model.limits import DECODED_RECORD_BYTES_MAX, MIB
 from ottla.record.batch import split_batches
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec
 from ottla.record.records import Record, iterate_records
-from ottla.runtime.memory import decompression_slots
+from ottla.runtime.decoding import decode_off_loop
 from ottla.v1 import log_pb2, types_pb2
 
-T = TypeVar("T")
-
-INLINE_BYTES_MAX: Final = 64 << 10
-"""What takes a millisecond or two to translate is not worth a thread."""
+in_background = decode_off_loop
 
 ANSWER_BYTES_MAX: Final = 4 * MIB - (64 << 10)
 """The size of a response, unless its only record is larger. gRPC libraries accept 4 MiB by default.
 """
 
-RECORD_BYTES_MAX: Final = BATCH_BYTES_MAX - 4 * MIB
-"""A larger record is not sent in this form: the answer could be too large for a message."""
 
 _RECORD_OVERHEAD_BYTES: Final = 36
 """Tags, lengths, offset and timestamp of one record."""
@@ -46,18 +40,6 @@ _CODECS: Final = {
     types_pb2.COMPRESSION_LZ4: Codec.LZ4,
     types_pb2.COMPRESSION_ZSTD: Codec.ZSTD,
 }
-
-
-async def in_background(size_bytes: int, work: Callable[[], T]) -> T:
-    """Run ``work``, on a thread if it is about more than a few bytes."""
-    if size_bytes <= INLINE_BYTES_MAX:
-        return work()
-    return await asyncio.to_thread(_in_slot, work)
-
-
-def _in_slot(work: Callable[[], T]) -> T:
-    with decompression_slots():
-        return work()
 
 
 # --- In -------------------------------------------------------------------------------
@@ -134,11 +116,11 @@ def parts_of(
     try:
         for record in _records(read):
             size_bytes = message_bytes(record)
-            if size_bytes > RECORD_BYTES_MAX:
+            if size_bytes > DECODED_RECORD_BYTES_MAX:
                 raise MessageTooLargeError(
                     f"the record at offset {record.offset} of {read.topic_partition} has "
-                    f"{size_bytes} bytes, but decoded records are limited to {RECORD_BYTES_MAX}; "
-                    "fetch it as a batch"
+                    f"{size_bytes} bytes, but decoded records are limited to "
+                    f"{DECODED_RECORD_BYTES_MAX}; fetch it as a batch"
                 )
             if part.records and part.size_bytes + size_bytes > max_bytes:
                 yield part

@@ -17,6 +17,7 @@ from ottla.http.errors import JSON, Headers, HttpRequestError
 from ottla.model.errors import MessageTooLargeError, ThrottlingQuotaExceededError
 from ottla.model.limits import KIB, MEMORY_WAIT_MAX_MS
 from ottla.runtime.request_memory import RequestMemory
+from ottla.runtime.waiting import wait_for_event
 
 BODY_BYTES_PER_S_MIN: Final = 64 * KIB
 """A body may fall behind this rate by at most ``HTTP_REQUEST_TIMEOUT_S``."""
@@ -137,14 +138,11 @@ class Request:
         self._granted.clear()
         if self._claim.ask(size_bytes):
             return
-        try:
-            async with asyncio.timeout(MEMORY_WAIT_MAX_MS / 1000):
-                await self._granted.wait()
-        except TimeoutError:
+        if not await wait_for_event(self._granted, MEMORY_WAIT_MAX_MS):
             raise ThrottlingQuotaExceededError(
                 f"no memory for the request became free within {MEMORY_WAIT_MAX_MS} ms, because "
                 "other requests hold it; retry, or raise the broker's memory limit"
-            ) from None
+            )
 
 
 def _check_size(size_bytes: int, bytes_max: int) -> None:

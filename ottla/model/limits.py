@@ -19,6 +19,9 @@ people send, and equal to Kafka's ``socket.request.max.bytes``. Copying, checkin
 batch blocks the event loop for 0.1 s, a thirtieth of a broker's session timeout.
 """
 
+DECODED_RECORD_BYTES_MAX: Final = BATCH_BYTES_MAX - 4 * MIB
+"""A larger record is not sent decoded, because its response might not fit into a gRPC message."""
+
 REQUEST_BYTES_MAX: Final = BATCH_BYTES_MAX + 4 * MIB
 """The largest gRPC message: the largest batch, or smaller batches of the same total size for 10,000
 partitions, plus their names, offsets and errors.

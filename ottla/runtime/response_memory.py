@@ -22,6 +22,7 @@ from typing import Final
 
 from ottla.model.errors import ThrottlingQuotaExceededError
 from ottla.model.limits import MEMORY_WAIT_MAX_MS, MIB, RESPONSE_TIME_MIN_MS
+from ottla.runtime.waiting import wait_for_event
 
 RESPONSE_BYTES_PER_S_MIN: Final = 1 * MIB
 """The rate at which a client must read its response while other readers wait for that memory: it
@@ -149,15 +150,13 @@ class Reservation:
         pool.admit()
         memory.watch_slow_clients()
         try:
-            async with asyncio.timeout(memory.wait_max_ms / 1000):
-                await granted.wait()
-        except TimeoutError:
+            await wait_for_event(granted, memory.wait_max_ms)
             if not granted.is_set():
                 raise ThrottlingQuotaExceededError(
                     f"no memory for a batch of {size_bytes} bytes became free within "
                     f"{memory.wait_max_ms} ms, because other readers hold it; retry, or raise the "
                     "broker's memory limit"
-                ) from None
+                )
         finally:
             if not granted.is_set():
                 pool.waiting.remove(turn)

@@ -26,6 +26,7 @@ from typing import Any, Final
 
 from quixstreams.sinks import BatchingSink, SinkBackpressureError, SinkBatch
 
+from ottla.runtime.backoff import backoff_delay_ms
 from ottla.streams.windows import closing_window
 
 SINK_FLUSH_TIMEOUT_MS: Final = 5_000
@@ -195,7 +196,9 @@ class RetryingSink(BatchingSink):
             self._away_since_s = now_s
         elif now_s - self._away_since_s > SINK_AWAY_TIMEOUT_MS / 1000:
             raise error
-        pause_ms = min(SINK_RETRY_DELAY_MIN_MS << min(self._failures, 30), SINK_RETRY_DELAY_MAX_MS)
+        pause_ms = backoff_delay_ms(
+            self._failures, SINK_RETRY_DELAY_MIN_MS, SINK_RETRY_DELAY_MAX_MS
+        )
         pause_ms = max(pause_ms, int(min(error.retry_after_s * 1000, SINK_RETRY_AFTER_MAX_MS)))
         self._failures += 1
         _log.warning("%s is unavailable, retrying in %g s: %s", self._name, pause_ms / 1000, error)

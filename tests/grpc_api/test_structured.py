@@ -8,10 +8,10 @@ import pytest
 
 from ottla.cluster.api.services import FetchFailed, PartitionFetched
 from ottla.grpc_api import convert
-from ottla.grpc_api.structured import ANSWER_BYTES_MAX, RECORD_BYTES_MAX, parts_of
+from ottla.grpc_api.structured import ANSWER_BYTES_MAX, parts_of
 from ottla.model.errors import InvalidRecordError, MessageTooLargeError, OffsetOutOfRangeError
 from ottla.model.ids import Offset, TopicPartition
-from ottla.model.limits import REQUEST_BYTES_MAX
+from ottla.model.limits import DECODED_RECORD_BYTES_MAX, REQUEST_BYTES_MAX
 from ottla.model.replacing import replace
 from ottla.record.batch import split_batches, with_header
 from ottla.record.builder import BatchBuilder
@@ -78,7 +78,7 @@ def test_nothing_read_is_one_empty_part() -> None:
 
 
 def test_record_that_is_too_large_is_an_error_after_those_before_it() -> None:
-    (part,) = parts_of(read(batch(1, RECORD_BYTES_MAX, 1), next_offset=3))
+    (part,) = parts_of(read(batch(1, DECODED_RECORD_BYTES_MAX, 1), next_offset=3))
 
     assert [record.offset for record in part.records] == [0]
     assert part.next_offset == 1
@@ -181,7 +181,7 @@ async def test_many_structured_records_are_built_in_order(broker: RunningBroker)
 
 
 async def test_record_too_large_for_a_message_says_how_to_get_it(broker: RunningBroker) -> None:
-    await broker.append(batch(RECORD_BYTES_MAX + 1))
+    await broker.append(batch(DECODED_RECORD_BYTES_MAX + 1))
     requested = log_pb2.FetchPartition(topic="web")
 
     response = await broker.log.Fetch(log_pb2.FetchRequest(partitions=[requested], structured=True))
@@ -194,7 +194,7 @@ async def test_record_too_large_for_a_message_says_how_to_get_it(broker: Running
 async def test_stream_drops_a_partition_whose_records_cannot_be_sent(
     broker: RunningBroker,
 ) -> None:
-    await broker.append(batch(1), batch(RECORD_BYTES_MAX + 1))
+    await broker.append(batch(1), batch(DECODED_RECORD_BYTES_MAX + 1))
     stream = broker.fetch_stream()
     await stream.write(
         log_pb2.FetchStreamRequest(
@@ -231,4 +231,4 @@ async def test_stream_whose_client_has_closed_ends_with_its_credit(broker: Runni
 
 
 def test_answer_and_one_more_record_fit_into_a_message() -> None:
-    assert ANSWER_BYTES_MAX + RECORD_BYTES_MAX < REQUEST_BYTES_MAX
+    assert ANSWER_BYTES_MAX + DECODED_RECORD_BYTES_MAX < REQUEST_BYTES_MAX

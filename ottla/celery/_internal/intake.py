@@ -27,6 +27,7 @@ from ottla.client.errors import error_of_task
 from ottla.client.worker.consumer import ShareConsumer
 from ottla.client.worker.delivery import ACCEPTED, RETURNED, Delivery, Outcome
 from ottla.model.errors import OttlaError, RequestTimedOutError
+from ottla.runtime.waiting import wait_for_event
 
 ACCEPTED_MAX: Final = 20_000
 """Accepted records that are remembered: far more than can be unconfirmed when a leader fails."""
@@ -341,8 +342,7 @@ class Intake:
                 source.extra = 1
                 self._set_capacities()
                 self._arrived.clear()
-                with suppress(TimeoutError):
-                    await asyncio.wait_for(self._arrived.wait(), _TICK_S)
+                await wait_for_event(self._arrived, _TICK_S * 1000)
             source.extra = 0
         self._set_capacities()
         self._send(frames.Got(task))

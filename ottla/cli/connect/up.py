@@ -25,11 +25,12 @@ from ottla.connect.secrets import make_folder, redact, secrets_directory, stored
 from ottla.connect.worker import WorkerPlan, WorkerProcess, command, write_properties
 from ottla.connect.worker_client import URL_DEFAULT, WorkerClient
 from ottla.model.limits import CONNECT_START_TIMEOUT_MS
+from ottla.runtime.backoff import Backoff
 
 _LOOK_EVERY_S: Final = 1.0
 _BROKER_TIMEOUT_S: Final = 3.0
-_PAUSE_MIN_S: Final = 1.0
-_PAUSE_MAX_S: Final = 30.0
+_PAUSE_MIN_MS: Final = 1_000
+_PAUSE_MAX_MS: Final = 30_000
 """Before a worker that ended is started again: from the first to the last of many times."""
 
 
@@ -126,21 +127,22 @@ class _Keeper:
                 )
 
     def _keep(self) -> None:
-        pause_s = _PAUSE_MIN_S
+        backoff = Backoff(_PAUSE_MIN_MS, _PAUSE_MAX_MS)
         while not self._stopping.wait(_LOOK_EVERY_S):
             assert self._worker is not None
             status = self._worker.poll()
             if status is None:
-                pause_s = _PAUSE_MIN_S
+                backoff.succeeded()
                 self._tend_tasks()
                 continue
             say(f"Kafka Connect {_ending(status)}; restarting it")
+            pause_s = backoff.next_delay_ms() / 1000
             while not self._stopping.wait(pause_s):
-                pause_s = min(2 * pause_s, _PAUSE_MAX_S)
                 try:
                     self._start()
                     break
                 except CommandError as error:
+                    pause_s = backoff.next_delay_ms() / 1000
                     say(f"{error}; restarting in {pause_s:g} s")
 
     def _tend_tasks(self) -> None:

@@ -31,6 +31,7 @@ from typing import Final
 from ottla.cli.failure import CommandError
 from ottla.cli.server.forked_child import ForkedChild
 from ottla.runtime.futures import may_go_unretrieved
+from ottla.runtime.waiting import wait_for_event
 
 PAUSE_MIN_S: Final = 0.1
 PAUSE_MAX_S: Final = 10.0
@@ -233,9 +234,7 @@ class Supervisor:
 
     async def _stops_within(self, pause_s: float) -> bool:
         """Wait; return whether it was stopped meanwhile."""
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(pause_s):
-                await self._stopping.wait()
+        await wait_for_event(self._stopping, pause_s * 1000)
         return self._stopping.is_set()
 
     # --- The end ---

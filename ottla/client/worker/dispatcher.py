@@ -16,6 +16,7 @@ from ottla.client.worker.handler import Handler, name_of
 from ottla.client.worker.prefetch import WAIT_MAX_MS, WINDOW_MS, Prefetch
 from ottla.client.worker.slots import TaskSlots, ThreadSlots
 from ottla.model.errors import OttlaError
+from ottla.runtime.waiting import wait_for_event
 
 _log = logging.getLogger(__name__)
 
@@ -65,9 +66,7 @@ class Dispatcher:
         timeout_ms = self._settings.shutdown_timeout_ms
         try:
             if self._unsettled:
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(timeout_ms / 1000):
-                        await self._idle.wait()
+                await wait_for_event(self._idle, timeout_ms)
         finally:
             if self._stall_check is not None:
                 self._stall_check.cancel()

@@ -17,6 +17,7 @@ from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.model.errors import RetriableError
 from ottla.model.ids import BrokerId
 from ottla.model.limits import DISK_ROOM_STEADY_MAX_MS, DISK_ROOM_STEADY_MS, LEAVE_TIMEOUT_MS
+from ottla.runtime.backoff import Backoff
 
 LEAVE_INTERVAL_MS: Final = 10_000
 """How long a broker whose disk is not writable waits before it asks again to transfer leadership.
@@ -39,7 +40,6 @@ class DiskFullHandoff:
         self._applied = applied
         self._broker_id = broker_id
         self._changed = asyncio.Event()
-        self._steady_ms = DISK_ROOM_STEADY_MS
 
     def directory_changed(self) -> None:
         """Take note that the directory takes no more records, or does again."""
@@ -47,11 +47,13 @@ class DiskFullHandoff:
 
     async def run(self) -> None:
         """Leave and come back, until cancelled."""
+        backoff = Backoff(DISK_ROOM_STEADY_MS, DISK_ROOM_STEADY_MAX_MS)
         while True:
+            steady_ms = backoff.next_delay_ms()
             while not await self._until(in_trouble=True, timeout_ms=DISK_ROOM_STEADY_MS):
                 if self._has_left:  # by a request that arrived after the broker had come back
                     await self._come_back()
-            while not await self._has_steady_room():
+            while not await self._has_steady_room(steady_ms):
                 if self._is_unwritable and not self._has_left:
                     await self._membership.leave(timeout_ms=LEAVE_TIMEOUT_MS, stops=False)
                     # It may not be known here, or not be so for long: a broker that was fenced
@@ -59,7 +61,6 @@ class DiskFullHandoff:
                     await self._until(in_trouble=False, timeout_ms=LEAVE_INTERVAL_MS)
             while self._has_left and not self._is_unwritable:
                 await self._come_back()
-            self._steady_ms = min(2 * self._steady_ms, DISK_ROOM_STEADY_MAX_MS)
 
     @property
     def _is_unwritable(self) -> bool:
@@ -70,13 +71,13 @@ class DiskFullHandoff:
         broker = self._applied.image.brokers.get(self._broker_id)
         return broker is not None and broker.shutting_down
 
-    async def _has_steady_room(self) -> bool:
+    async def _has_steady_room(self, steady_ms: float) -> bool:
         """Wait for a while; return whether records could be written all the time."""
         if self._is_unwritable:
             if self._has_left:
                 await self._until(in_trouble=False, timeout_ms=LEAVE_INTERVAL_MS)
             return False
-        return not await self._until(in_trouble=True, timeout_ms=self._steady_ms)
+        return not await self._until(in_trouble=True, timeout_ms=steady_ms)
 
     async def _come_back(self) -> None:
         try:
@@ -84,7 +85,7 @@ class DiskFullHandoff:
         except RetriableError:
             await asyncio.sleep(DISK_ROOM_STEADY_MS / 1000)  # there is no controller
 
-    async def _until(self, *, in_trouble: bool, timeout_ms: int) -> bool:
+    async def _until(self, *, in_trouble: bool, timeout_ms: float) -> bool:
         """Wait until the directory is in trouble, or out of it; return whether it was in time."""
         try:
             async with asyncio.timeout(timeout_ms / 1000):

@@ -23,6 +23,7 @@ from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId, ControllerEpoch, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.waiting import wait_for_event
 
 LEADERS_BALANCED = Event("controller.leaders_balanced")
 NOT_BALANCED = Event("controller.leaders_not_balanced", Severity.WARNING)
@@ -78,10 +79,7 @@ class LeaderBalance:
         """Wait for the interval; false if something happened that changes it."""
         settling = self._settling_ms > 0
         interval_ms = SETTLING_INTERVAL_MS if settling else self._interval_ms
-        try:
-            async with asyncio.timeout(interval_ms / 1000):
-                await self._woken.wait()
-        except TimeoutError:
+        if not await wait_for_event(self._woken, interval_ms):
             if settling:
                 self._settling_ms = max(0, self._settling_ms - interval_ms)
                 if _all_in_sync(self._metadata.image):

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from concurrent.futures import Executor
-from contextlib import suppress
 from typing import Final, TypeAlias
 
 from ottla.cluster.controller.driver import ControllerDriver
@@ -25,6 +24,7 @@ from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, PARTITIONS_PER_REQUEST_
 from ottla.model.metadata_levels import MOVE_GOALS
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.waiting import wait_for_event
 
 FILL_STARTED = Event("controller.fill_started")
 GOAL_REACHED = Event("controller.move_goal_reached")
@@ -75,9 +75,7 @@ class ReplicaMoves:
         """Move replicas until cancelled."""
         while True:
             is_idle = self._mover.is_idle or not self._is_active
-            with suppress(TimeoutError):
-                async with asyncio.timeout(None if is_idle else STEP_INTERVAL_MS / 1000):
-                    await self._woken.wait()
+            await wait_for_event(self._woken, None if is_idle else STEP_INTERVAL_MS)
             self._woken.clear()
             if self._has_taken_over:
                 self._has_taken_over = False

@@ -22,6 +22,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.model.errors import DiskStalledError
 from ottla.model.limits import DISK_ROOM_STEADY_MAX_MS, DISK_ROOM_STEADY_MS
+from ottla.runtime.backoff import Backoff
 from ottla.runtime.futures import may_go_unretrieved
 
 
@@ -50,14 +51,13 @@ class StallHandoff:
     async def run(self) -> None:
         """Leave and rejoin the cluster, until cancelled; raises what the session raises."""
         now_s = asyncio.get_running_loop().time
-        steady_ms = DISK_ROOM_STEADY_MS
+        backoff = Backoff(DISK_ROOM_STEADY_MS, DISK_ROOM_STEADY_MAX_MS)
         while True:
             joined_s = now_s()
             self._suspend(await self._keep_session_until_stalled())
             if (now_s() - joined_s) * 1000 > DISK_ROOM_STEADY_MAX_MS:
-                steady_ms = DISK_ROOM_STEADY_MS
-            await self._wait_responsive_for(steady_ms)
-            steady_ms = min(2 * steady_ms, DISK_ROOM_STEADY_MAX_MS)
+                backoff.succeeded()
+            await self._wait_responsive_for(backoff.next_delay_ms())
             self._resume()
 
     async def _keep_session_until_stalled(self) -> DiskStalledError:
@@ -77,7 +77,7 @@ class StallHandoff:
             await self._wait_needed()
         return await self._directory.wait_stalled()
 
-    async def _wait_responsive_for(self, steady_ms: int) -> None:
+    async def _wait_responsive_for(self, steady_ms: float) -> None:
         while True:
             await self._directory.wait_responsive()
             try:

@@ -53,6 +53,7 @@ from ottla.model.errors import (
 )
 from ottla.model.image import ClusterImage
 from ottla.model.limits import GROUP_LOG_RECORDS_MIN, GROUP_LOG_WRITABLE_INTERVAL_MS
+from ottla.runtime.backoff import Backoff
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.purgatory import Outcome
@@ -143,7 +144,7 @@ class HostedShard(Generic[Machine]):
 
     async def run(self) -> None:
         """Read the log and lead, again and again, until cancelled or no longer the leader."""
-        backoff_ms = GROUP_LOG_RETRY_MIN_MS
+        backoff = Backoff(GROUP_LOG_RETRY_MIN_MS, GROUP_LOG_RETRY_MAX_MS)
         while self.log.is_ours:
             try:
                 machine, live_count = await self._load()
@@ -155,9 +156,8 @@ class HostedShard(Generic[Machine]):
                 self._begin(machine, live_count)
                 await self._lead(machine)
                 if self._context.clock.now_ms() - began_ms > GROUP_LOG_RETRY_MAX_MS:
-                    backoff_ms = GROUP_LOG_RETRY_MIN_MS
-            await asyncio.sleep(backoff_ms / 1000)
-            backoff_ms = min(2 * backoff_ms, GROUP_LOG_RETRY_MAX_MS)
+                    backoff.succeeded()
+            await backoff.pause()
 
     def end(self, error: OttlaError) -> None:
         """Lead no more; waiting requests fail with ``error``. The task of :meth:`run` goes on."""

@@ -20,6 +20,7 @@ from ottla.coordinator.share.serving import check_share_groups_enabled
 from ottla.model.errors import OttlaError, Result
 from ottla.model.ids import BrokerId
 from ottla.model.share_state import ShareState, ShareStateRead, ShareStateWrite
+from ottla.runtime.backoff import Backoff
 
 T = TypeVar("T")
 
@@ -95,7 +96,8 @@ class BrokerShareStateStore:
         self, request: GroupRequest[T], call: Callable[[BrokerId, int], Awaitable[T]]
     ) -> T:
         check_share_groups_enabled(self._metadata.image)
-        deadline, backoff_ms = Deadline(SHARE_STATE_RETRY_MS), SHARE_STATE_BACKOFF_MIN_MS
+        deadline = Deadline(SHARE_STATE_RETRY_MS)
+        backoff = Backoff(SHARE_STATE_BACKOFF_MIN_MS, SHARE_STATE_BACKOFF_MAX_MS)
         while True:
             try:
                 coordinator = await self._groups.coordinator_of(request.group_id)
@@ -103,7 +105,7 @@ class BrokerShareStateStore:
                     return await self._groups.submit(request)
                 return await call(coordinator, SHARE_STATE_ATTEMPT_TIMEOUT_MS)
             except OttlaError as error:
-                if not error.retriable or deadline.left_ms <= backoff_ms:
+                delay_ms = backoff.next_delay_ms()
+                if not error.retriable or deadline.left_ms <= delay_ms:
                     raise
-            await asyncio.sleep(backoff_ms / 1000)
-            backoff_ms = min(2 * backoff_ms, SHARE_STATE_BACKOFF_MAX_MS)
+            await asyncio.sleep(delay_ms / 1000)

@@ -38,6 +38,7 @@ from ottla.model.image import ClusterImage
 from ottla.model.jobs import MinuteCounts
 from ottla.model.limits import GROUP_STRING_BYTES_MAX
 from ottla.runtime.tasks import TaskSupervisor
+from ottla.runtime.waiting import wait_for_event
 
 SHARE_PARTITIONS_MAX: Final = 20_000
 """Pairs of share group and partition whose state one broker keeps; each takes a few kilobytes."""
@@ -211,9 +212,7 @@ class BrokerDeliveryService:
             while self._failure is None:
                 if not self._gate.is_closing:
                     self.sweep()
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(SWEEP_INTERVAL_MS / 1000):
-                        await self._sweep_now.wait()
+                await wait_for_event(self._sweep_now, SWEEP_INTERVAL_MS)
             raise self._failure
         finally:
             for partition in self.partitions():

@@ -34,6 +34,7 @@ from ottla.model.ids import NO_BROKER, BrokerId, LeaderEpoch, TopicId, TopicPart
 from ottla.model.image import ClusterImage
 from ottla.model.limits import BATCHES_REMEMBERED_PER_PRODUCER, MIB
 from ottla.record.batch import read_header
+from ottla.runtime.backoff import backoff_delay_ms
 
 RUN_BYTES_MAX: Final = 1 * MIB
 """The size of a run, unless its first batch is larger."""
@@ -161,17 +162,18 @@ class BrokerForwarder:
         return queue
 
     async def _drain(self, queue: _Queue) -> None:
-        backoff_ms = RETRY_MIN_MS
+        failures = 0
         while (leadership := self._prune(queue)) is not None:
             with suppress(TimeoutError):
                 async with asyncio.timeout(None) as attempt:
                     queue.attempt = attempt, leadership
                     queue.failure = await self._send(queue, leadership)
                     if queue.failure is not None:
-                        await asyncio.sleep(backoff_ms / 1000)
-                        backoff_ms = min(2 * backoff_ms, RETRY_MAX_MS)
+                        delay_ms = backoff_delay_ms(failures, RETRY_MIN_MS, RETRY_MAX_MS)
+                        await asyncio.sleep(delay_ms / 1000)
+                        failures += 1
                         continue
-            backoff_ms = RETRY_MIN_MS
+            failures = 0
         del self._queues[queue.name]
 
     def _prune(self, queue: _Queue) -> _Leadership | None:

@@ -68,7 +68,9 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerId
 from ottla.model.limits import BROKERS_MAX
+from ottla.runtime.backoff import backoff_delay_ms
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.waiting import wait_for_event
 
 LINK_MADE: Final = Event("quorum.link_opened")
 LINK_ENDED: Final = Event("quorum.link_closed", Severity.WARNING)
@@ -270,11 +272,8 @@ class QuorumLinks:
             self._check(theirs)
             self._check_caller(theirs.node_id)
 
-        try:
-            async with asyncio.timeout(HANDSHAKE_TIMEOUT_MS / 1000):
-                await self._identity_known.wait()
-        except TimeoutError:
-            raise BrokerNotAvailableError(f"broker {self._node_id} is starting") from None
+        if not await wait_for_event(self._identity_known, HANDSHAKE_TIMEOUT_MS):
+            raise BrokerNotAvailableError(f"broker {self._node_id} is starting")
         link = await self._begin(frames, None, check, is_incoming=True)
         await self._carry(link)
 
@@ -361,7 +360,7 @@ class QuorumLinks:
         return link is not None
 
     async def _pause(self, failures: int) -> None:
-        pause_ms = min(REDIAL_MIN_MS << min(failures, 10), REDIAL_MAX_MS)
+        pause_ms = backoff_delay_ms(failures, REDIAL_MIN_MS, REDIAL_MAX_MS)
         await asyncio.sleep(pause_ms * (1 + self._draw()) / 2000)
 
     # --- One link ---

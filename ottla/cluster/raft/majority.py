@@ -11,6 +11,7 @@ from typing import Final
 
 from ottla.cluster.raft.links import QuorumLinks
 from ottla.model.ids import BrokerId
+from ottla.runtime.waiting import wait_for_event
 
 LOST_CONFIRMED_MS: Final = 300
 """A link that breaks and is made again takes less."""
@@ -43,10 +44,7 @@ class Majority:
             if self.is_reached:
                 await self._changed.wait()
                 continue
-            try:
-                async with asyncio.timeout(LOST_CONFIRMED_MS / 1000):
-                    await self._changed.wait()
-            except TimeoutError:
+            if not await wait_for_event(self._changed, LOST_CONFIRMED_MS):
                 return
 
     def _links_changed(self, present: frozenset[BrokerId]) -> None:

@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from functools import partial
 from typing import ClassVar, Final
 
@@ -33,6 +32,7 @@ from ottla.model.limits import MIB
 from ottla.record.batch import split_batches
 from ottla.record.records import iterate_records
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.waiting import wait_for_event
 from ottla.storage.segment.damage import DamagedLogError
 from ottla.storage.segment.reader import LogRead
 
@@ -268,7 +268,5 @@ class Schedule:
         self.wake.clear()
         wait_ms = self.timetable.wait_ms(wall_ms=clock.wall_ms(), now_ms=clock.now_ms())
         if wait_ms != 0:
-            with suppress(TimeoutError):
-                timeout_s = None if wait_ms is None else min(wait_ms, CLOCK_CHECK_MS) / 1000
-                async with asyncio.timeout(timeout_s):
-                    await self.wake.wait()
+            timeout_ms = None if wait_ms is None else min(wait_ms, CLOCK_CHECK_MS)
+            await wait_for_event(self.wake, timeout_ms)

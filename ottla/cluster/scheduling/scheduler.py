@@ -7,7 +7,6 @@ partitioner a client uses. Until a client asks for the topic, it does not exist,
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
 from typing import Final
 
 from ottla.cluster.coordinator.coordinator_topic import CoordinatorTopic
@@ -28,6 +27,7 @@ from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.metadata_levels import SCHEDULING
 from ottla.model.topic_names import INTERNAL_TOPICS, SCHEDULED_RECORDS
+from ottla.runtime.waiting import wait_for_event
 
 LOAD_WAIT_MAX_MS: Final = 5_000
 """How long a request waits for a new leader to load the log. The client then retries."""
@@ -119,9 +119,7 @@ class Scheduler:
         self._follow(self._metadata.image)
         if (schedule := self.schedule) is not None:
             if not schedule.settled.is_set():
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(LOAD_WAIT_MAX_MS / 1000):
-                        await schedule.settled.wait()
+                await wait_for_event(schedule.settled, LOAD_WAIT_MAX_MS)
             if schedule.is_loaded and schedule.is_current:
                 return schedule
             if not schedule.settled.is_set():

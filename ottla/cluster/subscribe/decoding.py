@@ -17,7 +17,7 @@ from ottla.model.errors import (
     OttlaError,
 )
 from ottla.model.ids import TopicPartition
-from ottla.model.limits import BATCH_BYTES_MAX, KIB, MIB
+from ottla.model.limits import DECODED_RECORD_BYTES_MAX, KIB, MIB
 from ottla.record.batch import RecordBatch, split_batches
 from ottla.record.records import Record, iterate_records
 from ottla.runtime.memory import decompression_slots
@@ -32,8 +32,6 @@ TURN_BYTES: Final = 128 * KIB
 INLINE_DECOMPRESSED_BYTES_MAX: Final = 1 * MIB
 """A batch that expands further is decompressed on a thread, one at a time."""
 
-RECORD_BYTES_MAX: Final = BATCH_BYTES_MAX - 4 * MIB
-"""A larger record might not fit into a gRPC message."""
 
 _RECORD_OVERHEAD_BYTES: Final = 200
 _HEADER_OVERHEAD_BYTES: Final = 128
@@ -162,10 +160,10 @@ class _Decoding:
                 break
             size_bytes = size_of(record)
             if record.offset >= offset:
-                if size_bytes > RECORD_BYTES_MAX:
+                if size_bytes > DECODED_RECORD_BYTES_MAX:
                     raise MessageTooLargeError(
                         f"the record at offset {record.offset} has {size_bytes} bytes, and the "
-                        f"limit is {RECORD_BYTES_MAX}"
+                        f"limit is {DECODED_RECORD_BYTES_MAX}"
                     )
                 chunk.add(record, size_bytes)
                 room_bytes -= size_bytes
