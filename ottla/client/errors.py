@@ -115,13 +115,22 @@ class LogTruncatedError(OffsetOutOfRangeError):
     """Records that the consumer has read were truncated from the log (KIP-320).
 
     The new leader did not have them, after an unclean election or because a disk lost synced data.
-    An unknown number of offsets before ``offset`` belong to other records now, or will.
+    The offsets from ``divergent_offset`` up to the consumer's, ``offset``, belong to other records
+    now, or will. ``divergent_offset`` is ``None`` if the leader could not determine it.
     """
 
-    def __init__(self, message: str, *, topic_partition: TopicPartition, offset: int) -> None:
+    def __init__(
+        self,
+        message: str,
+        *,
+        topic_partition: TopicPartition,
+        offset: int,
+        divergent_offset: int | None = None,
+    ) -> None:
         super().__init__(message)
         self.topic_partition = topic_partition
         self.offset = offset
+        self.divergent_offset = divergent_offset
 
 
 class RebalanceListenerError(OttlaError):

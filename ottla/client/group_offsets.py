@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import islice
+from types import MappingProxyType
 from typing import Final, NamedTuple, TypeVar
 
 from ottla.client.backoff import Backoff
@@ -54,6 +55,16 @@ class ConsumerGroupMetadata(NamedTuple):
     group_id: str
     member_id: str = ""
     member_epoch: int = -1
+
+
+EpochBefore = Callable[[int], int | None]
+"""Returns the leader epoch of the record that a consumer has read before an offset, if any."""
+
+
+class MetadataWithEpochs(ConsumerGroupMetadata):
+    """Also carries a consumer's leader epochs to the producer; it stays a tuple of three."""
+
+    epochs: Mapping[TopicPartition, EpochBefore] = MappingProxyType({})
 
 
 async def commit_offsets(
@@ -105,10 +116,14 @@ async def committed_offsets(
 
 
 async def stable_offsets(
-    coordinator: GroupCoordinator, partitions: Iterable[TopicPartition] | None
+    coordinator: GroupCoordinator,
+    partitions: Iterable[TopicPartition] | None,
+    *,
+    verifies_epochs: bool = False,
 ) -> dict[TopicPartition, OffsetAndMetadata | None]:
     """Return what :func:`committed_offsets` does, after transactions that are about to change it.
 
+    With ``verifies_epochs``, the caller checks for a truncation; otherwise the coordinator does.
     Raises :exc:`UnstableOffsetCommitError` if one is still open after ``request_timeout_ms``.
     """
     committed: dict[TopicPartition, OffsetAndMetadata | None] = {}
@@ -119,7 +134,9 @@ async def stable_offsets(
         backoff = Backoff(min(UNSTABLE_BACKOFF_MS, settings.retry_backoff_ms), UNSTABLE_BACKOFF_MS)
         while True:
             try:
-                committed |= await _fetch_offsets(coordinator, piece, require_stable=True)
+                committed |= await _fetch_offsets(
+                    coordinator, piece, require_stable=True, verifies_epochs=verifies_epochs
+                )
                 break
             except UnstableOffsetCommitError:
                 if time.monotonic() >= deadline_s:
@@ -129,10 +146,16 @@ async def stable_offsets(
 
 
 async def _fetch_offsets(
-    coordinator: GroupCoordinator, partitions: Sequence[TopicPartition], *, require_stable: bool
+    coordinator: GroupCoordinator,
+    partitions: Sequence[TopicPartition],
+    *,
+    require_stable: bool,
+    verifies_epochs: bool = False,
 ) -> dict[TopicPartition, OffsetAndMetadata | None]:
     request = groups_pb2.FetchOffsetsRequest(
-        group_id=coordinator.group_id, require_stable=require_stable
+        group_id=coordinator.group_id,
+        require_stable=require_stable,
+        verifies_epochs=verifies_epochs,
     )
     for partition in partitions:
         request.partitions.add(topic=partition.topic, partition=partition.partition)
@@ -174,8 +197,9 @@ async def delete_offsets(
 
 def offsets_to_commit(
     offsets: Mapping[TopicPartition, int | OffsetAndMetadata],
+    epochs: Mapping[TopicPartition, EpochBefore] = MappingProxyType({}),
 ) -> dict[TopicPartition, OffsetAndMetadata]:
-    """Return what an application gave in one form.
+    """Return what an application gave in one form; a plain offset gets its epoch, if known.
 
     Raises :exc:`InvalidRequestError` for an offset below 0, :exc:`TypeError` for what is none.
     """
@@ -191,6 +215,8 @@ def offsets_to_commit(
                 f"offset {committed.offset} of {TopicPartition(*partition)} cannot be committed; "
                 "offsets begin at 0"
             )
+        if isinstance(value, int) and partition in epochs:
+            committed = OffsetAndMetadata(value, epochs[partition](value))
         given[TopicPartition(*partition)] = committed
     return given
 

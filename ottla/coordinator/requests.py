@@ -296,6 +296,8 @@ class FetchOffsets(GroupRequest["Sequence[CommittedOffset]"], frozen=True, kw_on
     member_epoch: int = NO_GENERATION
     require_stable: bool = False
     """Refuse partitions that an open transaction has offsets for: ``UNSTABLE_OFFSET_COMMIT``."""
+    verifies_epochs: bool = False
+    """The client detects a truncation itself, for offsets that have a leader epoch (KIP-320)."""
 
 
 class DeleteOffsets(GroupRequest["Sequence[OttlaError | None]"], frozen=True, kw_only=True):

@@ -124,6 +124,7 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
                     ]
                     or None,
                     require_stable=request.require_stable,
+                    verifies_epochs=request.verifies_epochs,
                 )
             )
             response = groups_pb2.FetchOffsetsResponse()

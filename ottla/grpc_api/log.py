@@ -5,7 +5,13 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Final, cast
 
-from ottla.cluster.api.services import FirstFrom, OffsetToFind, Services, SpecialPosition
+from ottla.cluster.api.services import (
+    EpochToFind,
+    FirstFrom,
+    OffsetToFind,
+    Services,
+    SpecialPosition,
+)
 from ottla.grpc_api import convert
 from ottla.grpc_api.admitted_calls import AdmittedContext
 from ottla.grpc_api.calls import Call, Calls
@@ -113,7 +119,25 @@ class LogServicer(log_pb2_grpc.LogServicer):
                         answer.is_upper_bound = result.is_upper_bound
                     if result.uncompacted_bytes is not None:
                         answer.uncompacted_bytes = result.uncompacted_bytes
+                    if requested.HasField("last_leader_epoch"):
+                        self._add_epoch_end(requested, answer)
             return response
+
+    def _add_epoch_end(
+        self,
+        requested: log_pb2.ListOffsetsRequest.Partition,
+        answer: log_pb2.ListOffsetsResponse.Partition,
+    ) -> None:
+        query = EpochToFind(
+            topic_partition=TopicPartition(requested.topic, requested.partition),
+            epoch=LeaderEpoch(requested.last_leader_epoch),
+            leader_epoch=_current_epoch(requested),
+        )
+        (end,) = self._services.offsets.end_offsets_of_epochs([query])
+        if isinstance(end, OttlaError):
+            answer.error.CopyFrom(to_message(end))
+        elif end is not None:
+            answer.epoch_end_offset = end.end_offset
 
     async def DeleteRecords(
         self, request: log_pb2.DeleteRecordsRequest, context: Context
@@ -209,10 +233,14 @@ def _offset_to_find(
                 f"{requested.topic}-{requested.partition}: specify a position (earliest, latest, "
                 "timestamp_ms, max_timestamp or from_offset)"
             )
-    epoch = requested.current_leader_epoch if requested.HasField("current_leader_epoch") else None
     return OffsetToFind(
         TopicPartition(requested.topic, requested.partition),
         position,
-        None if epoch is None else LeaderEpoch(epoch),
+        _current_epoch(requested),
         read_committed,
     )
+
+
+def _current_epoch(requested: log_pb2.ListOffsetsRequest.Partition) -> LeaderEpoch | None:
+    has_epoch = requested.HasField("current_leader_epoch")
+    return LeaderEpoch(requested.current_leader_epoch) if has_epoch else None

@@ -137,7 +137,7 @@ class CommitOffsetsResponse(_message.Message):
     def __init__(self, partitions: _Optional[_Iterable[_Union[CommitOffsetsResponse.Partition, _Mapping]]] = ...) -> None: ...
 
 class FetchOffsetsRequest(_message.Message):
-    __slots__ = ("group_id", "partitions", "require_stable")
+    __slots__ = ("group_id", "partitions", "require_stable", "verifies_epochs")
     class Partition(_message.Message):
         __slots__ = ("topic", "partition")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -148,10 +148,12 @@ class FetchOffsetsRequest(_message.Message):
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     REQUIRE_STABLE_FIELD_NUMBER: _ClassVar[int]
+    VERIFIES_EPOCHS_FIELD_NUMBER: _ClassVar[int]
     group_id: str
     partitions: _containers.RepeatedCompositeFieldContainer[FetchOffsetsRequest.Partition]
     require_stable: bool
-    def __init__(self, group_id: _Optional[str] = ..., partitions: _Optional[_Iterable[_Union[FetchOffsetsRequest.Partition, _Mapping]]] = ..., require_stable: _Optional[bool] = ...) -> None: ...
+    verifies_epochs: bool
+    def __init__(self, group_id: _Optional[str] = ..., partitions: _Optional[_Iterable[_Union[FetchOffsetsRequest.Partition, _Mapping]]] = ..., require_stable: _Optional[bool] = ..., verifies_epochs: _Optional[bool] = ...) -> None: ...
 
 class FetchOffsetsResponse(_message.Message):
     __slots__ = ("partitions",)

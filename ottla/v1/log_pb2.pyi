@@ -164,7 +164,7 @@ class PartitionFetched(_message.Message):
 class ListOffsetsRequest(_message.Message):
     __slots__ = ("partitions", "read_committed")
     class Partition(_message.Message):
-        __slots__ = ("topic", "partition", "earliest", "latest", "timestamp_ms", "max_timestamp", "from_offset", "current_leader_epoch", "count_until", "count_aborted", "count_exactly", "measure_bytes")
+        __slots__ = ("topic", "partition", "earliest", "latest", "timestamp_ms", "max_timestamp", "from_offset", "current_leader_epoch", "count_until", "count_aborted", "count_exactly", "measure_bytes", "last_leader_epoch")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         EARLIEST_FIELD_NUMBER: _ClassVar[int]
@@ -177,6 +177,7 @@ class ListOffsetsRequest(_message.Message):
         COUNT_ABORTED_FIELD_NUMBER: _ClassVar[int]
         COUNT_EXACTLY_FIELD_NUMBER: _ClassVar[int]
         MEASURE_BYTES_FIELD_NUMBER: _ClassVar[int]
+        LAST_LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
         topic: str
         partition: int
         earliest: bool
@@ -189,7 +190,8 @@ class ListOffsetsRequest(_message.Message):
         count_aborted: bool
         count_exactly: bool
         measure_bytes: bool
-        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., earliest: _Optional[bool] = ..., latest: _Optional[bool] = ..., timestamp_ms: _Optional[int] = ..., max_timestamp: _Optional[bool] = ..., from_offset: _Optional[int] = ..., current_leader_epoch: _Optional[int] = ..., count_until: _Optional[int] = ..., count_aborted: _Optional[bool] = ..., count_exactly: _Optional[bool] = ..., measure_bytes: _Optional[bool] = ...) -> None: ...
+        last_leader_epoch: int
+        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., earliest: _Optional[bool] = ..., latest: _Optional[bool] = ..., timestamp_ms: _Optional[int] = ..., max_timestamp: _Optional[bool] = ..., from_offset: _Optional[int] = ..., current_leader_epoch: _Optional[int] = ..., count_until: _Optional[int] = ..., count_aborted: _Optional[bool] = ..., count_exactly: _Optional[bool] = ..., measure_bytes: _Optional[bool] = ..., last_leader_epoch: _Optional[int] = ...) -> None: ...
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     READ_COMMITTED_FIELD_NUMBER: _ClassVar[int]
     partitions: _containers.RepeatedCompositeFieldContainer[ListOffsetsRequest.Partition]
@@ -199,7 +201,7 @@ class ListOffsetsRequest(_message.Message):
 class ListOffsetsResponse(_message.Message):
     __slots__ = ("partitions",)
     class Partition(_message.Message):
-        __slots__ = ("topic", "partition", "error", "offset", "timestamp_ms", "leader_epoch", "records", "is_upper_bound", "uncompacted_bytes")
+        __slots__ = ("topic", "partition", "error", "offset", "timestamp_ms", "leader_epoch", "records", "is_upper_bound", "uncompacted_bytes", "epoch_end_offset")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         ERROR_FIELD_NUMBER: _ClassVar[int]
@@ -209,6 +211,7 @@ class ListOffsetsResponse(_message.Message):
         RECORDS_FIELD_NUMBER: _ClassVar[int]
         IS_UPPER_BOUND_FIELD_NUMBER: _ClassVar[int]
         UNCOMPACTED_BYTES_FIELD_NUMBER: _ClassVar[int]
+        EPOCH_END_OFFSET_FIELD_NUMBER: _ClassVar[int]
         topic: str
         partition: int
         error: _types_pb2.Error
@@ -218,7 +221,8 @@ class ListOffsetsResponse(_message.Message):
         records: int
         is_upper_bound: bool
         uncompacted_bytes: int
-        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., offset: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., records: _Optional[int] = ..., is_upper_bound: _Optional[bool] = ..., uncompacted_bytes: _Optional[int] = ...) -> None: ...
+        epoch_end_offset: int
+        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., offset: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., records: _Optional[int] = ..., is_upper_bound: _Optional[bool] = ..., uncompacted_bytes: _Optional[int] = ..., epoch_end_offset: _Optional[int] = ...) -> None: ...
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     partitions: _containers.RepeatedCompositeFieldContainer[ListOffsetsResponse.Partition]
     def __init__(self, partitions: _Optional[_Iterable[_Union[ListOffsetsResponse.Partition, _Mapping]]] = ...) -> None: ...

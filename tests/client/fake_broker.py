@@ -587,6 +587,8 @@ class FakeLogService(log_pb2_grpc.LogServicer):
             answer.offset, answer.timestamp_ms = partition.find(
                 part, read_committed=request.read_committed
             )
+            if part.HasField("last_leader_epoch") and partition.tells_epoch_ends:
+                answer.epoch_end_offset = partition.epoch_end(part.last_leader_epoch)
             if part.HasField("count_until"):
                 offsets = range(part.from_offset, part.count_until)
                 answer.records = partition.count(offsets, with_aborted=part.count_aborted)

@@ -333,6 +333,7 @@ class _GroupsWithTransactions(GroupsServicer):
             offsets=[
                 OffsetToCommit(
                     topic_partition=TopicPartition(each.topic, each.partition),
+                    leader_epoch=each.leader_epoch if each.HasField("leader_epoch") else -1,
                     offset=Offset(each.offset),
                 )
                 for each in request.partitions

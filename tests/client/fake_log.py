@@ -57,6 +57,8 @@ class FakePartition:
     duplicates: int = 0
     """Batches that were recognised and not appended again."""
     keeps_batches: bool = True
+    tells_epoch_ends: bool = True
+    """Brokers before 0.4.0 do not."""
     replicates: bool = False
     """Whether records are committed some time after they are appended, instead of at once."""
     committed: int = 0
@@ -254,6 +256,11 @@ class FakePartition:
             if requested.max_timestamp or record.timestamp_ms >= requested.timestamp_ms:
                 return record.offset, record.timestamp_ms
         return -1, -1
+
+    def epoch_end(self, epoch: int) -> int:
+        """Return where the first later epoch starts, or the end of the log."""
+        later = (each.header for each in self.batches if each.header.partition_leader_epoch > epoch)
+        return next((header.base_offset for header in later), self.log_end_offset)
 
     def count(self, offsets: range, *, with_aborted: bool) -> int:
         """Return the number of records at ``offsets``."""

@@ -281,10 +281,13 @@ async def test_loss_of_records_that_were_read_is_a_typed_error(
         with pytest.raises(LogTruncatedError, match="web-0 has lost records") as raised:
             await take(consumer, 1)
 
-    assert raised.value.offset == 10
+    assert (raised.value.offset, raised.value.divergent_offset) == (10, 6)
 
 
-async def test_reset_policy_decides_where_to_go_on_after_a_loss(trio: FakeCluster) -> None:
+async def test_reset_policy_decides_after_a_loss_that_an_old_broker_cannot_locate(
+    trio: FakeCluster,
+) -> None:
+    trio.topics["web"][0].tells_epoch_ends = False
     async with reading(trio) as consumer:
         await at_ten(trio, consumer)
         await lose_and_replace(trio, keep=6, replace=9)

@@ -402,6 +402,20 @@ async def test_positions_are_found(broker: RunningBroker) -> None:
         assert (found.error.code, found.offset, found.timestamp_ms) == (0, *answer), question
 
 
+async def test_end_of_a_leader_epoch_is_returned_if_it_is_known(broker: RunningBroker) -> None:
+    await broker.append(batch(b"a"), batch(b"b"))
+    ask = log_pb2.ListOffsetsRequest.Partition
+    questions = [
+        ask(topic="web", earliest=True, last_leader_epoch=0),
+        ask(topic="web", partition=1, earliest=True, last_leader_epoch=9),
+    ]
+
+    response = await broker.log.ListOffsets(log_pb2.ListOffsetsRequest(partitions=questions))
+
+    known, unknown = response.partitions
+    assert (known.epoch_end_offset, unknown.HasField("epoch_end_offset")) == (2, False)
+
+
 async def test_position_of_an_unknown_partition_fails_alone(broker: RunningBroker) -> None:
     ask = log_pb2.ListOffsetsRequest.Partition
     response = await broker.log.ListOffsets(

@@ -4,7 +4,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from ottla.client import ConfigChange, ConfigResource, NewTopic, TopicPartition
+from ottla.client import ConfigChange, ConfigResource, LogTruncatedError, NewTopic, TopicPartition
 from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.model import dead_letters
 from ottla.testing.sandbox import OttlaCluster
@@ -86,6 +86,25 @@ def test_consumer_group_continues_where_the_log_was_truncated(cluster, admin):
     for group in "abcdef":
         with Consumer("events", group_id=group, bootstrap_servers=cluster.direct_grpc) as consumer:
             assert consumer.getone().value == b"first"
+
+
+def test_offsets_that_a_consumer_committed_with_epochs_are_verified(cluster, admin):
+    def member(**options):
+        return Consumer("read", group_id="g", bootstrap_servers=cluster.direct_grpc, **options)
+
+    partition = TopicPartition("read", 0)
+    admin.create_topics([NewTopic("read", 1, 2)])
+    send(cluster, "read", b"kept")
+    with losing_records(cluster, admin, "read", then_send=[b"first", b"second", b"third"]):
+        send(cluster, "read", b"lost", b"lost")
+        with member(auto_offset_reset="earliest") as consumer:
+            assert [consumer.getone().offset for _ in range(3)] == [0, 1, 2]
+
+    assert admin.group_offsets("g")[partition].offset == 1
+    with pytest.raises(LogTruncatedError), member(auto_offset_reset="none") as consumer:
+        consumer.getone()
+    with member() as consumer:
+        assert consumer.getone().value == b"first"
 
 
 def test_new_dead_letters_are_not_taken_for_discarded_ones(cluster, admin):

@@ -158,6 +158,17 @@ class Consumer(BlockingClient):
                 self._consumer.subscribe, *topics, pattern=pattern, listener=in_thread
             )
 
+    def unsubscribe(self) -> None:
+        """Stop reading, and leave the group; see :meth:`ottla.client.Consumer.unsubscribe`."""
+
+        async def leave() -> None:
+            await self._consumer.unsubscribe()
+
+        if self._thread is None and not self._is_stopped:
+            self._consumer.unsubscribe()
+        else:
+            self._call(leave)
+
     def commit(
         self, offsets: Mapping[TopicPartition, int | OffsetAndMetadata] | None = None
     ) -> None:
@@ -191,7 +202,7 @@ class Consumer(BlockingClient):
         """Return the assigned partitions."""
         return self._call_nowait(self._consumer.assignment)
 
-    def seek(self, partition: TopicPartition, offset: int) -> None:
+    def seek(self, partition: TopicPartition, offset: int | OffsetAndMetadata) -> None:
         """Move the position to ``offset``; see :meth:`ottla.client.Consumer.seek`."""
         self._call_nowait(self._consumer.seek, partition, offset)
 

@@ -15,7 +15,7 @@ Records are fetched ahead, up to ``prefetch_bytes``; see :mod:`ottla.client.cons
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Generator, Iterable, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
 from types import TracebackType
@@ -34,6 +34,8 @@ from ottla.client.errors import ClientClosedError
 from ottla.client.group_offsets import (
     Committer,
     ConsumerGroupMetadata,
+    EpochBefore,
+    MetadataWithEpochs,
     OffsetAndMetadata,
     commit_offsets,
     offsets_to_commit,
@@ -55,6 +57,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import check_topic_name
+from ottla.runtime.futures import may_go_unretrieved
 
 _ENDS_WAIT_MS: Final = 5_000
 """Longer than an election; a partition that is offline must not hold up the others for long."""
@@ -349,21 +352,42 @@ class Consumer:
             raise InvalidRequestError("specify a topic or a pattern to subscribe to")
         for topic in topics:
             check_topic_name(topic)
-        self._topics, self._pattern = tuple(dict.fromkeys(topics)), pattern
-        self._listener = listener
+        topics = tuple(dict.fromkeys(topics))
         if self._session is not None or self._is_stopped:
             self._usable()
             assert self._session is not None
-            self._session.subscribe(Subscription(self._topics, pattern), listener)
+            self._session.subscribe(Subscription(topics, pattern), listener)
+        self._topics, self._pattern, self._listener = topics, pattern, listener
+
+    def unsubscribe(self) -> Awaitable[None]:
+        """Stop reading all topics and manually assigned partitions, and stay connected.
+
+        No more records are returned. A group member then commits, calls its listener and leaves the
+        group, as in :meth:`stop`. Await the result to wait for that; :meth:`assign` requires it,
+        and :meth:`subscribe` does not.
+
+        Raises:
+            InvalidRequestError: it was called in a rebalance listener.
+            ClientClosedError: the consumer was stopped.
+        """
+        leaving = None
+        if self._session is not None or self._is_stopped:
+            self._usable()
+            assert self._session is not None
+            self._session.unsubscribe(self._topics)
+            leaving = self._session.leaving
+        self._topics, self._pattern, self._listener = (), "", None
+        return _Done() if leaving is None else may_go_unretrieved(asyncio.shield(leaving))
 
     async def commit(
         self, offsets: Mapping[TopicPartition, int | OffsetAndMetadata] | None = None
     ) -> None:
         """Commit offsets for the group; by default, for all records returned so far.
 
-        An explicit offset is that of the *next* record to read. The commit is replicated when this
-        returns. Inside a rebalance listener, the default excludes records that the application may
-        still be processing.
+        An explicit offset is that of the *next* record to read. An ``OffsetAndMetadata`` is stored
+        as it is; other offsets get the leader epoch of the record before them, if that was read.
+        The commit is replicated when this returns. Inside a rebalance listener, the default
+        excludes records that the application may still be processing.
 
         Raises:
             InvalidRequestError: the consumer has no ``group_id``, or an offset is negative.
@@ -377,12 +401,12 @@ class Consumer:
         session = self._session
         assert session is not None
         coordinator = session.coordinator_for("commit")
-        given = None if offsets is None else offsets_to_commit(offsets)
+        given = None if offsets is None else offsets_to_commit(offsets, self._epochs(offsets))
         if session.group is not None:
             await session.group.commit(given)
             return
         if given is None:
-            given = offsets_to_commit(self.positions())
+            given = offsets_to_commit(self.positions(), self._epochs())
         await commit_offsets(coordinator, given, Committer())
 
     async def committed(
@@ -412,9 +436,17 @@ class Consumer:
         self._usable()
         assert self._session is not None
         group_id = self._session.coordinator_for("commit").group_id
-        if self._session.group is None:
-            return ConsumerGroupMetadata(group_id)
-        return self._session.group.metadata()
+        group = self._session.group
+        metadata = MetadataWithEpochs(
+            *(group.metadata() if group else ConsumerGroupMetadata(group_id))
+        )
+        metadata.epochs = self._epochs()
+        return metadata
+
+    def _epochs(self, only: object = None) -> dict[TopicPartition, EpochBefore]:
+        readers = self._usable().readers
+        partitions = readers.keys() & only.keys() if isinstance(only, Mapping) else readers
+        return {each: readers[each].epochs.copy().before for each in partitions}
 
     async def lag(self) -> dict[TopicPartition, int]:
         """Return how many offsets each assigned partition's position is behind its end.
@@ -432,7 +464,7 @@ class Consumer:
         """Read exactly these partitions. Those that were already assigned keep their positions.
 
         Raises:
-            InvalidRequestError: the consumer was created with topics, or a partition is negative.
+            InvalidRequestError: the consumer is subscribed to topics, or a partition is negative.
             InvalidTopicError: a topic name is invalid.
         """
         fetcher = self._usable()
@@ -440,13 +472,17 @@ class Consumer:
         if self._topics or self._pattern:
             raise InvalidRequestError(
                 f"this consumer is subscribed to {', '.join(self._topics) or self._pattern}; to "
-                "assign partitions, create a consumer without topics"
+                "assign partitions, call unsubscribe() first, or create a consumer without topics"
+            )
+        assert self._session is not None
+        if self._session.leaving is not None:
+            raise InvalidRequestError(
+                "this consumer is still leaving its group; await unsubscribe() before assign()"
             )
         for partition in wanted:
             check_topic_name(partition.topic)
             if partition.partition < 0:
                 raise InvalidRequestError(f"{partition} does not exist; partitions begin at 0")
-        assert self._session is not None
         self._session.allow_creation(partition.topic for partition in wanted)
         self._session.metadata.want(partition.topic for partition in wanted)
         gone = set(fetcher.readers) - set(wanted)
@@ -461,21 +497,23 @@ class Consumer:
         """Return the assigned partitions."""
         return set(self._usable().readers)
 
-    def seek(self, partition: TopicPartition, offset: int) -> None:
+    def seek(self, partition: TopicPartition, offset: int | OffsetAndMetadata) -> None:
         """Move the position to ``offset``, and discard prefetched records.
 
-        The offset is validated only when it is fetched; see ``auto_offset_reset``.
+        The offset is validated only when it is fetched; see ``auto_offset_reset``. With the
+        leader epoch of an ``OffsetAndMetadata``, a truncation of the log below it is detected.
 
         Raises :exc:`InvalidRequestError` if the partition is not assigned or the offset is
         negative.
         """
         reader = self._reader(partition)
+        offset, epoch = offset[:2] if isinstance(offset, OffsetAndMetadata) else (offset, None)
         if offset < 0:
             raise InvalidRequestError(
                 f"offset {offset} of {partition} is invalid; offsets begin at 0 (see "
                 "seek_to_beginning and seek_to_end)"
             )
-        self._usable().seek(reader, offset)
+        self._usable().seek(reader, offset, epoch)
         self.delivered_records.drop((reader.topic_partition,))
 
     def positions(self) -> dict[TopicPartition, int]:
@@ -511,7 +549,12 @@ class Consumer:
         """
         fetcher = self._usable()
         readers = [self._reader(partition) for partition in partitions or fetcher.readers]
-        committed = await self.committed([reader.topic_partition for reader in readers])
+        assert self._session is not None
+        committed = await stable_offsets(
+            self._session.coordinator_for("fetch committed offsets"),
+            [reader.topic_partition for reader in readers],
+            verifies_epochs=True,
+        )
         found: dict[TopicPartition, int | None] = {}
         for reader in readers:
             partition = reader.topic_partition
@@ -519,7 +562,7 @@ class Consumer:
                 continue  # the group has given it to another member meanwhile
             begin = committed.get(partition)
             found[partition] = None if begin is None else begin.offset
-            fetcher.seek(reader, found[partition])
+            fetcher.seek(reader, found[partition], None if begin is None else begin.leader_epoch)
             self.delivered_records.drop((partition,))
         return found
 
@@ -680,6 +723,13 @@ class Consumer:
         assert self._session is not None
         found = await self._session.lookup.find(questions)
         return {partition: answer.offset for partition, answer in found.items()}
+
+
+class _Done:
+    """An awaitable that is complete, and needs no event loop."""
+
+    def __await__(self) -> Generator[None, None, None]:
+        yield from ()
 
 
 _A_WHILE_MS = 60_000

@@ -45,6 +45,10 @@ class DeliveredRecords:
         if self._is_awaited:
             self._polled.set()
 
+    def settled(self) -> None:
+        """The application is done with all it has."""
+        self.polled()
+
     def one(self, record: ConsumerRecord) -> None:
         """Hand out one record."""
         self._handed_at_s = time.monotonic()

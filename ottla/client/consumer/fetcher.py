@@ -8,7 +8,7 @@ belongs. It is called whenever the partition's state changes, and leaves the par
       (:mod:`ottla.client.consumer.read_replicas`);
     * waiting for a leader, until new metadata arrives; or backing off, until a timer fires or a
       newer leader replaces the one that failed;
-    * being looked up: it has no position yet, or the one it had is out of range;
+    * being looked up: it has no position yet, or its position is out of range or unverified;
     * paused, or blocked by an error until the application seeks elsewhere.
 
 An authentication or authorization error does not block a partition: it backs off, and the
@@ -198,15 +198,20 @@ class Fetcher:
         self._detach(reader)
 
     def seek(
-        self, reader: PartitionReader, offset: int | None, *, begin: int | None = None
+        self,
+        reader: PartitionReader,
+        offset: int | None,
+        epoch: int | None = None,
+        *,
+        begin: int | None = None,
     ) -> None:
-        """Read on at ``offset``, or wherever a look-up finds (``None``)."""
+        """Read on at ``offset`` of leader ``epoch``, or wherever a look-up finds (``None``)."""
         self.positions.forget(reader)
         self._blocked.discard(reader)
         self._disk_failures.pop(reader, None)
         self.refusals.clear(reader.topic_partition)
         self._detach(reader)
-        reader.seek(offset)
+        reader.seek(offset, epoch)
         if offset is None:
             self.positions.find(reader, begin=begin)
         else:
@@ -350,6 +355,10 @@ class Fetcher:
         if leader is None:
             self._detach(reader)
             self._wait_for_leader(reader)
+            return
+        if self.positions.must_verify(reader):
+            self._detach(reader)
+            self.positions.find(reader)
             return
         follower = self._replicas.follower(
             reader.topic_partition, self._metadata.snapshot, self._now_ms()

@@ -208,6 +208,8 @@ class GroupSession:
             await self._listening.stop()
             await self._commits.settled()
             await self._leave()
+            self._fetcher.refusals.clear(_HEARTBEATS)
+            self._fetcher.refusals.clear(_OFFSETS)
 
     async def _end(self, owned: Sequence[TopicPartition]) -> None:
         """Give everything up."""
@@ -426,7 +428,8 @@ class GroupSession:
             self._fetcher.withhold(self._fetcher.readers[partition])
         for partition, offset in self._handed.drop(partitions).items():
             # The application has not seen these, and others have to begin with them.
-            self._fetcher.seek(self._fetcher.readers[partition], offset)
+            reader = self._fetcher.readers[partition]
+            self._fetcher.seek(reader, offset, reader.epochs.before(offset))
         await self._handed.settle(partitions)
         if self._settings.enable_auto_commit:
             # A topic that was created again under the same name has nothing to do with what we have
@@ -472,7 +475,7 @@ class GroupSession:
             readers.append(reader)
             begin = committed.get(partition)
             if begin is not None:
-                self._fetcher.seek(reader, begin.offset)
+                self._fetcher.seek(reader, begin.offset, begin.leader_epoch)
                 self._commits.begin(partition, begin.offset)
         self._speak.set()
         await self._listening.assigned(taken)
@@ -484,7 +487,7 @@ class GroupSession:
     ) -> dict[TopicPartition, OffsetAndMetadata | None]:
         while True:
             try:
-                return await stable_offsets(self._coordinator, partitions)
+                return await stable_offsets(self._coordinator, partitions, verifies_epochs=True)
             except OttlaError as error:
                 if not error.retriable:
                     raise

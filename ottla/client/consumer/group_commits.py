@@ -207,7 +207,7 @@ class GroupCommits:
             # By hand, the application may have committed what it has in hand: that holds, unless
             # it sought back since.
             if offset > committed or reader.position < committed:
-                offsets[partition] = OffsetAndMetadata(offset)
+                offsets[partition] = OffsetAndMetadata(offset, reader.epochs.before(offset))
         return offsets
 
     def _has_advanced(

@@ -4,8 +4,12 @@
 first remaining record, so that existing records are not skipped, unless the policy is ``none``.
 
 A position that a broker reports as out of range is checked again before it is reset, because the
-error may refer to a fetch that was in flight when the application called ``seek``. After
-:exc:`~ottla.client.errors.LogTruncatedError`, the position is reset at once.
+error may refer to a fetch that was in flight when the application called ``seek``.
+
+If a position has an earlier leader epoch than the leader, the leader is asked where that epoch
+ended (KIP-320). If that is below the position, the log was truncated: reading continues there, so
+that the records that replaced the lost ones are not skipped. The policy ``none`` raises
+:exc:`~ottla.client.errors.LogTruncatedError` instead. If that end is unknown, the policy applies.
 """
 
 from __future__ import annotations
@@ -20,7 +24,7 @@ from ottla.client.backoff import Backoff
 from ottla.client.consumer.partition_reader import PartitionReader
 from ottla.client.errors import ACCESS_REFUSALS, LogTruncatedError, NoOffsetError
 from ottla.client.metadata import MetadataCache, patience_ms
-from ottla.client.offset_lookup import EARLIEST, LATEST, OffsetFound, OffsetLookup
+from ottla.client.offset_lookup import EARLIEST, LATEST, EndOfEpoch, OffsetFound, OffsetLookup
 from ottla.client.settings import ConsumerSettings
 from ottla.model.errors import OffsetOutOfRangeError, OttlaError
 from ottla.model.ids import TopicPartition
@@ -29,6 +33,9 @@ _log = logging.getLogger(__name__)
 
 OFFSET_RESET: Final = "offset_reset"
 """Log event, with partition and offsets: a position was out of range, and was chosen again."""
+
+LOOKUP_TIMEOUT_MS: Final = 2_000
+"""For a first attempt, in which a leader that hangs delays all partitions. Retries wait longer."""
 
 
 class PositionFinder:
@@ -98,13 +105,25 @@ class PositionFinder:
         """Whether ``reader`` is being looked up."""
         return reader.topic_partition in self._pending
 
+    def must_verify(self, reader: PartitionReader) -> bool:
+        """Whether ``reader`` may not be fetched before its leader has confirmed the position."""
+        return reader.given_epoch is not None and self._epoch_question(reader) is not None
+
+    def _epoch_question(self, reader: PartitionReader) -> EndOfEpoch | None:
+        epoch = reader.last_epoch if reader.given_epoch is None else reader.given_epoch
+        leader = self._metadata.snapshot.leader_of(reader.topic_partition)
+        if epoch is None or leader is None or not 0 <= epoch < leader.leader_epoch:
+            return None
+        return EndOfEpoch(epoch, leader.leader_epoch)
+
     async def run(self) -> None:
         """Look up what is asked for, until cancelled."""
         backoff = Backoff(self._settings.retry_backoff_ms, self._settings.retry_backoff_max_ms)
         while True:
             await self._requested.wait()
             self._requested.clear()
-            await self._find_pending()
+            patience = LOOKUP_TIMEOUT_MS * (backoff.failures + 1)
+            await self._find_pending(min(patience, self._settings.request_timeout_ms))
             if not self._pending:
                 backoff.succeeded()
                 continue
@@ -112,28 +131,64 @@ class PositionFinder:
             self._metadata.request_refresh()
             await asyncio.sleep(backoff.next_delay_ms() / 1000)
 
-    async def _find_pending(self) -> None:
+    async def _find_pending(self, timeout_ms: int) -> None:
         """Settle what can be settled now; the rest stays pending."""
         readers = dict(self._pending)
-        timeout_ms = self._settings.request_timeout_ms
         earliest, failures = await self._lookup.call_once(
-            dict.fromkeys(readers, EARLIEST), timeout_ms=timeout_ms
+            {each: EARLIEST for each, reader in readers.items() if not self.must_verify(reader)},
+            timeout_ms=timeout_ms,
         )
         latest, more_failures = await self._lookup.call_once(
             dict.fromkeys(earliest, LATEST), timeout_ms=timeout_ms
         )
+        failures |= more_failures
+        questions = {
+            partition: question
+            for partition, reader in readers.items()
+            if partition not in failures and (question := self._epoch_question(reader))
+        }
+        ends, more_failures = await self._lookup.call_once(questions, timeout_ms=timeout_ms)
+        failures |= more_failures
         for partition, reader in readers.items():
             if self._pending.get(partition) is not reader:
                 continue
-            if partition in latest:
-                self._settle(reader, earliest[partition], latest[partition])
-                continue
-            error = failures.get(partition) or more_failures[partition]
-            if isinstance(error, ACCESS_REFUSALS):
-                self._refused(partition, error)
-            elif self._is_hopeless(partition, error):
-                reader.block(error)
+            question = questions.get(partition)
+            if partition in failures:
+                self._failed(reader, failures[partition])
+            elif question != self._epoch_question(reader):
+                continue  # the position or the leader has changed meanwhile
+            elif question and self._verify(reader, question, ends[partition].offset):
                 self._done(reader)
+            elif partition in latest:
+                self._settle(reader, earliest[partition], latest[partition])
+
+    def _failed(self, reader: PartitionReader, error: OttlaError) -> None:
+        if isinstance(error, ACCESS_REFUSALS):
+            self._refused(reader.topic_partition, error)
+        elif self._is_hopeless(reader.topic_partition, error):
+            reader.block(error)
+            self._done(reader)
+
+    def _verify(self, reader: PartitionReader, question: EndOfEpoch, end_offset: int) -> bool:
+        """Compare the position with the end of its epoch; return whether that settles it."""
+        partition, offset = reader.topic_partition, reader.fetch_offset
+        assert offset is not None, "only a position has an epoch"
+        if 0 <= end_offset < offset:
+            lost = LogTruncatedError(
+                f"{partition} has lost records: the log was truncated to offset {end_offset}, and "
+                f"the position is {offset}; seek to {end_offset} to read the records that follow",
+                topic_partition=partition,
+                offset=offset,
+                divergent_offset=end_offset,
+            )
+            if self._settings.auto_offset_reset == "none":
+                reader.block(lost)
+                return True
+            _jump(reader, end_offset, lost)
+        elif reader.given_epoch is None:
+            return False
+        reader.given_epoch = question.current_epoch
+        return True
 
     def _is_hopeless(self, partition: TopicPartition, error: OttlaError) -> bool:
         """Whether to raise in the application instead of trying again."""
@@ -169,16 +224,7 @@ class PositionFinder:
         if offset is None:
             reader.seek(chosen)
         else:
-            _log.warning(
-                OFFSET_RESET,
-                extra={
-                    "partition": str(reader.topic_partition),
-                    "from": offset,
-                    "to": chosen,
-                    "reason": str(lost or _nowhere_to_go(reader, earliest.offset, latest.offset)),
-                },
-            )
-            reader.jump(chosen)
+            _jump(reader, chosen, lost or _nowhere_to_go(reader, earliest.offset, latest.offset))
         self._done(reader)
 
     def _is_unproven(self, reader: PartitionReader) -> bool:
@@ -187,6 +233,19 @@ class PositionFinder:
     def _done(self, reader: PartitionReader) -> None:
         self.forget(reader)
         self._found(reader)
+
+
+def _jump(reader: PartitionReader, offset: int, reason: OttlaError) -> None:
+    _log.warning(
+        OFFSET_RESET,
+        extra={
+            "partition": str(reader.topic_partition),
+            "from": reader.fetch_offset,
+            "to": offset,
+            "reason": str(reason),
+        },
+    )
+    reader.jump(offset)
 
 
 def _nowhere_to_go(reader: PartitionReader, earliest: int, latest: int) -> OttlaError:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Iterable
 
 from ottla.client.connections import Connections
@@ -9,7 +10,7 @@ from ottla.client.consumer.delivered import DeliveredRecords
 from ottla.client.consumer.fetcher import Fetcher
 from ottla.client.consumer.group import GroupSession
 from ottla.client.consumer.group_member import Subscription
-from ottla.client.consumer.rebalance_listener import RebalanceListener
+from ottla.client.consumer.rebalance_listener import RebalanceListener, is_listening
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.client.consumer.traced_fetcher import TracedFetcher
 from ottla.client.consumer.undecodable import UndecodableRecords
@@ -18,8 +19,9 @@ from ottla.client.errors import ClientClosedError
 from ottla.client.metadata import MetadataCache
 from ottla.client.offset_lookup import EARLIEST, OffsetLookup
 from ottla.client.settings import ConsumerSettings
-from ottla.model.errors import InvalidRequestError
+from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import TopicPartition
+from ottla.runtime.futures import may_go_unretrieved
 
 
 class ConsumerSession:
@@ -51,6 +53,10 @@ class ConsumerSession:
         parts = (self._connections, self.metadata, settings, self.lookup)
         self.fetcher = Fetcher(*parts) if received is None else TracedFetcher(*parts, received)
         self.group: GroupSession | None = None
+        self.leaving: asyncio.Task[None] | None = None
+        """Leaves the group after :meth:`unsubscribe`."""
+        self._next: tuple[Subscription, RebalanceListener | None] | None = None
+        """The subscription to join with when the group has been left."""
         self._undecodable = UndecodableRecords(settings)
         self._coordinator = (
             None
@@ -85,9 +91,12 @@ class ConsumerSession:
 
         Raises :exc:`InvalidRequestError` if partitions were assigned.
         """
+        if self.leaving is not None:
+            self._next = subscription, listener
+            return
         if self.group is None and self.fetcher.readers:
             raise InvalidRequestError(
-                "this consumer has manually assigned partitions; assign an empty list before "
+                "this consumer has manually assigned partitions; call unsubscribe() before "
                 "subscribing, or create another consumer"
             )
         self.allow_creation(subscription.topics)
@@ -97,6 +106,44 @@ class ConsumerSession:
         else:
             group = self._join(subscription, listener)
             group.start_in_background()
+
+    def unsubscribe(self, topics: Iterable[str]) -> None:
+        """Stop reading at once, and start to leave the group; ``topics`` were subscribed to."""
+        if is_listening.get():
+            raise InvalidRequestError(
+                "unsubscribe() cannot be called in a rebalance listener, because it waits for the "
+                "listener; call it after the listener has returned"
+            )
+        self._topics, self._next = (), None
+        if self.group is None:
+            self._drop_partitions(topics)
+        elif self.leaving is None:
+            self._handed.pause(self.fetcher.readers)
+            self._handed.settled()
+            for reader in self.fetcher.readers.values():
+                self.fetcher.withhold(reader)
+            leave = self._leave(self.group, topics)
+            self.leaving = may_go_unretrieved(asyncio.create_task(leave, name="ottla-unsubscribe"))
+
+    async def _leave(self, group: GroupSession, topics: Iterable[str]) -> None:
+        try:
+            await group.stop(is_settled=False)
+        except OttlaError as error:
+            self.fetcher.fail(error)
+            raise
+        finally:
+            self.group = self.leaving = None
+            self._drop_partitions(topics)
+        if self._next is not None:
+            (subscription, listener), self._next = self._next, None
+            self.subscribe(subscription, listener)
+
+    def _drop_partitions(self, topics: Iterable[str]) -> None:
+        partitions = list(self.fetcher.readers)
+        for partition in partitions:
+            self.fetcher.remove(partition)
+        self._handed.gone(partitions)
+        self.metadata.forget({*topics, *(each.topic for each in partitions)})
 
     def allow_creation(self, topics: Iterable[str]) -> None:
         """Let brokers create topics that the application has just named, if the settings allow it.
@@ -133,6 +180,9 @@ class ConsumerSession:
         Raises what a rebalance listener raises, at the end.
         """
         try:
+            if self.leaving is not None:
+                self._next = None
+                await self.leaving
             if self.group is not None:
                 await self.group.stop(is_settled=is_settled)
         finally:

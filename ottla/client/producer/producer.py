@@ -385,7 +385,8 @@ class Producer:
 
         An offset is that of the *next* record to read. For a group member, pass
         :meth:`consumer.group_metadata() <ottla.client.Consumer.group_metadata>` instead of the
-        group id, so that a member that has lost its partitions cannot commit.
+        group id, so that a member that has lost its partitions cannot commit, and the offsets get
+        the leader epochs of the records that it had read by then.
 
         Raises:
             TransactionAbortableError: the offsets were rejected. Abort the transaction.

@@ -30,6 +30,7 @@ from ottla.client.errors import TransactionAbortedError
 from ottla.client.group_offsets import (
     Committer,
     ConsumerGroupMetadata,
+    MetadataWithEpochs,
     OffsetAndMetadata,
     commit_offsets,
     offsets_to_commit,
@@ -179,7 +180,8 @@ class TransactionManager:
         group: str | ConsumerGroupMetadata,
     ) -> None:
         """Commit for a group; see :meth:`ottla.client.Producer.send_offsets_to_transaction`."""
-        given = offsets_to_commit(offsets)
+        epochs = group.epochs if isinstance(group, MetadataWithEpochs) else {}
+        given = offsets_to_commit(offsets, epochs)
         consumer = ConsumerGroupMetadata(group) if isinstance(group, str) else group
         if not isinstance(consumer, ConsumerGroupMetadata) or not consumer.group_id:
             raise InvalidRequestError(

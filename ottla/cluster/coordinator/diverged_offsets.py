@@ -1,8 +1,8 @@
 """Takes committed offsets back to where an unclean election truncated their log.
 
-Otherwise a group would skip the records that have got the offsets of lost ones. A client that
-commits a leader epoch detects that itself (KIP-320). For any other commit, the coordinator stores
-the partition's leader epoch, and asks the leader when the offset is fetched after such an election.
+Otherwise a group would skip the records that have got the offsets of lost ones. For a commit
+without a leader epoch, the coordinator stores the partition's. It asks the leader when an offset is
+fetched after such an election, unless the commit has an epoch and the client verifies it (KIP-320).
 The stored offset stays as it is, until the group's next commit.
 """
 
@@ -20,6 +20,14 @@ from ottla.model.ids import BrokerId, Offset
 from ottla.model.image import ClusterImage
 from ottla.model.limits import GROUP_LAG_SERIES_MAX
 from ottla.model.replacing import replace
+
+
+def with_log_epochs(committed: Sequence[CommittedOffset]) -> list[CommittedOffset]:
+    """Return the offsets so that :func:`rewound` also verifies those with a leader epoch."""
+    return [
+        replace(each, log_epoch=each.leader_epoch) if each.leader_epoch >= 0 else each
+        for each in committed
+    ]
 
 
 async def rewound(

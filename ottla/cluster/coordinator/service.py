@@ -15,7 +15,7 @@ from contextlib import suppress
 from typing import TypeVar, cast
 
 from ottla.cluster.coordinator.coordinator_topic import CoordinatorTopic
-from ottla.cluster.coordinator.diverged_offsets import rewound
+from ottla.cluster.coordinator.diverged_offsets import rewound, with_log_epochs
 from ottla.cluster.coordinator.find_coordinator import find_coordinator
 from ottla.cluster.coordinator.group_partitions import group_partition
 from ottla.cluster.coordinator.group_shard import HostedGroups
@@ -101,6 +101,8 @@ class BrokerGroupsService:
                 return cast("T", None)
             case FetchOffsets() if self._measure is not None:
                 committed = await self._shard(request.group_id).submit(request)
+                if not request.verifies_epochs:
+                    committed = with_log_epochs(committed)
                 image, stable = self._metadata.image, request.require_stable
                 return cast("T", await rewound(committed, image, self._measure, is_strict=stable))
             case DescribeShareOffsets() if self._measure is not None:

@@ -111,6 +111,7 @@ class OffsetFetchHandler:
                     group_id=request.group_id,
                     partitions=_partitions(request.topics),
                     require_stable=request.require_stable,
+                    verifies_epochs=True,
                 )
             )
         except OttlaError as error:
@@ -197,6 +198,7 @@ def _fetch(
         member_id=requested.member_id,
         member_epoch=requested.member_epoch,
         require_stable=require_stable,
+        verifies_epochs=True,
     )
 
 

@@ -254,7 +254,7 @@ def test_blocking_member_commits_by_hand_where_the_application_is() -> None:
                 consumer.getone()
             consumer.commit()
 
-            assert consumer.committed() == {WEB_0: OffsetAndMetadata(4)}
+            assert consumer.committed() == {WEB_0: OffsetAndMetadata(4, 0)}
             assert consumer.positions() == {WEB_0: 4}
 
 

@@ -303,7 +303,7 @@ async def test_record_that_came_after_the_commit_was_asked_for_is_not_in_it(
         await take(consumer, 3)
         await asyncio.gather(*requested)
 
-        assert await consumer.committed() == {WEB_0: OffsetAndMetadata(3)}
+        assert await consumer.committed() == {WEB_0: OffsetAndMetadata(3, 0)}
 
 
 # --- While partitions go --------------------------------------------------------------------------

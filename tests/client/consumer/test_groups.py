@@ -242,7 +242,7 @@ async def test_commit_by_hand_commits_everything_handed_out(cluster: FakeCluster
         await take(consumer, 5)
         await consumer.commit()
 
-        assert await consumer.committed() == {WEB_0: OffsetAndMetadata(5)}
+        assert await consumer.committed() == {WEB_0: OffsetAndMetadata(5, 0)}
 
 
 async def test_what_is_said_with_an_offset_comes_back(cluster: FakeCluster) -> None:

@@ -4,7 +4,7 @@ from uuid import UUID
 
 import pytest
 
-from ottla.cluster.coordinator.diverged_offsets import rewound
+from ottla.cluster.coordinator.diverged_offsets import rewound, with_log_epochs
 from ottla.cluster.partitions.lag_meter import Lag
 from ottla.coordinator.records import StoredOffset, offset_record, read_offset
 from ottla.coordinator.requests import CommittedOffset
@@ -42,6 +42,17 @@ async def fetched(log_epoch, measure, *, is_strict=True):
 @pytest.mark.parametrize(("log_epoch", "offset"), [(3, 7), (4, 9), (-1, 9)])
 async def test_only_an_offset_from_before_the_election_is_taken_back(log_epoch, offset):
     assert (await fetched(log_epoch, truncated_at_7)).offset == offset
+
+
+async def test_leader_epoch_is_verified_for_a_client_that_does_not_verify_it():
+    committed = [CommittedOffset(topic_partition=WEB, offset=9, leader_epoch=3)]
+
+    found = [
+        await rewound(each, IMAGE, truncated_at_7, is_strict=True)
+        for each in (committed, with_log_epochs(committed))
+    ]
+
+    assert [each.offset for (each,) in found] == [9, 7]
 
 
 async def test_offset_that_cannot_be_verified_is_unstable_for_consumers_only():
