@@ -109,6 +109,7 @@ def test_stuck_reassignment_is_shown_cancelled_and_continued(user, cluster):
     eventually(lambda: partition(cluster).replicas == (0,))
     drained = user.follow("cli/cluster/rebalance.py", "cluster drain", drain, "--yes")
 
+    assert "ottla cluster undrain 0" in drain
     assert 0 not in partition(cluster).replicas
     assert "it is still a voter" in drained
     user.run("cluster", "undrain", "0")
@@ -132,11 +133,11 @@ def test_interrupted_change_of_the_replication_factor_is_continued(user, cluster
     assert len(partition(cluster).in_sync_replicas) == 3
 
 
-def test_broker_that_cannot_be_drained_is_undrained(user, cluster):
-    place(user, 0, 1, 2, SPARE)
-    stuck = user.run("cluster", "drain", SPARE, "--yes", status=1)
+def test_drained_broker_is_undrained(user, cluster):
+    place(user, 0, SPARE)
+    drained = user.run("cluster", "drain", SPARE, "--yes")
 
-    undrained = user.follow("cli/cluster/rebalance.py", "cluster undrain", stuck)
+    undrained = user.follow("cli/cluster/rebalance.py", "cluster undrain", drained)
     user.follow("cli/cluster/rebalance.py", "cluster rebalance", undrained, "--yes")
 
     assert "draining" not in user.run("cluster", "status")

@@ -181,6 +181,27 @@ def test_command_makes_the_moves_itself_below_the_level_of_move_goals(capsys):
         assert served.do(lambda cluster: ("draining", 1, True) in cluster.changes)
 
 
+def test_drain_that_can_move_nothing_fails_and_changes_nothing(capsys):
+    with ServedCluster() as served:
+        served.do(put_everything_on_broker_1)
+
+        status = run(["--bootstrap", served.bootstrap, "cluster", "drain", "1", "--yes", "--json"])
+
+        printed = capsys.readouterr()
+        assert (status, served.do(lambda cluster: cluster.changes)) == (1, [])
+        assert json.loads(printed.out.splitlines()[1]) == {"moved": [], "not_moved": []}
+        assert "nothing was changed" in printed.err
+
+
+def test_empty_broker_stays_draining_so_that_it_can_be_removed(capsys):
+    with ServedCluster(brokers=2) as served:
+        served.do(put_everything_on_broker_1)
+
+        done(served, capsys, "cluster", "drain", "2", "--yes")
+
+        assert served.do(lambda cluster: ("draining", 2, True) in cluster.changes)
+
+
 def put_everything_on_broker_1(cluster):
     for partitions in cluster.topics.values():
         for partition in partitions:

@@ -153,7 +153,8 @@ def drain(
     """Move all replicas off a broker.
 
     Like rebalance, it shows the plan first and can be interrupted. The broker gets no new replicas,
-    even after a restart, until you run 'ottla cluster undrain'.
+    even after a restart, until you run 'ottla cluster undrain'. If it has replicas and none of them
+    can move, the command fails and changes nothing.
     """
     from ottla.cli.cluster import rebalance as cluster_moving  # noqa: PLC0415 -- brings gRPC along
 

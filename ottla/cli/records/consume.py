@@ -153,6 +153,7 @@ def consume(
     With --from-beginning, --offset or --from-timestamp, the command stops at the current end of the
     topic, unless you add --follow. Without them, it prints new records until Ctrl-C. Records are in
     order within a partition, but not across partitions. Records with a schema are printed as JSON.
+    If some partitions stay unavailable for 30 s, it prints the others, and exits with status 1.
 
     With --group, it resumes at the committed offsets and runs until Ctrl-C or --max;
     --from-beginning applies to partitions without a commit. It commits each partition up to the

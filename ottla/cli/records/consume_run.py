@@ -2,6 +2,10 @@
 
 The end is each partition's high watermark when the command started, so that it ends even if
 producers write faster than it reads. Partitions that have reached it are paused.
+
+A partition whose leader is unavailable starts later, so that it does not hold up the others. If it
+has not started in time, the command fails after it has printed the rest. Once a partition has
+started, or when following, the command waits for as long as it takes, and reports that it waits.
 """
 
 from __future__ import annotations
@@ -9,6 +13,7 @@ from __future__ import annotations
 import asyncio
 import select
 import sys
+import time
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field
@@ -23,6 +28,7 @@ from ottla.cli.output import say, write_output
 from ottla.cli.records.decoding import Decoding
 from ottla.cli.records.format import Decodings, Writer
 from ottla.cli.records.printed import PrintedRecords
+from ottla.cli.records.unavailable import UnavailablePartitions
 from ottla.cli.status_line import Progress
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import CHANGE_RETRY_S, Logs
@@ -47,6 +53,17 @@ WAIT_FOR_END_MS: Final = 50
 """Likewise, if the end may be reached without any: the marker of a transaction is the last thing in
 most partitions that have transactions."""
 
+RETRY_S: Final = 0.25
+"""Between requests for partitions that have not started."""
+
+IDLE_S: Final = 5.0
+"""Between requests that show whether the other partitions are still available."""
+
+FIRST_TIMEOUT_MS: Final = 2_000
+"""For the first request, in which a leader that hangs delays all partitions."""
+
+TIMEOUT_MS: Final = 10_000
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reading:
@@ -70,6 +87,8 @@ class Reading:
     """Read as a member of it, from where it has committed on; ``start`` counts where it has not."""
     wanted: RecordFilter = field(default_factory=RecordFilter)
     """Only matching records are printed."""
+    start_within_s: float = 30.0
+    """How long to wait for a partition's first response: longer than a fail-over takes."""
 
 
 def run_reading(reading: Reading, connection: Connection) -> int:
@@ -84,6 +103,9 @@ class _Reader:
         self._progress = Progress("read")
         self._ends: dict[TopicPartition, int] = {}
         """End offsets of the partitions that are still being read; empty when following."""
+        self._unstarted: set[TopicPartition] = set()
+        self._unavailable = UnavailablePartitions()
+        self._watching: asyncio.Task[None] | None = None
         self._printed = PrintedRecords(_is_reader_gone)
         self._looks_for_aborts = not reading.committed
 
@@ -116,15 +138,51 @@ class _Reader:
             if reading.partition is not None:
                 await _check_partition(consumer, reading.topic, reading.partition)
                 consumer.assign([TopicPartition(reading.topic, reading.partition)])
-            await self._go_to_start(consumer, connection)
+            self._unstarted = consumer.assignment()
+            if not isinstance(reading.start, End):
+                consumer.pause(*self._unstarted)
+            await self._start_available(consumer, connection, FIRST_TIMEOUT_MS)
             if isinstance(reading.start, End) and sys.stderr.isatty():
                 say(
                     "Waiting for new records; press Ctrl-C to exit. (--from-beginning prints "
                     "existing records.)"
                 )
-            with nullcontext() if sys.stdout.isatty() else self._progress:
-                await self._copy(consumer)
+            self._watching = asyncio.create_task(self._watch(consumer, connection))
+            try:
+                with nullcontext() if sys.stdout.isatty() else self._progress:
+                    await self._copy(consumer)
+            finally:
+                self._watching.cancel()
+                await asyncio.gather(self._watching, return_exceptions=True)
         return 0
+
+    async def _watch(self, consumer: Consumer, connection: Connection) -> None:
+        """Start partitions as they become available. Ends only by raising."""
+        deadline_s = time.monotonic() + self._reading.start_within_s
+        while True:
+            await asyncio.sleep(RETRY_S if self._unstarted else IDLE_S)
+            await self._start_available(consumer, connection, TIMEOUT_MS)
+            is_last = self._unstarted and not self._ends and not self._reading.follow
+            if is_last and time.monotonic() >= deadline_s:
+                raise CommandError(
+                    f"the output is incomplete: {len(self._unstarted):,} of "
+                    f"{counted(len(consumer.assignment()), 'partition')} could not be read: "
+                    f"{self._unavailable.text(self._unstarted)}; start the brokers that are down"
+                )
+
+    async def _start_available(
+        self, consumer: Consumer, connection: Connection, timeout_ms: int
+    ) -> None:
+        asked_at_s = time.monotonic()
+        wanted = consumer.assignment() if self._reading.follow else {*self._unstarted, *self._ends}
+        ends, errors = await consumer._try_end_offsets(wanted, timeout_ms=timeout_ms)  # noqa: SLF001
+        for error in errors.values():
+            if not error.retriable and self._unstarted:
+                raise error
+        self._unavailable.update(errors, asked_at_s=asked_at_s, now_s=time.monotonic())
+        if new := {each: end for each, end in ends.items() if each in self._unstarted}:
+            await self._go_to_start(consumer, new, connection)
+            self._unstarted -= new.keys()
 
     async def _copy_as_member(self, consumer: Consumer) -> None:
         try:
@@ -135,16 +193,16 @@ class _Reader:
             raise
         self._printed.finish()
 
-    async def _go_to_start(self, consumer: Consumer, connection: Connection) -> None:
-        partitions = consumer.assignment()
-        ends = await consumer.end_offsets(partitions)
+    async def _go_to_start(
+        self, consumer: Consumer, ends: Mapping[TopicPartition, int], connection: Connection
+    ) -> None:
         starts = await self._starts(consumer, ends, connection)
         for partition, offset in starts.items():
             consumer.seek(partition, offset)
         if not self._reading.follow:
-            begins = starts or await consumer.beginning_offsets(partitions)
-            self._ends = {each: end for each, end in ends.items() if begins[each] < end}
-            consumer.pause(*partitions - set(self._ends))
+            ends = {each: end for each, end in ends.items() if starts[each] < end}
+            self._ends |= ends
+        consumer.resume(*ends)
 
     async def _starts(
         self, consumer: Consumer, ends: Mapping[TopicPartition, int], connection: Connection
@@ -152,8 +210,10 @@ class _Reader:
         """Return the offsets to seek to; none if the consumer starts there anyway."""
         start = self._reading.start
         match start:
-            case Beginning() | End():
+            case End():
                 return {}
+            case Beginning():
+                return await consumer.beginning_offsets(ends)
             case AtOffset():
                 begins = await consumer.beginning_offsets(ends)
                 if start.offset < 0:
@@ -182,12 +242,14 @@ class _Reader:
     async def _copy(self, consumer: Consumer) -> None:
         reading = self._reading
         left = reading.records_max
-        while (reading.follow or self._ends) and left != 0:
+        while (reading.follow or self._ends or self._unstarted) and left != 0:
+            if self._watching is not None and self._watching.done():
+                self._watching.result()
             at_once = (
                 RECORDS_AT_ONCE if left is None or reading.wanted else min(left, RECORDS_AT_ONCE)
             )
             taken = await consumer.getmany(
-                timeout_ms=WAIT_FOR_END_MS if self._ends else WAIT_MS, max_records=at_once
+                timeout_ms=WAIT_MS if reading.follow else WAIT_FOR_END_MS, max_records=at_once
             )
             for partition, records in taken.items():
                 async for piece, decodings in self._pieces(partition, records):

@@ -606,6 +606,19 @@ class Consumer:
         readers = self._usable().readers
         return any(readers[each].has_abort_marker() for each in partitions if each in readers)
 
+    async def _try_end_offsets(
+        self, partitions: Iterable[TopicPartition], *, timeout_ms: float
+    ) -> tuple[dict[TopicPartition, int], dict[TopicPartition, OttlaError]]:
+        """Ask each leader once; return the end offsets, and the errors of the other partitions."""
+        self._usable()
+        session = self._session
+        assert session is not None
+        questions = dict.fromkeys(partitions, LATEST)
+        found, errors = await session.lookup.call_once(questions, timeout_ms=timeout_ms)
+        if errors:
+            session.metadata.request_refresh()
+        return {partition: answer.offset for partition, answer in found.items()}, errors
+
     async def beginning_offsets(
         self, partitions: Iterable[TopicPartition]
     ) -> dict[TopicPartition, int]:
