@@ -53,7 +53,12 @@ CHECKS: Final[tuple[Check, ...]] = (
 )
 
 
-def examine(facts: Facts) -> list[Finding]:
-    """Return the findings of all checks, the most serious first."""
+def examine(facts: Facts, *, with_consequences: bool = False) -> list[Finding]:
+    """Return the findings of all checks, the most serious first.
+
+    People get one finding per cause. Scripts, which match the names of checks, also need its
+    consequences.
+    """
     found = [finding for check in CHECKS for finding in check(facts)]
+    found = [finding for finding in found if with_consequences or not finding.caused_by]
     return sorted(found, key=lambda finding: finding.severity)

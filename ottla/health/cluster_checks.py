@@ -99,7 +99,7 @@ def check_quorum(facts: Facts) -> Iterator[Finding]:
         )
     elif len(linked) < len(voters):
         unlinked = {n.broker_id for n in voters if not (n.is_connected or n.offered_directory_id)}
-        if missing := sorted(unlinked - _down(facts)):
+        if missing := sorted(unlinked):
             yield Finding(
                 severity=Severity.WARNING,
                 check="metadata quorum",
@@ -108,6 +108,7 @@ def check_quorum(facts: Facts) -> Iterator[Finding]:
                 remedy="Start it: without a majority of the voters there is no controller. If it "
                 "is permanently lost, replace it as a voter; see docs/growing.md#voters.",
                 command="ottla cluster status",
+                caused_by="brokers" if unlinked <= _down(facts) else "",
             )
     for node in voters:
         if node.offered_directory_id:
@@ -166,7 +167,7 @@ def check_partitions(facts: Facts) -> Iterator[Finding]:
             command="ottla cluster status",
         )
     lacking, is_explained = _under_replicated(facts)
-    if not is_explained:
+    if lacking:
         yield Finding(
             severity=Severity.WARNING,
             check="partitions",
@@ -174,6 +175,7 @@ def check_partitions(facts: Facts) -> Iterator[Finding]:
             remedy="Start any stopped brokers and wait; if it persists, check their disks.",
             command="ottla cluster status",
             topics=first_topics(name.rpartition("-")[0] for name in lacking),
+            caused_by="brokers" if is_explained else "",
         )
     elsewhere = [
         name

@@ -42,6 +42,8 @@ class Finding:
     """The connector that it is about, if any."""
     topics: tuple[str, ...] = ()
     """The first few topics that it is about."""
+    caused_by: str = ""
+    """The check whose finding already includes this one, if any. People see only that finding."""
 
 
 def first_topics(names: Iterable[str]) -> tuple[str, ...]:

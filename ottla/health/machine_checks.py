@@ -143,11 +143,11 @@ def check_disks(facts: Facts) -> Iterator[Finding]:
                 continue
             if directory.total_bytes <= 0:
                 continue
-            free = directory.usable_bytes
+            free, free_share = directory.usable_bytes, answer.broker.free_share(directory)
             hours = free / growth if growth is not None and growth > 0 else None
             when = "" if hours is None else f"; it will be full in {duration(hours * 3_600_000)}"
-            left = f"{as_size(free)} ({free / directory.total_bytes:.0%}) free"
-            is_short = free < DISK_LEFT_SHARE_MIN * directory.total_bytes
+            left = f"{as_size(free)} ({free_share:.0%}) free"
+            is_short = free_share < DISK_LEFT_SHARE_MIN
             is_soon = hours is not None and hours < DISK_FULL_SOON_HOURS
             if not (directory.is_full or is_short or is_soon):
                 continue

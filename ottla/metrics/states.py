@@ -136,7 +136,7 @@ def _archive_gauges(partitions: Sequence[PartitionSample]) -> Iterable[Metric]:
 
 
 _DIRECTORY_GAUGES: Final = (
-    ("total_bytes", "Size of the data directory's disk, without reserved free space."),
+    ("total_bytes", "Size of the disk that holds the data directory."),
     ("usable_bytes", "Free bytes on the data directory's disk that this broker may use."),
     ("is_full", "1 if the disk is full and the broker rejects records until space is freed."),
     ("is_stalled", "1 while a disk operation has taken longer than log.disk.timeout.ms."),

@@ -135,7 +135,4 @@ class FileSystem(Protocol):
         """Return what distinguishes this file from its copies, the same as long as it exists."""
 
     def usable_bytes(self, path: Path) -> tuple[int, int]:
-        """Return (free for us, total) bytes of the disk that holds ``path``.
-
-        The total omits free blocks that are reserved for others, as the percentage of ``df`` does.
-        """
+        """Return (free for us, total) bytes of the disk that holds ``path``."""

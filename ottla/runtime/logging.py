@@ -32,11 +32,14 @@ import time
 import traceback
 from collections import OrderedDict
 from collections.abc import Hashable
+from contextlib import suppress
 from enum import Enum, IntEnum
 from threading import Lock
 from typing import Final, TextIO
 
 from msgspec import Struct
+
+from ottla.runtime.recent_events import RECENT_EVENTS
 
 DIAGNOSTICS_PER_EVENT_MAX: Final = 50
 """Log lines per second for one kind of event. More adds no information, and a flood of bad requests
@@ -121,6 +124,7 @@ def configure(
     handler = logging.StreamHandler(stream or sys.stderr)
     handler.setFormatter(_JsonFormatter() if form is Format.JSON else _TextFormatter())
     handler.addFilter(_RateLimit())
+    handler.addFilter(_keep)
     root = logging.getLogger()
     for old in list(root.handlers):
         if isinstance(old.formatter, (_JsonFormatter, _TextFormatter)):
@@ -179,13 +183,7 @@ class _RateLimit(logging.Filter):
 
 class _JsonFormatter(logging.Formatter):
     def format(self, record: logging.LogRecord) -> str:
-        line = {
-            "ts": _time_of(record, "%Y-%m-%dT%H:%M:%S") + "Z",
-            "level": record.levelname.lower(),
-            "event": _event_of(record).name,
-            **_fields_of(record),
-        }
-        return json.dumps(line, separators=(",", ":"))
+        return json.dumps({**_heading_of(record), **_fields_of(record)}, separators=(",", ":"))
 
 
 class _TextFormatter(logging.Formatter):
@@ -199,6 +197,23 @@ class _TextFormatter(logging.Formatter):
             return line
         # The one thing that is read as a block; each of its lines is marked as such.
         return "\n  | ".join([line, *(_printable(part) for part in str(trace).splitlines())])
+
+
+def _keep(record: logging.LogRecord) -> bool:
+    """Keep an event for bug reports; as a filter, it lets every event pass."""
+    if record.levelno >= Severity.INFO:
+        error, is_warning = record.exc_info and record.exc_info[1], record.levelno > Severity.INFO
+        with suppress(Exception):  # as in a handler: a value that cannot be printed is no failure
+            RECENT_EVENTS.add(_heading_of(record), _fields_of(record), error, is_warning=is_warning)
+    return True
+
+
+def _heading_of(record: logging.LogRecord) -> dict[str, str]:
+    return {
+        "ts": _time_of(record, "%Y-%m-%dT%H:%M:%S") + "Z",
+        "level": record.levelname.lower(),
+        "event": _event_of(record).name,
+    }
 
 
 def _event_of(record: logging.LogRecord) -> Event:

@@ -34,7 +34,16 @@ def describe_machine(data: Path, *, proc: Path = _PROC) -> Machine:
         used_swap_bytes=memory.get("SwapTotal", 0) - memory.get("SwapFree", 0),
         disk=disk,
         file_system=_file_system(disk, proc),
+        disk_reserved_bytes=_reserved_bytes(data),
     )
+
+
+def _reserved_bytes(data: Path) -> int:
+    try:
+        status = os.statvfs(data)
+    except OSError:
+        return 0
+    return max(0, status.f_bfree - status.f_bavail) * status.f_frsize
 
 
 def _machine_id(proc: Path) -> str:

@@ -327,8 +327,7 @@ class PosixFileSystem:
 
     def usable_bytes(self, path: Path) -> tuple[int, int]:
         status = os.statvfs(path)
-        blocks = status.f_blocks - status.f_bfree + status.f_bavail
-        return status.f_bavail * status.f_frsize, blocks * status.f_frsize
+        return status.f_bavail * status.f_frsize, status.f_blocks * status.f_frsize
 
 
 def raise_open_files_limit() -> int:

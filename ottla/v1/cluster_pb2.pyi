@@ -125,7 +125,7 @@ class DescribeBrokerResponse(_message.Message):
     def __init__(self, id: _Optional[int] = ..., version: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., log_directories: _Optional[_Iterable[_Union[LogDirectory, _Mapping]]] = ..., produced_bytes: _Optional[int] = ..., fetched_bytes: _Optional[int] = ..., machine: _Optional[_Union[Machine, _Mapping]] = ..., kafka_listeners: _Optional[_Iterable[_Union[KafkaListener, _Mapping]]] = ..., accepts_unauthenticated_brokers: _Optional[bool] = ..., history: _Optional[_Union[DescribeBrokerResponse.History, _Mapping]] = ...) -> None: ...
 
 class Machine(_message.Message):
-    __slots__ = ("now_ms", "machine_id", "open_files", "open_files_max", "memory_bytes", "available_memory_bytes", "swap_bytes", "used_swap_bytes", "disk", "file_system", "disk_growth_bytes_per_hour")
+    __slots__ = ("now_ms", "machine_id", "open_files", "open_files_max", "memory_bytes", "available_memory_bytes", "swap_bytes", "used_swap_bytes", "disk", "file_system", "disk_growth_bytes_per_hour", "disk_reserved_bytes")
     NOW_MS_FIELD_NUMBER: _ClassVar[int]
     MACHINE_ID_FIELD_NUMBER: _ClassVar[int]
     OPEN_FILES_FIELD_NUMBER: _ClassVar[int]
@@ -137,6 +137,7 @@ class Machine(_message.Message):
     DISK_FIELD_NUMBER: _ClassVar[int]
     FILE_SYSTEM_FIELD_NUMBER: _ClassVar[int]
     DISK_GROWTH_BYTES_PER_HOUR_FIELD_NUMBER: _ClassVar[int]
+    DISK_RESERVED_BYTES_FIELD_NUMBER: _ClassVar[int]
     now_ms: int
     machine_id: str
     open_files: int
@@ -148,7 +149,8 @@ class Machine(_message.Message):
     disk: str
     file_system: str
     disk_growth_bytes_per_hour: int
-    def __init__(self, now_ms: _Optional[int] = ..., machine_id: _Optional[str] = ..., open_files: _Optional[int] = ..., open_files_max: _Optional[int] = ..., memory_bytes: _Optional[int] = ..., available_memory_bytes: _Optional[int] = ..., swap_bytes: _Optional[int] = ..., used_swap_bytes: _Optional[int] = ..., disk: _Optional[str] = ..., file_system: _Optional[str] = ..., disk_growth_bytes_per_hour: _Optional[int] = ...) -> None: ...
+    disk_reserved_bytes: int
+    def __init__(self, now_ms: _Optional[int] = ..., machine_id: _Optional[str] = ..., open_files: _Optional[int] = ..., open_files_max: _Optional[int] = ..., memory_bytes: _Optional[int] = ..., available_memory_bytes: _Optional[int] = ..., swap_bytes: _Optional[int] = ..., used_swap_bytes: _Optional[int] = ..., disk: _Optional[str] = ..., file_system: _Optional[str] = ..., disk_growth_bytes_per_hour: _Optional[int] = ..., disk_reserved_bytes: _Optional[int] = ...) -> None: ...
 
 class KafkaListener(_message.Message):
     __slots__ = ("name", "host", "port", "security_protocol", "any_address")
@@ -229,6 +231,18 @@ class CompactionProgress(_message.Message):
     cleanable_bytes: int
     finished_at_ms: int
     def __init__(self, clean_bytes: _Optional[int] = ..., cleanable_bytes: _Optional[int] = ..., finished_at_ms: _Optional[int] = ...) -> None: ...
+
+class ListLogEventsRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ListLogEventsResponse(_message.Message):
+    __slots__ = ("broker_id", "events")
+    BROKER_ID_FIELD_NUMBER: _ClassVar[int]
+    EVENTS_FIELD_NUMBER: _ClassVar[int]
+    broker_id: int
+    events: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, broker_id: _Optional[int] = ..., events: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListRecentChangesRequest(_message.Message):
     __slots__ = ()

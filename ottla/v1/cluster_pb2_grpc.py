@@ -40,6 +40,11 @@ class ClusterStub:
                 request_serializer=ottla_dot_v1_dot_cluster__pb2.ListRecentChangesRequest.SerializeToString,
                 response_deserializer=ottla_dot_v1_dot_cluster__pb2.ListRecentChangesResponse.FromString,
                 _registered_method=True)
+        self.ListLogEvents = channel.unary_unary(
+                '/ottla.v1.Cluster/ListLogEvents',
+                request_serializer=ottla_dot_v1_dot_cluster__pb2.ListLogEventsRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_cluster__pb2.ListLogEventsResponse.FromString,
+                _registered_method=True)
         self.DescribeQuorum = channel.unary_unary(
                 '/ottla.v1.Cluster/DescribeQuorum',
                 request_serializer=ottla_dot_v1_dot_cluster__pb2.DescribeQuorumRequest.SerializeToString,
@@ -146,6 +151,13 @@ class ClusterServicer:
 
     def ListRecentChanges(self, request, context):
         """Recent changes, as the responding broker has seen them since it started, newest first.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListLogEvents(self, request, context):
+        """The responding broker's latest log events, for a bug report. Requires alter on the cluster.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -280,6 +292,11 @@ def add_ClusterServicer_to_server(servicer, server):
                     servicer.ListRecentChanges,
                     request_deserializer=ottla_dot_v1_dot_cluster__pb2.ListRecentChangesRequest.FromString,
                     response_serializer=ottla_dot_v1_dot_cluster__pb2.ListRecentChangesResponse.SerializeToString,
+            ),
+            'ListLogEvents': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListLogEvents,
+                    request_deserializer=ottla_dot_v1_dot_cluster__pb2.ListLogEventsRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_cluster__pb2.ListLogEventsResponse.SerializeToString,
             ),
             'DescribeQuorum': grpc.unary_unary_rpc_method_handler(
                     servicer.DescribeQuorum,
@@ -487,6 +504,33 @@ class Cluster:
             '/ottla.v1.Cluster/ListRecentChanges',
             ottla_dot_v1_dot_cluster__pb2.ListRecentChangesRequest.SerializeToString,
             ottla_dot_v1_dot_cluster__pb2.ListRecentChangesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListLogEvents(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.Cluster/ListLogEvents',
+            ottla_dot_v1_dot_cluster__pb2.ListLogEventsRequest.SerializeToString,
+            ottla_dot_v1_dot_cluster__pb2.ListLogEventsResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -43,6 +43,8 @@ class ClusterStub:
     """
     ListRecentChanges: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.ListRecentChangesRequest, _cluster_pb2.ListRecentChangesResponse]
     """Recent changes, as the responding broker has seen them since it started, newest first."""
+    ListLogEvents: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.ListLogEventsRequest, _cluster_pb2.ListLogEventsResponse]
+    """The responding broker's latest log events, for a bug report. Requires alter on the cluster."""
     DescribeQuorum: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.DescribeQuorumRequest, _cluster_pb2.DescribeQuorumResponse]
     """The metadata quorum: its voters, its leader, and each node's position."""
     Reassign: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.ReassignRequest, _cluster_pb2.PartitionResultsResponse]
@@ -95,6 +97,8 @@ class ClusterAsyncStub(ClusterStub):
     """
     ListRecentChanges: _aio.UnaryUnaryMultiCallable[_cluster_pb2.ListRecentChangesRequest, _cluster_pb2.ListRecentChangesResponse]  # type: ignore[assignment]
     """Recent changes, as the responding broker has seen them since it started, newest first."""
+    ListLogEvents: _aio.UnaryUnaryMultiCallable[_cluster_pb2.ListLogEventsRequest, _cluster_pb2.ListLogEventsResponse]  # type: ignore[assignment]
+    """The responding broker's latest log events, for a bug report. Requires alter on the cluster."""
     DescribeQuorum: _aio.UnaryUnaryMultiCallable[_cluster_pb2.DescribeQuorumRequest, _cluster_pb2.DescribeQuorumResponse]  # type: ignore[assignment]
     """The metadata quorum: its voters, its leader, and each node's position."""
     Reassign: _aio.UnaryUnaryMultiCallable[_cluster_pb2.ReassignRequest, _cluster_pb2.PartitionResultsResponse]  # type: ignore[assignment]
@@ -174,6 +178,14 @@ class ClusterServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_cluster_pb2.ListRecentChangesResponse, _abc.Awaitable[_cluster_pb2.ListRecentChangesResponse]]:
         """Recent changes, as the responding broker has seen them since it started, newest first."""
+
+    @_abc_1.abstractmethod
+    def ListLogEvents(
+        self,
+        request: _cluster_pb2.ListLogEventsRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_cluster_pb2.ListLogEventsResponse, _abc.Awaitable[_cluster_pb2.ListLogEventsResponse]]:
+        """The responding broker's latest log events, for a bug report. Requires alter on the cluster."""
 
     @_abc_1.abstractmethod
     def DescribeQuorum(

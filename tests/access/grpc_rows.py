@@ -297,6 +297,7 @@ GRPC_ROWS = [
     row("Cluster.DescribeCluster", "describe topic", "counts topics", shows="\ntopics:"),
     row("Cluster.ListRecentChanges", "describe topic", shows=TOPIC),
     row("Cluster.DescribeBroker", "describe cluster"),
+    row("Cluster.ListLogEvents", "alter cluster"),
     row("Cluster.DescribeQuorum", "describe cluster"),
     row("Cluster.PlanRebalancing", "describe cluster"),
     row("Cluster.ListReportedLogs", "describe cluster"),

@@ -482,6 +482,9 @@ class EmptyCluster:
         del with_partitions
         return BrokerDescription(BrokerId(0), "test", 1, [])
 
+    def log_events(self) -> Sequence[str]:
+        return ()
+
     def recent_changes(self) -> Sequence[RecentChange]:
         return ()
 

@@ -117,6 +117,16 @@ def test_dead_voter_is_one_finding_that_names_the_users_topics_first() -> None:
     )
 
     assert only(facts).problem.endswith("under-replicated: web-0, __consumer_offsets-0.")
+    assert [(each.check, each.caused_by) for each in examine(facts, with_consequences=True)] == [
+        ("brokers", ""),
+        ("metadata quorum", "brokers"),
+        ("partitions", "brokers"),
+    ]
+
+
+def test_reserved_space_does_not_count_as_used() -> None:
+    assert examine(with_broker(1, free=50 * GB, disk_reserved_bytes=800 * GB)) == []
+    assert "(4%) free" in only(with_broker(1, free=8 * GB, disk_reserved_bytes=800 * GB)).problem
 
 
 def test_dead_broker_is_a_finding() -> None:

@@ -72,6 +72,13 @@ def test_bundle_has_settings_and_what_changed(bundle):
     assert facts["unseen"] == []
 
 
+def test_bundle_has_the_log_of_the_broker_without_users(bundle):
+    events = json.loads(bundle.read_text())["logs"]["0"]["events"]
+
+    assert "broker.started" in {each["event"] for each in events}
+    assert {each["principal"] for each in events if "principal" in each} == {"(withheld)"}
+
+
 @pytest.mark.parametrize("secret", [PASSWORD, "secret-of-url", "secret-record", "User:robot"])
 def test_bundle_has_no_secret(bundle, secret):
     assert secret not in bundle.read_text()

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import os
+import shutil
 from pathlib import Path
 
 from ottla.runtime.machine import describe_machine
+from ottla.runtime.posix import PosixFileSystem
 
 MEMINFO = """MemTotal:       16000 kB
 MemAvailable:    9000 kB
@@ -39,6 +41,14 @@ def test_figures_are_the_kernel_s(tmp_path: Path) -> None:
     assert machine.available_memory_bytes == 9000 * 1024
     assert machine.used_swap_bytes == 1500 * 1024
     assert machine.file_system == "xfs"
+
+
+def test_total_bytes_are_the_size_of_the_file_system_with_its_reserved_space(tmp_path):
+    status = os.statvfs(tmp_path)
+    reserved_bytes = (status.f_bfree - status.f_bavail) * status.f_frsize
+
+    assert PosixFileSystem().usable_bytes(tmp_path)[1] == shutil.disk_usage(tmp_path).total
+    assert abs(describe_machine(tmp_path).disk_reserved_bytes - reserved_bytes) < 2**30
 
 
 def test_machine_s_id_is_not_the_kernel_s_number(tmp_path: Path) -> None:

@@ -1,7 +1,7 @@
 """Writes all facts and findings as JSON, for a bug report.
 
 The facts hold no records, users, rules, keys or credentials. Values of broker settings are filtered
-by :mod:`ottla.health.public_settings`.
+by :mod:`ottla.health.public_settings`, and log events by :mod:`ottla.runtime.recent_events`.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from functools import partial
 from pathlib import Path
 
 from ottla import __version__
+from ottla.cli.doctor.broker_logs import BrokerLog
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding
 from ottla.health.public_settings import shown
@@ -23,7 +24,9 @@ from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
 
 
-def write_bundle(path: Path, facts: Facts, findings: Sequence[Finding]) -> None:
+def write_bundle(
+    path: Path, facts: Facts, findings: Sequence[Finding], logs: Mapping[int, BrokerLog]
+) -> None:
     """Write a new file that only its owner can read; raises :exc:`OSError`."""
     settings = {
         broker_id: {key: shown(key, value) for key, value in its.items()}
@@ -37,6 +40,7 @@ def write_bundle(path: Path, facts: Facts, findings: Sequence[Finding]) -> None:
         },
         "findings": findings,
         "facts": replace(facts, broker_settings=settings),
+        "logs": logs,
     }
     text = json.dumps(_plain(document), indent=1, default=_text)
     with open(path, "x", encoding="utf-8", opener=partial(os.open, mode=0o600)) as file:

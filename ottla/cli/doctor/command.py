@@ -14,7 +14,8 @@ from ottla.cli.connection import Connection, connection_options
 @click.option(
     "--bundle",
     type=click.Path(dir_okay=False, path_type=Path),
-    help="Also write the collected data to this new JSON file for a bug report; no secrets.",
+    help="Also write the collected data and the brokers' recent logs to this new JSON file, "
+    "for a bug report; no secrets.",
 )
 @connection_options
 def doctor(*, as_json: bool, bundle: Path | None, connection: Connection) -> int:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from ottla.cli.client_loop import run_client
 from ottla.cli.connection import Connection
+from ottla.cli.doctor.broker_logs import BrokerLog, fetch_logs
 from ottla.cli.doctor.bundle import write_bundle
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, printable, say
@@ -16,7 +17,7 @@ from ottla.health.checks import examine
 from ottla.health.collect import ANSWER_TIMEOUT_S, Collector
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding, Severity
-from ottla.model.wording import counted
+from ottla.model.wording import counted, named
 
 
 class CouldNotLookError(CommandError):
@@ -28,17 +29,18 @@ class CouldNotLookError(CommandError):
 def examine_cluster(connection: Connection, *, as_json: bool, bundle: Path | None) -> int:
     """Print what is wrong; return the exit status."""
 
-    async def collect() -> Facts:
+    async def collect() -> tuple[Facts, dict[int, BrokerLog]]:
         options = connection.options()
         options["request_timeout_ms"] = int(ANSWER_TIMEOUT_S * 1000)
         async with Admin(connection.servers, **options) as admin:
-            return await Collector(admin, connection.servers).collect()
+            facts = await Collector(admin, connection.servers).collect()
+            return facts, {} if bundle is None else await fetch_logs(admin, facts.cluster)
 
     try:
-        facts = run_client(collect())
+        facts, logs = run_client(collect())
     except CommandError as error:
         raise CouldNotLookError(error.message) from error
-    findings = examine(facts)
+    findings = examine(facts, with_consequences=True)
     if as_json:
         print_json(
             {
@@ -50,14 +52,20 @@ def examine_cluster(connection: Connection, *, as_json: bool, bundle: Path | Non
             }
         )
     else:
-        print("\n".join(report(facts, findings)))
+        print("\n".join(report(facts, examine(facts))))
     if bundle is not None:
         try:
-            write_bundle(bundle, facts, findings)
+            write_bundle(bundle, facts, findings, logs)
         except OSError as error:
             raise CouldNotLookError(
                 f"cannot write {bundle}: {error.strerror}; specify another file with --bundle"
             ) from error
+        for reason in sorted({log.missing_because for log in logs.values()} - {""}):
+            brokers = [each for each, log in logs.items() if log.missing_because == reason]
+            say(
+                f"the bundle lacks the log of broker {named(brokers)}: {reason}; attach the "
+                "broker's standard error output instead"
+            )
         say(f"wrote {bundle}; it names topics, groups and hosts, so read it before you send it")
     return int(any(each.severity is not Severity.NOTE for each in findings))
 

@@ -348,6 +348,10 @@ class AuthorizedClusterService:
         self._authorizer.check(Operation.DESCRIBE, CLUSTER)
         return self._inner.describe_broker(with_partitions=with_partitions)
 
+    def log_events(self) -> Sequence[str]:
+        self._authorizer.check(Operation.ALTER, CLUSTER)  # they name all topics and groups
+        return self._inner.log_events()
+
     def recent_changes(self) -> Sequence[RecentChange]:
         seen = (self._seen_of(change) for change in self._inner.recent_changes())
         return [change for change in seen if change is not None]

@@ -524,6 +524,9 @@ class ClusterService(Protocol):
     def recent_changes(self) -> Sequence[RecentChange]:
         """What changed in the cluster lately, the newest first."""
 
+    def log_events(self) -> Sequence[str]:
+        """This broker's latest log events as redacted JSON objects, the oldest first."""
+
 
 # --- Consumer groups ------------------------------------------------------------------------
 
