@@ -104,8 +104,9 @@ async def _add(
         for row in rows:
             began_s = time.thread_time()
             decoded = await anext(results)
-            if decoded.value is not None and decoded.value.is_forbidden:
-                raise InvalidRequestError(f"{decoded.value.problem}; the records cannot be decoded")
+            for part in (decoded.key, decoded.value):
+                if part is not None and part.is_forbidden:
+                    raise InvalidRequestError(f"{part.problem}; the records cannot be decoded")
             file.add(cells_of(row, decoded))
             if file.size_bytes > bytes_max:
                 raise InvalidRequestError(

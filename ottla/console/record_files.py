@@ -49,6 +49,9 @@ def cells_of(row: Row, decoded: DecodedRecord) -> Cells:
     cells[tabular.KEY] = _NULL
     if decoded.key is not None and decoded.key.json is not None:
         cells[tabular.KEY] = decoded.key.json
+    elif decoded.key is not None and decoded.key.schema_type is not None:
+        cells[tabular.KEY + _BASE64] = _encode(record.key)
+        cells.setdefault(tabular.ERROR, _encode(f"key: {decoded.key.problem}"))
     elif record.key is not None:
         name, text = _text_or_base64(record.key, tabular.KEY, tabular.KEY)
         cells[name] = _encode(text)

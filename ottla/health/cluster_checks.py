@@ -106,7 +106,7 @@ def check_quorum(facts: Facts) -> Iterator[Finding]:
                 problem=f"{counted(len(missing), 'voter')} of {len(voters)} cannot be reached: "
                 f"broker {named(missing)}.",
                 remedy="Start it: without a majority of the voters there is no controller. If it "
-                "is permanently lost, replace it as a voter; see docs/growing.md#voters.",
+                "is permanently lost, make another broker a voter in its place.",
                 command="ottla cluster status",
                 caused_by="brokers" if unlinked <= _down(facts) else "",
             )
@@ -146,7 +146,7 @@ def check_voter_racks(facts: Facts) -> Iterator[Finding]:
                 f"{named(there)}), so if it fails, there is no controller and no new leaders are "
                 "elected.",
                 remedy="Spread the voters over at least three racks (broker.rack), with fewer "
-                "than half of them in each; to choose other voters, see docs/growing.md#voters.",
+                "than half of them in each.",
             )
 
 
@@ -161,8 +161,8 @@ def check_partitions(facts: Facts) -> Iterator[Finding]:
             problem=f"{counted(len(offline), 'partition')} {plural(len(offline), 'is', 'are')} "
             "offline "
             f"(no leader) and cannot be read or written: {named(offline)}.",
-            remedy="Start the brokers that hold the replicas; if those are permanently lost, see "
-            "docs/operations.md#offline-partitions.",
+            remedy="Start the brokers that hold the replicas; if those are permanently lost, the "
+            "cluster's status shows how to force an election, which can lose records.",
             topics=first_topics(name.rpartition("-")[0] for name in offline),
             command="ottla cluster status",
         )
@@ -326,8 +326,7 @@ def check_broker_authentication(facts: Facts) -> Iterator[Finding]:
             problem=f"Anyone who reaches broker {named(exposed)} can act as a broker and bypass "
             "access control.",
             remedy="Restart each broker with the same inter.broker.secret.location, then each "
-            "with inter.broker.authentication.required=true; see "
-            "docs/access-control.md#clusters-from-before-030.",
+            "with inter.broker.authentication.required=true.",
         )
 
 

@@ -50,8 +50,7 @@ def rows_in(
             fields = [at for at, name in enumerate(names) if name not in tabular.RECORD_COLUMNS]
             values = json_texts(batch.select(fields), quotes_nan=has_schema)
             if tabular.DELETED in names:
-                is_deleted = pc.equal(batch[tabular.DELETED], True)  # noqa: FBT003
-                values = pc.if_else(is_deleted.fill_null(fill_value=False), None, values)
+                values = pc.if_else(_is_deleted(plain(batch[tabular.DELETED])), None, values)
             key_name = key or (tabular.KEY if tabular.KEY in names else None)
             yield Rows(
                 values.cast(pa.large_binary()),
@@ -60,6 +59,15 @@ def rows_in(
                 else as_bytes(_column(batch, key_name), key_name),
                 None if timestamp is None else _column(batch, timestamp),
             )
+
+
+def _is_deleted(column: Any) -> Any:
+    if not (pa.types.is_boolean(column.type) or pa.types.is_null(column.type)):
+        raise UnwritableValueError(
+            f"column {tabular.DELETED!r} marks tombstones, but has the type {column.type}; "
+            "convert it to booleans, or rename it"
+        )
+    return column.cast(pa.bool_()).fill_null(fill_value=False)
 
 
 def as_bytes(array: Any, name: str) -> Any:

@@ -29,6 +29,7 @@ from ottla.model.administration import ConfigResource
 from ottla.model.errors import InvalidConfigError, OttlaError
 from ottla.model.limits import MIB
 from ottla.model.wording import counted, duration
+from ottla.record import tabular
 from ottla.tables.json_rows import UnwritableValueError
 from ottla.tables.row_records import Rows, rows_in
 
@@ -68,7 +69,8 @@ def write(
         topic: the topic to write to.
         data: a table of Arrow, pandas, Polars or DuckDB, or an iterable of such tables.
         key: the column of the keys; by default ``_key``, if there is one.
-        timestamp: a column of times with a zone; by default, records get the current time.
+        timestamp: a column of times with a zone; by default, records get the current time. A
+            record's timestamp is rounded down to milliseconds; the value keeps all digits.
         schema: whether to encode by the latest schemas of the subjects ``TOPIC-value`` and
             ``TOPIC-key``; by default, if they exist. Otherwise values are JSON.
         bootstrap_servers: ``host:port`` of the gRPC port of one or more brokers.
@@ -90,6 +92,8 @@ def write(
         with pa.ipc.new_stream(spool, _RECORDS) as writer:
             for some in rows:
                 records = _records(some, keys, values, first_row=count)
+                if timestamp is not None and timestamp in tabular.RECORD_COLUMNS:
+                    _check_milliseconds(some.times, timestamp)
                 writer.write_batch(records)
                 count += records.num_rows
                 if (first_ms := pc.min(records["timestamp_ms"]).as_py()) is not None:
@@ -150,6 +154,17 @@ def _records(
             raise UnwritableValueError("a timestamp is before 1970; leave it in the value only")
     columns = [_encoded(rows.keys, keys, first_row), _encoded(rows.values, values, first_row)]
     return pa.record_batch([*columns, times], schema=_RECORDS)
+
+
+def _check_milliseconds(times: Any, name: str) -> None:
+    """Check a column that is left out of the value, so that no other place keeps its digits."""
+    try:
+        times.cast(pa.timestamp("ms", "UTC"))
+    except pa.ArrowInvalid:
+        raise UnwritableValueError(
+            f"column {name!r} has fractions of a millisecond, which a record's timestamp cannot "
+            "store; round it first, or rename it so that the value keeps it"
+        ) from None
 
 
 def _encoded(texts: Any, encoder: JsonEncoder | None, first_row: int) -> Any:

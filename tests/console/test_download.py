@@ -1,18 +1,23 @@
 """A download has every record that its search selects, or it is an error."""
 
+import asyncio
 import csv
 import io
 import json
 import random
 from decimal import Decimal
+from types import SimpleNamespace
 
 import pytest
 
-from ottla.client import Producer
+from ottla.client import NewTopic, Producer, TopicPartition
+from ottla.client.schemas.decoder import DecodedRecord
 from ottla.console.application import console
 from ottla.console.clients import Reach
-from ottla.console.download import DOWNLOADS_MAX
-from ottla.console.record_files import COLUMNS_MAX
+from ottla.console.download import DOWNLOADS_MAX, _gather
+from ottla.console.log_reader import LogReader
+from ottla.console.record_files import COLUMNS_MAX, JsonLinesFile
+from ottla.model.errors import OffsetOutOfRangeError
 from tests.console.browser import visit
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
@@ -156,3 +161,74 @@ async def test_too_large_a_download_is_an_error_each_time_and_no_part_of_a_file(
 
         assert (reply.status, "content-disposition" in reply.headers) == (400, False)
         assert "the limit of a download" in reply.text
+
+
+async def test_download_beyond_the_limit_is_rejected_until_a_slow_one_has_finished(site):
+    path = f"/topics/{await topic_with(site, b'x')}/records.csv"
+    started, may_finish = asyncio.Semaphore(0), asyncio.Event()
+
+    async def to_slow_browser(scope, receive, send):
+        async def send_late(message):
+            started.release()
+            await may_finish.wait()
+            await send(message)
+
+        await site.console(scope, receive, send_late)
+
+    slow = asyncio.gather(*(visit(to_slow_browser, "GET", path) for _ in range(DOWNLOADS_MAX)))
+    for _ in range(DOWNLOADS_MAX):
+        await started.acquire()
+
+    assert "already serving 2 downloads" in await site.text(path)
+    may_finish.set()
+    assert {reply.status for reply in [*await slow, await site.get(path)]} == {200}
+
+
+class InterruptedPage:
+    """A request for a whole topic, which ``change`` alters after the records were read."""
+
+    clients = SimpleNamespace(download_bytes_max=1_000)
+    failure = None
+
+    def __init__(self, reader, topic, change):
+        self._reader, self._topic, self._change = reader, topic, change
+
+    def path(self, _name):
+        return self._topic
+
+    def asked(self, _name):
+        return ""
+
+    async def admin(self):
+        return self._reader
+
+    async def decoding(self):
+        return self
+
+    async def decode_each(self, records):
+        await self._change()
+        for _ in records:
+            yield DecodedRecord(None, None)
+
+
+async def test_records_that_are_deleted_during_a_download_are_an_error(site):
+    topic = await topic_with(site, b"a", b"b")
+
+    async def delete():
+        await site.admin.delete_records({TopicPartition(topic, 0): 1})
+
+    async with LogReader(site.address) as reader:
+        with pytest.raises(OffsetOutOfRangeError, match="before offset 1 were deleted"):
+            await _gather(InterruptedPage(reader, topic, delete), JsonLinesFile())
+
+
+async def test_topic_that_is_recreated_during_a_download_is_an_error(site):
+    topic = await topic_with(site, b"a")
+
+    async def recreate():
+        await site.admin.delete_topics([topic])
+        await site.admin.create_topics([NewTopic(topic, 1)])
+
+    async with LogReader(site.address) as reader:
+        with pytest.raises(OffsetOutOfRangeError, match="was recreated"):
+            await _gather(InterruptedPage(reader, topic, recreate), JsonLinesFile())

@@ -398,3 +398,25 @@ async def test_download_marks_an_undecodable_record_and_a_search_in_it_fails(sit
 
     assert "does not match" in json.loads((await site.get(download)).text.splitlines()[2])["_error"]
     assert "1 record could not be decoded" in await site.text(download, field="age=41")
+
+
+async def test_download_marks_an_undecodable_key(site, registry):
+    topic = await site.topic()
+    (key,) = await encoded(registry, f"{topic}-key", record(id="int"), {"id": 1})
+    await produce(site, topic, b"x", key=key[:-1])
+
+    row = json.loads((await site.get(f"/topics/{topic}/records.jsonl")).text)
+
+    assert (row["_error"][:4], "_key_base64" in row) == ("key:", True)
+
+
+@pytest.mark.parametrize("part", ["key", "value"])
+async def test_download_with_a_forbidden_schema_is_rejected(site, registry, part):
+    (data,) = await encoded(registry, f"payroll-{part}", record(salary="int"), {"salary": 1})
+    topic, parts = f"{TOPIC}-{part}", {"key": b"k", "value": b"v"} | {part: data}
+    await produce(site, topic, parts["value"], key=parts["key"])
+    await site.set_rules(rule("read topic"))
+
+    reply = await as_user(site, f"/topics/{topic}/records.jsonl")
+
+    assert (reply.status, "cannot be decoded" in reply.text) == (400, True)

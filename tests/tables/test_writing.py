@@ -135,6 +135,29 @@ def test_columns_of_a_read_give_the_key_and_tombstones(topic):
     ]
 
 
+@pytest.mark.parametrize("marks", [[0, 1], ["false", "true"]])
+def test_deleted_column_that_is_not_boolean_is_rejected(topic, marks):
+    with pytest.raises(tables.UnwritableValueError, match="'_deleted' marks tombstones"):
+        topic.write(pa.table({"n": [1, 2], "_deleted": marks}))
+
+
+def test_deleted_column_of_nulls_makes_no_tombstone(topic):
+    topic.write(pa.table({"n": [1], "_deleted": [None]}))
+
+    assert topic.values() == [{"n": 1}]
+
+
+def test_microseconds_of_a_timestamp_stay_in_the_value_or_are_rejected(topic):
+    times = [NEW_YEAR.replace(microsecond=1_999)]
+
+    with pytest.raises(tables.UnwritableValueError, match="fractions of a millisecond"):
+        topic.write(pa.table({"n": [1], "_timestamp": times}), timestamp="_timestamp")
+    topic.write(pa.table({"at": times}), timestamp="at")
+
+    (record,) = topic.records()
+    assert (record.timestamp_ms % 1000, b"00.001999Z" in record.value) == (1, True)
+
+
 def test_registered_schemas_encode_keys_and_values_exactly(topic):
     topic.register(ORDER)
     topic.register("long", "key")
