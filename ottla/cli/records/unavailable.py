@@ -41,4 +41,7 @@ class UnavailablePartitions:
         by_kind: dict[type[OttlaError], list[TopicPartition]] = defaultdict(list)
         for partition in sorted(partitions):
             by_kind[type(self._errors[partition])].append(partition)
-        return "; ".join(f"{named(some)} ({self._errors[some[0]]})" for some in by_kind.values())
+        return "; ".join(
+            f"{named(some)} ({'for example, ' if some[1:] else ''}{self._errors[some[0]]})"
+            for some in by_kind.values()
+        )
