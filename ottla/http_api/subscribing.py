@@ -68,14 +68,12 @@ class Subscribing:
         converting: Callable[[], Converting],
         guard: CrossSiteGuard,
         memory: ResponseMemory,
-        keep_alive_s: float = KEEP_ALIVE_S,
     ) -> None:
         """``service`` and ``converting`` are called only for requests that have been admitted."""
         self._service = service
         self._converting = converting
         self._guard = guard
         self._memory = memory
-        self._keep_alive_s = keep_alive_s
 
     async def poll(self, request: Request, session: Session, topic: str) -> None:
         """Respond with the next records, or with none after a wait."""
@@ -171,7 +169,7 @@ class Subscribing:
         query: SubscribeQuery,
     ) -> bytes:
         try:
-            async with asyncio.timeout(self._keep_alive_s):
+            async with asyncio.timeout(KEEP_ALIVE_S):
                 delivery = await subscription.receive(reservation=reservation)
         except TimeoutError:
             return events.KEEP_ALIVE

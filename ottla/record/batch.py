@@ -274,11 +274,6 @@ def _not_whole(view: memoryview, position: int) -> CorruptMessageError:
     )
 
 
-def computed_crc(batch: RecordBatch) -> int:
-    """Return the checksum that the header should have: CRC-32C (Castagnoli, RFC 3720)."""
-    return crc32c(batch.view[CHECKED_FROM:])
-
-
 def crc_matches(batch: RecordBatch) -> bool:
     """Whether the checksum in the header is that of the bytes."""
     return crc32c(batch.view[CHECKED_FROM:]) == batch.header.crc

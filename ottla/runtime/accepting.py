@@ -33,11 +33,6 @@ class Acceptor:
         self._listening: list[socket.socket] = []
         self._connections: dict[asyncio.Task[None], socket.socket] = {}
 
-    @property
-    def connection_count(self) -> int:
-        """How many connections are being served."""
-        return len(self._connections)
-
     async def start(self, host: str, port: int) -> int:
         """Listen, and return the port: a free one for 0. Raises :exc:`OSError`."""
         assert not self._listening, "started twice"

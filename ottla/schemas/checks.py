@@ -88,24 +88,6 @@ def serialize(schema: ResolvedSchema) -> str:
         return str(_parse(schema)[0].serialized())
 
 
-class InProcessSchemaChecker:
-    """A ``SchemaChecker`` for tests and the simulation; it blocks, and has no time limit."""
-
-    async def identify(self, schema: ResolvedSchema, *, normalize: bool = False) -> Identity:
-        return identify(schema, normalize=normalize)
-
-    async def compare(
-        self, schema: ResolvedSchema, earlier: Sequence[SchemaVersion], level: CompatibilityLevel
-    ) -> tuple[Incompatibility, ...]:
-        return compare(schema, earlier, level)
-
-    async def serialize(self, schema: ResolvedSchema) -> str:
-        return serialize(schema)
-
-    async def stop(self) -> None:
-        """Do nothing, because it holds no resources."""
-
-
 def _fingerprint(schema: Schema, canonical_text: str) -> str:
     references = [(one.name, one.subject, one.version) for one in sorted(set(schema.references))]
     return hashlib.sha256(compact([schema.type, references, canonical_text]).encode()).hexdigest()

@@ -75,7 +75,6 @@ class SimulatedStore:
         self.rejects = False
         self.before_call: Callable[[str, str], None] = lambda _kind, _name: None
         self.calls: Counter[str] = Counter()
-        self.put_bytes = 0
         self.now_ms = 0
         self.random: Final = Random(seed)  # noqa: S311 -- a seed must give the same again
         self.is_abandoned = False
@@ -159,7 +158,6 @@ class SimulatedStore:
     def _write(self, name: str, content: bytes) -> bool:
         self.objects[checked_name(name)] = content
         self._modified_ms[name] = self.wall_ms()
-        self.put_bytes += len(content)
         return True
 
     def _remove(self, name: str) -> None:

@@ -52,12 +52,6 @@ def read_request(api_key: int, version: int, frame: memoryview, offset: int) -> 
     return read_with(request_reader(api_key, version), frame, offset, WIRE_REQUEST_ELEMENTS_MAX)[0]
 
 
-def write_request(api_key: int, version: int, request: Message) -> list[Buffer]:
-    """Return the bytes of a request without its header, for tests and tools."""
-    assert type(request) is request_class(api_key), request
-    return write_parts(request, version, bytearray())
-
-
 def read_response(api_key: int, version: int, frame: memoryview, offset: int) -> Message:
     """Return the response that fills ``frame`` from ``offset`` on, for tests and tools.
 

@@ -11,11 +11,11 @@ from hypothesis import strategies as st
 from ottla.model.errors import CorruptMessageError, UnsupportedCompressionError
 from ottla.model.replacing import replace
 from ottla.record.batch import (
+    CHECKED_FROM,
     HEADER_BYTES,
     BatchHeader,
     RecordBatch,
     TimestampType,
-    computed_crc,
     crc_matches,
     read_header,
     restamped,
@@ -24,6 +24,7 @@ from ottla.record.batch import (
     with_log_append_time,
 )
 from ottla.record.builder import BatchBuilder
+from ottla.record.checksum import crc32c
 from ottla.record.compression import Codec
 from ottla.record.records import iterate_records
 
@@ -70,7 +71,7 @@ def test_a_known_batch_has_the_fields_that_another_implementation_wrote() -> Non
 
 
 def test_the_checksum_of_a_known_batch_is_the_one_that_another_implementation_wrote() -> None:
-    assert computed_crc(RecordBatch.at(KNOWN)) == 0xEF6E0246
+    assert crc32c(KNOWN[CHECKED_FROM:]) == 0xEF6E0246
 
 
 def test_every_field_is_read_from_its_own_place() -> None:

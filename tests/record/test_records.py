@@ -18,14 +18,15 @@ from ottla.model.errors import (
 from ottla.model.limits import KIB, MIB, RECORDS_PER_BATCH_MAX
 from ottla.model.replacing import replace
 from ottla.record.batch import (
+    CHECKED_FROM,
     BatchHeader,
     RecordBatch,
     TimestampType,
-    computed_crc,
     split_batches,
     with_header,
 )
 from ottla.record.builder import BatchBuilder
+from ottla.record.checksum import crc32c
 from ottla.record.compression import Codec, compress
 from ottla.record.records import HEADERS_PER_RECORD_MAX, Record, iterate_records, record_bytes
 from ottla.record.validation import AppendRules, check_client_batch, checked_records
@@ -282,7 +283,7 @@ def test_flipped_bytes_under_a_valid_checksum_are_refused_or_harmless(
     damaged = bytearray(SOUND[codec])
     for position, bits in flips:
         damaged[CRC_POSITION + position % (len(damaged) - CRC_POSITION)] ^= bits
-    pack_into(">I", damaged, CRC_POSITION, computed_crc(RecordBatch.at(damaged)))
+    pack_into(">I", damaged, CRC_POSITION, crc32c(bytes(damaged[CHECKED_FROM:])))
     batch = RecordBatch.at(damaged)
 
     drain(batch)

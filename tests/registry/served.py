@@ -12,12 +12,28 @@ from ottla.broker.lifecycle import Broker
 from ottla.client import Admin
 from ottla.config.broker_config import broker_config
 from ottla.model.replacing import replace
-from ottla.schemas.checks import InProcessSchemaChecker
+from ottla.schemas.checks import compare, identify, serialize
 from tests.cluster.world import SlowDisk
 from tests.http.clients import request
 from tests.http_api.served import SETTINGS
 
 _NUMBERS = itertools.count()
+
+
+class InProcessSchemaChecker:
+    """A ``SchemaChecker`` that blocks, and has no time limit."""
+
+    async def identify(self, schema, *, normalize=False):
+        return identify(schema, normalize=normalize)
+
+    async def compare(self, schema, earlier, level):
+        return compare(schema, earlier, level)
+
+    async def serialize(self, schema):
+        return serialize(schema)
+
+    async def stop(self):
+        """Do nothing, because it holds no resources."""
 
 
 class BrokerWithoutProcesses(Broker):

@@ -14,9 +14,8 @@ from ottla.client.schemas.registry import SchemaRegistry
 from ottla.model.errors import OttlaError
 from ottla.model.replacing import replace
 from ottla.schemas import checks
-from ottla.schemas.checks import InProcessSchemaChecker
 from ottla.schemas.model import Identity
-from tests.registry.served import BrokerWithoutProcesses, served
+from tests.registry.served import BrokerWithoutProcesses, InProcessSchemaChecker, served
 from tests.schemas.formats import protobuf
 
 TEXT = 'syntax = "proto3"; message Outer { map<string, string> labels = 1; message First {} }'

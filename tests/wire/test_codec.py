@@ -90,7 +90,7 @@ def produce_frame(version: int, records: bytes) -> memoryview:
     partition = produce.PartitionProduceData(index=3, records=records)
     topic = produce.TopicProduceData(name="orders", partition_data=[partition])
     request = produce.ProduceRequest(acks=-1, timeout_ms=500, topic_data=[topic])
-    return memoryview(b"".join(codec.write_request(0, version, request)))
+    return memoryview(codec.write_message(request, version))
 
 
 @pytest.mark.parametrize("version", [3, 9, 13])

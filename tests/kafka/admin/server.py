@@ -20,7 +20,7 @@ from ottla.kafka.handling import Connection, RequestContext, ServedApi
 from ottla.model.administration import QuorumNode
 from ottla.model.ids import BrokerId, MetadataOffset
 from ottla.model.image import BrokerImage, BrokerListener, ClusterImage
-from ottla.wire.codec import read_request, read_response, write_message, write_request
+from ottla.wire.codec import read_request, read_response, write_message
 from ottla.wire.messages.create_topics import (
     CreatableTopic,
     CreateTopicsRequest,
@@ -132,7 +132,7 @@ class AdminServer:
         api = self.apis[key]
         version = api.max_version if version < 0 else version
         assert api.min_version <= version <= api.max_version
-        sent = memoryview(b"".join(write_request(key, version, request)))
+        sent = memoryview(write_message(request, version))
         context = RequestContext(
             api_version=version,
             client_id="test",

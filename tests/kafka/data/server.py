@@ -29,7 +29,7 @@ from ottla.model.errors import NotControllerError
 from ottla.model.ids import BrokerEpoch, BrokerId, ProducerId
 from ottla.model.image import BrokerImage
 from ottla.model.replacing import replace
-from ottla.wire.codec import read_message, read_request, write_message, write_request
+from ottla.wire.codec import read_message, read_request, write_message
 from ottla.wire.messages.fetch import (
     FetchPartition,
     FetchRequest,
@@ -288,7 +288,7 @@ class DataServer:
 
 def arrived(request: M, version: int) -> M:
     """Return a request as it comes out of the bytes that a client sends."""
-    sent = memoryview(b"".join(write_request(request.API_KEY, version, request)))
+    sent = memoryview(write_message(request, version))
     read = read_request(request.API_KEY, version, sent, 0)
     assert isinstance(read, type(request))
     return read

@@ -16,7 +16,7 @@ from ottla.kafka.apis import group_handlers
 from ottla.kafka.handling import Connection, RequestContext
 from ottla.model.image import BrokerImage
 from ottla.model.topic_names import CONSUMER_OFFSETS
-from ottla.wire.codec import read_message, read_request, write_message, write_request
+from ottla.wire.codec import read_message, read_request, write_message
 from ottla.wire.messages.heartbeat import HeartbeatRequest
 from ottla.wire.messages.join_group import (
     JoinGroupRequest,
@@ -69,7 +69,7 @@ class CoordinatorServer(GroupWorld):
     async def ask(self, version: int, request: Message) -> Any:
         """Send a request through the codec of its version, and the response back through it."""
         key = request.API_KEY
-        sent = memoryview(b"".join(write_request(key, version, request)))
+        sent = memoryview(write_message(request, version))
         handlers = group_handlers(self.groups, ScriptedTransactions(), self.metadata, _address_of)
         (api,) = [one for one in handlers if one.api_key == key]
         assert api.min_version <= version <= api.max_version

@@ -14,7 +14,7 @@ from ottla.kafka.handling import Connection, RequestContext
 from ottla.model.errors import GroupIdNotFoundError, OttlaError
 from ottla.model.ids import BrokerId, Offset, TopicId
 from ottla.model.image import BrokerImage, ClusterImage, TopicImage
-from ottla.wire.codec import read_message, read_request, write_message, write_request
+from ottla.wire.codec import read_message, read_request, write_message
 from ottla.wire.schema import Message
 from tests.cluster.world import broker, partition
 from tests.kafka.transactions.scripted import ScriptedTransactions
@@ -88,7 +88,7 @@ class GroupServer:
     async def ask(self, version: int, request: Message) -> Any:
         """Send a request through the codec of its version, and the response back through it."""
         key, kind = request.API_KEY, type(request)
-        frame = b"".join(write_request(key, version, request))
+        frame = write_message(request, version)
         arrived = read_request(key, version, memoryview(frame), 0)
         assert isinstance(arrived, kind)
         handlers = group_handlers(

@@ -20,7 +20,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import ProducerEpoch, ProducerId, TopicPartition
 from ottla.model.transactions import ProducerIdentity, TransactionState
-from ottla.wire.codec import read_message, read_request, write_message, write_request
+from ottla.wire.codec import read_message, read_request, write_message
 from ottla.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from ottla.wire.messages.add_partitions_to_txn import (
     AddPartitionsToTxnRequest,
@@ -44,7 +44,7 @@ def transactions() -> ScriptedTransactions:
 async def ask(transactions: ScriptedTransactions, version: int, request: Message) -> Any:
     """Send a request through the codec of its version, and the response back through it."""
     key = request.API_KEY
-    frame = b"".join(write_request(key, version, request))
+    frame = write_message(request, version)
     arrived = read_request(key, version, memoryview(frame), 0)
     (api,) = [one for one in transaction_apis(transactions) if one.api_key == key]
     assert api.min_version <= version <= api.max_version

@@ -24,7 +24,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import ProducerEpoch, ProducerId, TopicPartition
 from ottla.model.transactions import ProducerIdentity
-from ottla.wire.codec import read_message, read_request, write_message, write_request
+from ottla.wire.codec import read_message, read_request, write_message
 from ottla.wire.messages.txn_offset_commit import (
     TxnOffsetCommitRequest,
     TxnOffsetCommitRequestPartition,
@@ -46,7 +46,7 @@ INVALID_STATE, FENCED, UNKNOWN_TOPIC_ID, ABORTABLE = 48, 52, 100, 120
 async def ask(handler: Any, version: int, request: Message) -> Any:
     """Send a request through the codec of its version, and the response back through it."""
     key = request.API_KEY
-    frame = b"".join(write_request(key, version, request))
+    frame = write_message(request, version)
     arrived = read_request(key, version, memoryview(frame), 0)
     connection = Connection(
         listener="PLAINTEXT",
