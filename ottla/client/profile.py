@@ -30,6 +30,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
+from ottla.config.user_directories import user_directory
 from ottla.model.errors import InvalidConfigError
 
 LOCAL_BOOTSTRAP: Final = "127.0.0.1:7092,127.0.0.1:7093,127.0.0.1:7094"
@@ -154,10 +155,7 @@ def profile_file(name: str, environment: Mapping[str, str] = os.environ) -> Path
     """Return the file of a profile."""
     if "/" in name or name.endswith(".toml"):
         return Path(name).expanduser()
-    configuration = Path(environment.get("XDG_CONFIG_HOME") or "")
-    if not configuration.is_absolute():
-        configuration = Path("~/.config").expanduser()
-    return configuration / "ottla" / f"{name}.toml"
+    return user_directory("CONFIG", environment) / f"{name}.toml"
 
 
 def completed(given: Mapping[str, Any], below: Mapping[str, Any]) -> dict[str, Any]:

@@ -21,6 +21,7 @@ from typing import Final, NamedTuple
 from ottla.config.broker_config import BadConfigurationError, BrokerConfig, broker_config
 from ottla.config.settings import SETTINGS, SPELLINGS, UNIT_ROWS
 from ottla.config.text import decode_text
+from ottla.config.user_directories import user_directory
 
 ENVIRONMENT_PREFIX: Final = "OTTLA_"
 
@@ -98,14 +99,8 @@ def load_broker_config(
 
 
 def default_data_directory(environment: Mapping[str, str]) -> Path:
-    """Return the default directory of brokers' data.
-
-    ``$XDG_DATA_HOME/ottla``; by its specification, a relative path there is ignored.
-    """
-    data_home = Path(environment.get("XDG_DATA_HOME") or "")
-    if not data_home.is_absolute():
-        data_home = Path("~/.local/share").expanduser()
-    return data_home / "ottla"
+    """Return the default directory of brokers' data."""
+    return user_directory("DATA", environment)
 
 
 def environment_variable(key: str) -> str:

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 from xml.sax.saxutils import escape
 
+from ottla.config.user_directories import user_directory
 from ottla.connect.errors import ConnectError
 
 LOCK: Final = Path(__file__).with_name("jars.txt")
@@ -87,10 +88,7 @@ def read_lock(text: str) -> list[Jar]:
 
 def cache_directory(environment: Mapping[str, str]) -> Path:
     """Return ``$XDG_CACHE_HOME/ottla/connect``, or the same below ``~/.cache``."""
-    cache = Path(environment.get("XDG_CACHE_HOME") or "")
-    if not cache.is_absolute():
-        cache = Path("~/.cache").expanduser()
-    return cache / "ottla" / "connect"
+    return user_directory("CACHE", environment) / "connect"
 
 
 def install_jars(

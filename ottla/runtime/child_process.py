@@ -8,6 +8,7 @@ calls under way, about one child in sixty then crashes before it executes its pr
 from __future__ import annotations
 
 import asyncio
+import signal
 import socket
 import subprocess
 from collections.abc import Sequence
@@ -15,6 +16,13 @@ from contextlib import suppress
 from typing import Final, Self
 
 _EXIT_POLL_S: Final = 0.005
+
+
+def describe_exit(status: int) -> str:
+    """Return how a process with this ``returncode`` ended, as the predicate of a sentence."""
+    if status < 0:
+        return f"was killed by {signal.Signals(-status).name}"
+    return f"exited with status {status}"
 
 
 class ChildProcess:

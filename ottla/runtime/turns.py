@@ -8,8 +8,10 @@ take at most half of a busy loop, all of an idle one, and delay another request 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
-from typing import Final
+from collections.abc import AsyncIterator, Callable, Iterable
+from typing import Final, TypeVar
+
+T = TypeVar("T")
 
 IDLE_ITERATION_S: Final = 100e-6
 """An iteration of the event loop that is shorter than this had no request to serve."""
@@ -38,3 +40,11 @@ class Turns:
             self._lock.release()
         else:
             asyncio.get_running_loop().call_soon(self._rest, now_s, until_s)
+
+
+async def paced(items: Iterable[T], per_turn: int) -> AsyncIterator[T]:
+    """Yield the items, and let other tasks run after each ``per_turn`` of them."""
+    for count, item in enumerate(items, 1):
+        yield item
+        if count % per_turn == 0:
+            await asyncio.sleep(0)

@@ -26,6 +26,7 @@ from ottla.connect.worker import WorkerPlan, WorkerProcess, command, write_prope
 from ottla.connect.worker_client import URL_DEFAULT, WorkerClient
 from ottla.model.limits import CONNECT_START_TIMEOUT_MS
 from ottla.runtime.backoff import Backoff
+from ottla.runtime.child_process import describe_exit
 
 _LOOK_EVERY_S: Final = 1.0
 _BROKER_TIMEOUT_S: Final = 3.0
@@ -135,7 +136,7 @@ class _Keeper:
                 backoff.succeeded()
                 self._tend_tasks()
                 continue
-            say(f"Kafka Connect {_ending(status)}; restarting it")
+            say(f"Kafka Connect {describe_exit(status)}; restarting it")
             pause_s = backoff.next_delay_ms() / 1000
             while not self._stopping.wait(pause_s):
                 try:
@@ -234,9 +235,3 @@ def _check_port(host: str, port: int) -> None:
             f"cannot listen at {host}:{port} ({error.strerror}); choose another port with --port, "
             "or another address with --host"
         ) from error
-
-
-def _ending(status: int) -> str:
-    if status < 0:
-        return f"was killed by {signal.Signals(-status).name}"
-    return f"exited with status {status}"

@@ -22,7 +22,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
-import signal
 from asyncio.subprocess import PIPE, Process
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -30,6 +29,7 @@ from typing import Final
 
 from ottla.cli.failure import CommandError
 from ottla.cli.server.forked_child import ForkedChild
+from ottla.runtime.child_process import describe_exit
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.waiting import wait_for_event
 
@@ -194,7 +194,7 @@ class Supervisor:
         status = await run.process.wait()
         del self._runs[name]
         if not run.ready.done():
-            reason = run.complaint or f"it {_ending(status)} before it was ready"
+            reason = run.complaint or f"it {describe_exit(status)} before it was ready"
             run.ready.set_exception(CommandError(f"{name} did not start: {reason}"))
         if self._stopping.is_set():
             self._failed = self._failed or status != 0
@@ -218,7 +218,7 @@ class Supervisor:
             status = run.process.returncode
             assert status is not None
             why = f" ({run.complaint})" if run.complaint else ""
-            self._say(f"{name} {_ending(status)}{why}; {_WORDS[self._restart]}")
+            self._say(f"{name} {describe_exit(status)}{why}; {_WORDS[self._restart]}")
             if not self._restart:
                 self._failed = True
                 if not self._runs:
@@ -285,9 +285,3 @@ async def _lines(reader: asyncio.StreamReader) -> AsyncIterator[bytes]:
 def _kill(process: Process | ForkedChild) -> None:
     with contextlib.suppress(ProcessLookupError):
         process.kill()
-
-
-def _ending(status: int) -> str:
-    if status < 0:
-        return f"was killed by {signal.Signals(-status).name}"
-    return f"exited with status {status}"

@@ -19,12 +19,13 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from ottla.cluster.coordinator.group_shard import HostedGroups
-from ottla.cluster.partitions.lag_meter import Lag, Position, paced
+from ottla.cluster.partitions.lag_meter import Lag, Position
 from ottla.coordinator.requests import GroupSummary
 from ottla.metrics.samples import GroupLagSample, GroupSample, GroupsSample
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import GROUP_LAG_SERIES_MAX, LAGS_AT_ONCE_MAX
+from ottla.runtime.turns import paced
 
 GROUP_SERIES_MAX: Final = 2_000
 """Groups that one broker names in ``/metrics``. Clients that generate a new id at each start leave
@@ -102,7 +103,7 @@ async def _measured(
     progress: Sequence[_Progress], image: ClusterImage, measure: Measure, broker_id: BrokerId
 ) -> list[GroupLagSample]:
     asked: dict[BrokerId, dict[_Progress, Position]] = defaultdict(dict)
-    async for each in paced(progress):
+    async for each in paced(progress, LAGS_AT_ONCE_MAX):
         partition = image.partition(each.topic_partition)
         if partition is not None:
             topic, number = each.topic_partition
@@ -115,6 +116,6 @@ async def _measured(
     return [
         GroupLagSample(each.group_id, *each.topic_partition, lag.records, lag.seconds)
         for positions, lags in zip(asked.values(), answers, strict=True)
-        async for each, position in paced(positions.items())
+        async for each, position in paced(positions.items(), LAGS_AT_ONCE_MAX)
         if (lag := lags.get(position)) is not None
     ]

@@ -12,11 +12,13 @@ from ottla.cluster.api.services import FirstFrom, OffsetFound, OffsetToFind
 from ottla.cluster.api.share import DeliveryDescription
 from ottla.cluster.delivery.context import DeliveryContext
 from ottla.cluster.delivery.partition import SharePartition
-from ottla.cluster.partitions.lag_meter import LagMeter, Position, paced
+from ottla.cluster.partitions.lag_meter import LagMeter, Position
 from ottla.metrics.samples import DeliverySample, SharePartitionSample
 from ottla.model.errors import FencedStateEpochError, GroupIdNotFoundError, OttlaError, Result
 from ottla.model.ids import Offset
+from ottla.model.limits import LAGS_AT_ONCE_MAX
 from ottla.model.share_delivery import AcknowledgeType
+from ottla.runtime.turns import paced
 
 SHARE_PARTITION_SERIES_MAX: Final = 1_000
 """Pairs of share group and partition that one broker names in ``/metrics``; each has 16 series."""
@@ -109,7 +111,7 @@ async def sample_delivery(
         key=lambda each: (each.group.group_id, each.topic_partition),
     )
     positions: dict[SharePartition, tuple[Position, Position]] = {}
-    async for partition in paced(shown):
+    async for partition in paced(shown, LAGS_AT_ONCE_MAX):
         with suppress(OttlaError):  # A new leader does not know its high watermark yet.
             if (offsets := await _start_and_fresh(partition)) is not None:
                 key = partition.hosted.topic_id, partition.topic_partition.partition

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from ottla.cluster.partitions.lookups import count_archived, leader_epochs
 from ottla.cluster.partitions.partition import Partition
@@ -21,21 +21,12 @@ from ottla.model.ids import LeaderEpoch, Offset, TopicId
 from ottla.model.limits import GROUP_LAG_SERIES_MAX, LAG_READING_MAX_MS, LAGS_AT_ONCE_MAX
 from ottla.model.log_history import first_divergence, history_up_to, leader_history
 from ottla.runtime.clock import Clock
+from ottla.runtime.turns import paced
 from ottla.storage.log.counting import RecordCount
 from ottla.storage.log.log import PartitionLog
 
 LAG_READING_TIMEOUT_MS: Final = 1_000
 """How long a scrape waits for timestamps to be read, behind other scrapes or a slow disk."""
-
-T = TypeVar("T")
-
-
-async def paced(items: Iterable[T]) -> AsyncIterator[T]:
-    """Yield the items, and let the event loop serve requests in between."""
-    for count, item in enumerate(items, 1):
-        yield item
-        if count % LAGS_AT_ONCE_MAX == 0:
-            await asyncio.sleep(0)
 
 
 class Position(NamedTuple):
@@ -107,15 +98,22 @@ class LagMeter:
         """Return the lags of the positions whose partitions are on this broker."""
         backlogs = {
             each: found
-            async for each in paced(positions)
+            async for each in paced(positions, LAGS_AT_ONCE_MAX)
             if (found := self._backlog(each)) is not None
         }
         read = _Read({}, {})
-        if unknown := [each async for each in paced(backlogs.values()) if not self._knows(each)]:
+        if unknown := [
+            each
+            async for each in paced(backlogs.values(), LAGS_AT_ONCE_MAX)
+            if not self._knows(each)
+        ]:
             with suppress(TimeoutError):
                 async with asyncio.timeout(LAG_READING_TIMEOUT_MS / 1000):
                     read = await self._read_in_turn(unknown)
-        lags = {position: self._lag(each, read) async for position, each in paced(backlogs.items())}
+        lags = {
+            position: self._lag(each, read)
+            async for position, each in paced(backlogs.items(), LAGS_AT_ONCE_MAX)
+        }
         if older := [each for each, backlog in backlogs.items() if backlog.archived]:
             added = (self._with_archived(backlogs[each], lags[each]) for each in older)
             lags.update(zip(older, await asyncio.gather(*added), strict=True))

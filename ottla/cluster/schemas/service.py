@@ -15,7 +15,6 @@ from collections.abc import (
     Awaitable,
     Callable,
     Collection,
-    Iterable,
     Iterator,
     Mapping,
     Sequence,
@@ -56,6 +55,7 @@ from ottla.model.registry import (
 )
 from ottla.model.replacing import replace
 from ottla.runtime.logging import Event, emit
+from ottla.runtime.turns import paced
 from ottla.schemas.model import (
     CompatibilityLevel,
     Incompatibility,
@@ -104,7 +104,7 @@ class BrokerSchemaService:
     async def subjects(self, *, prefix: str = "", deleted: bool = False) -> dict[str, bool]:
         await self._catch_up.attempt()
         registry, found = self._registry, {}
-        async for name in _in_turns(await self._readable(registry, prefix)):
+        async for name in paced(await self._readable(registry, prefix), SUBJECTS_PER_TURN_MAX):
             subject = registry.subjects[name]
             if subject.is_live or (deleted and subject.versions):
                 found[name] = not subject.is_live
@@ -125,7 +125,10 @@ class BrokerSchemaService:
         self._rights.check_read(subject)
         registry = await self._having(lambda state: state.existing(subject, deleted=deleted))
         listed = registry.subject(subject).listed(deleted=deleted)
-        return [_described(registry, subject, version) async for version in _in_turns(listed)]
+        return [
+            _described(registry, subject, version)
+            async for version in paced(listed, SUBJECTS_PER_TURN_MAX)
+        ]
 
     async def version(
         self, subject: str, version: int = LATEST, *, deleted: bool = False
@@ -165,7 +168,9 @@ class BrokerSchemaService:
         registry, may_read = self._registry, self._rights.readable()
         return [
             _described(registry, name, version)
-            async for name in _in_turns(dict.fromkeys(registry.users.find(schema_id) or ()))
+            async for name in paced(
+                dict.fromkeys(registry.users.find(schema_id) or ()), SUBJECTS_PER_TURN_MAX
+            )
             if may_read(name)
             for version in registry.subjects[name].listed(deleted=deleted)
             if version.schema_id == schema_id
@@ -208,7 +213,7 @@ class BrokerSchemaService:
         await self._catch_up.wait()
         registry = self._registry
         found: dict[str | None, tuple[str, str]] = {None: (registry.compatibility, registry.mode)}
-        async for name in _in_turns(await self._readable(registry, "")):
+        async for name in paced(await self._readable(registry, ""), SUBJECTS_PER_TURN_MAX):
             subject = registry.subjects[name]
             if subject.compatibility or subject.mode:
                 found[name] = subject.compatibility, subject.mode
@@ -231,7 +236,7 @@ class BrokerSchemaService:
         return sorted(
             [
                 name
-                async for name in _in_turns(registry.subjects)
+                async for name in paced(registry.subjects, SUBJECTS_PER_TURN_MAX)
                 if name.startswith(prefix) and may_read(name)
             ]
         )
@@ -445,14 +450,6 @@ class BrokerSchemaService:
         if result.error_code:
             raise RegistryError(Code(result.error_code), result.message)
         return result
-
-
-async def _in_turns(items: Iterable[T]) -> AsyncIterator[T]:
-    """Yield the items of an immutable collection, and let other tasks run now and then."""
-    for count, item in enumerate(items, start=1):
-        yield item
-        if count % SUBJECTS_PER_TURN_MAX == 0:
-            await asyncio.sleep(0)
 
 
 async def _known(

@@ -12,7 +12,7 @@ Descriptions come from this broker's image and from its own logs; no other broke
 
 from __future__ import annotations
 
-from collections.abc import Container, Sequence
+from collections.abc import Sequence
 
 from ottla.cluster.api.services import PartitionDescription, TopicDescription
 from ottla.cluster.controller.client import ControllerClient
@@ -26,10 +26,12 @@ from ottla.controller.requests import (
     DeleteTopics,
     NewPartitions,
     NewTopic,
+    TopicResult,
 )
 from ottla.model.errors import (
     InvalidRequestError,
     InvalidTopicError,
+    OttlaError,
     PolicyViolationError,
     RequestTimedOutError,
     Result,
@@ -68,17 +70,8 @@ class BrokerTopicsService:
             CreateTopics(topics=tuple(topics), validate_only=validate_only),
             timeout_ms=deadline.left_ms,
         )
-        late: Container[str] = ()
-        if not validate_only:
-            made = [topic.name for topic in created if topic.error is None]
-            late = await self._wait_led(made, deadline)
-        return [
-            topic.error
-            or (_late(topic.name) if topic.name in late else None)
-            or (None if validate_only else self._why_offline(topic.name))
-            or topic
-            for topic in created
-        ]
+        errors = await self._errors(created, deadline, validate_only=validate_only)
+        return [error or topic for error, topic in zip(errors, created, strict=True)]
 
     async def delete_topics(
         self, topics: Sequence[str | TopicId], *, timeout_ms: int = 0
@@ -105,15 +98,22 @@ class BrokerTopicsService:
             CreatePartitions(topics=tuple(topics), validate_only=validate_only),
             timeout_ms=deadline.left_ms,
         )
-        late: Container[str] = ()
-        if not validate_only:
-            grown = [result.name for result in results if result.error is None]
-            late = await self._wait_led(grown, deadline)
+        return await self._errors(results, deadline, validate_only=validate_only)
+
+    async def _errors(
+        self,
+        results: Sequence[CreatedTopic | TopicResult],
+        deadline: Deadline,
+        *,
+        validate_only: bool,
+    ) -> list[OttlaError | None]:
+        """Wait until the new partitions have leaders; return each topic's error, if it has one."""
+        if validate_only:
+            return [result.error for result in results]
+        late = await self._wait_led([each.name for each in results if each.error is None], deadline)
         return [
-            result.error
-            or (_late(result.name) if result.name in late else None)
-            or (None if validate_only else self._why_offline(result.name))
-            for result in results
+            each.error or (_late(each.name) if each.name in late else self._why_offline(each.name))
+            for each in results
         ]
 
     def describe_topics(

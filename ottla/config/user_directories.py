@@ -1,0 +1,17 @@
+"""Ottla's directories in a user's home, by the XDG Base Directory Specification."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Final, Literal
+
+_DEFAULTS: Final = {"DATA": "~/.local/share", "CONFIG": "~/.config", "CACHE": "~/.cache"}
+
+
+def user_directory(
+    kind: Literal["DATA", "CONFIG", "CACHE"], environment: Mapping[str, str]
+) -> Path:
+    """Return ``$XDG_<kind>_HOME/ottla``; the specification ignores a relative path there."""
+    home = Path(environment.get(f"XDG_{kind}_HOME") or "")
+    return (home if home.is_absolute() else Path(_DEFAULTS[kind]).expanduser()) / "ottla"
