@@ -223,10 +223,10 @@ bench-compare: $(BENCH) ## two versions in turns; BASE=COMMIT|DIRECTORY NEW=. ON
 	  $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SCALE),--scale $(SCALE)) \
 	  $(if $(BASE_PYTHON),--base-python "$(BASE_PYTHON)") $(if $(NEW_PYTHON),--new-python "$(NEW_PYTHON)")
 
-compat: $(READY)     ## other people's clients and tests; ONLY=SUITE[,..] CASE=X QUICK=1 RECORD=1 DOCS=1 TARGET=kafka
+compat: $(READY)     ## other people's clients and tests; ONLY=SUITE[,..] WITHOUT=SUITE[,..] CASE=X QUICK=1 RECORD=1 DOCS=1 TARGET=kafka
 	@$(PY) -m compat $(if $(ONLY),--only $(ONLY)) $(if $(CASE),--case $(CASE)) $(if $(QUICK),--quick) \
 	  $(if $(RECORD),--record) $(if $(DOCS),--update-docs) $(if $(TARGET),--target $(TARGET)) \
-	  $(if $(JOBS),--jobs $(JOBS))
+	  $(if $(JOBS),--jobs $(JOBS)) $(if $(WITHOUT),--without $(WITHOUT))
 
 clean:               ## remove what was made
 	@rm -rf .venv .venv-streams .venv-warehouse .venv-django .mypy_cache .ruff_cache .pytest_cache .hypothesis .mutants .releases build *.egg-info

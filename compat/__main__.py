@@ -100,6 +100,7 @@ def _parser() -> argparse.ArgumentParser:
     )
     parser.add_argument("--bootstrap", metavar="HOST:PORT", help="use what runs there instead")
     parser.add_argument("--only", metavar="SUITE[,..]", help="these suites; see --list")
+    parser.add_argument("--without", metavar="SUITE[,..]", help="not these suites")
     parser.add_argument("--case", metavar="X", help="only cases with X in their name")
     parser.add_argument("--quick", action="store_true", help="a subset, in less than five minutes")
     parser.add_argument("--jobs", type=int, default=2, help="cases at once where a suite allows it")
@@ -113,14 +114,16 @@ def _parser() -> argparse.ArgumentParser:
 
 def _chosen(asked: argparse.Namespace, target: str) -> list[Suite]:
     names = asked.only.split(",") if asked.only else list(SUITES)
-    unknown = sorted(set(names) - SUITES.keys())
+    without = asked.without.split(",") if asked.without else []
+    unknown = sorted({*names, *without} - SUITES.keys())
     if unknown:
         raise SystemExit(f"no suite is called {', '.join(unknown)}; there are {', '.join(SUITES)}")
+    suites = [SUITES[name] for name in names if name not in without]
     if asked.only or asked.list:
-        return [SUITES[name] for name in names]
+        return suites
     return [
         suite
-        for suite in SUITES.values()
+        for suite in suites
         if target in suite.targets and not suite.on_request and (suite.in_quick or not asked.quick)
     ]
 

@@ -71,6 +71,15 @@ def test_interruption_keeps_the_results_of_the_parts_that_it_did_not_reach(proje
     assert rows == [b"not run: interrupted", b"passed"]
 
 
+@pytest.mark.parametrize("name", ["docs/benchmarks.md", "compat/recorded/ottla.json"])
+def test_recorded_results_are_not_a_change_of_the_source(project, name):
+    resume(project)
+    (project / name).parent.mkdir(parents=True)
+    (project / name).touch()
+
+    assert resume(project) == (1, ["fuzz"])
+
+
 def test_changed_checkout_cannot_resume(project):
     (project / "new.py").touch()
 

@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from compat.suites import SUITES
+
 ROOT = Path(__file__).resolve().parents[2]
 CANNOT_RUN = "echo 'not run: no container engine'; exit 77"
 
@@ -124,3 +126,13 @@ def test_skip_is_reported_as_not_run(tmp_path, source, status):
 
     assert done.returncode == status
     assert "\nnot run: no Java\n" in done.stdout
+
+
+def test_full_run_has_every_compatibility_suite_once(script):
+    names = []
+    for options in re.findall(r"make compat (.*)", script("full", "--list").stdout):
+        option, listed = options.split("=")
+        by_default = {name for name, suite in SUITES.items() if not suite.on_request}
+        names += {"ONLY": listed.split(","), "WITHOUT": by_default - {*listed.split(",")}}[option]
+
+    assert sorted(names) == sorted(SUITES)
