@@ -22,6 +22,7 @@ from ottla.model.errors import (
     OttlaError,
 )
 from ottla.model.wording import duration
+from ottla.runtime.backoff import Backoff
 
 RETRY_MS: Final = 1_000
 RETRY_MAX_MS: Final = 300_000
@@ -60,7 +61,8 @@ class Repetition:
         since_ms: Callable[[], int | None] = lambda: None,
     ) -> NoReturn:
         """Repeat ``create`` until the task is cancelled. Intervals count from start to start."""
-        loop, has_succeeded, retry_ms = asyncio.get_running_loop(), False, RETRY_MS
+        loop, has_succeeded = asyncio.get_running_loop(), False
+        backoff = Backoff(RETRY_MS, min(RETRY_MAX_MS, self._interval_ms))
         self._last_success.set(await self._on_a_thread(self._newest_ms) / 1000)
         while True:
             started_s = loop.time()
@@ -69,13 +71,13 @@ class Repetition:
             except OttlaError as error:
                 if not has_succeeded and isinstance(error, _MISTAKES):
                     raise
-                retry_ms = min(retry_ms, RETRY_MAX_MS, self._interval_ms)
+                retry_ms = int(backoff.next_delay_ms())
                 self._failures.inc()
                 self._warn(f"the backup failed, and is retried in {duration(retry_ms)}: {error}")
                 await asyncio.sleep(retry_ms / 1000)
-                retry_ms *= 2
                 continue
-            has_succeeded, retry_ms = True, RETRY_MS
+            has_succeeded = True
+            backoff.succeeded()
             self._last_success.set(manifest.time_ms / 1000)
             self._duration.set(loop.time() - started_s)
             if pruner is not None:

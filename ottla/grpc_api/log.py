@@ -18,7 +18,6 @@ from ottla.grpc_api.calls import Call, Calls
 from ottla.grpc_api.fetch_stream import serve_fetch_stream, size_of
 from ottla.grpc_api.produce_stream import ProduceStream, begin_produce
 from ottla.grpc_api.slow_readers import start_sending
-from ottla.grpc_api.structured import in_background
 from ottla.grpc_common.errors import to_message
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import (
@@ -31,6 +30,7 @@ from ottla.model.ids import (
     TopicPartition,
 )
 from ottla.runtime.clock import Clock
+from ottla.runtime.decoding import decode_off_loop
 from ottla.runtime.response_memory import Reservation
 from ottla.v1 import log_pb2, log_pb2_grpc
 
@@ -197,7 +197,7 @@ class LogServicer(log_pb2_grpc.LogServicer):
         )
         if not request.structured:
             return convert.fetched(results)
-        response = await in_background(
+        response = await decode_off_loop(
             size_of(results), partial(convert.fetched_records, results, max_bytes=request.max_bytes)
         )
         reservation.keep(response.ByteSize())

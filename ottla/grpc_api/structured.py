@@ -20,10 +20,7 @@ from ottla.record.batch import split_batches
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec
 from ottla.record.records import Record, iterate_records
-from ottla.runtime.decoding import decode_off_loop
 from ottla.v1 import log_pb2, types_pb2
-
-in_background = decode_off_loop
 
 ANSWER_BYTES_MAX: Final = 4 * MIB - (64 << 10)
 """The size of a response, unless its only record is larger. gRPC libraries accept 4 MiB by default.

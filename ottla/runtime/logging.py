@@ -196,7 +196,7 @@ class _TextFormatter(logging.Formatter):
         if trace is None:
             return line
         # The one thing that is read as a block; each of its lines is marked as such.
-        return "\n  | ".join([line, *(_printable(part) for part in str(trace).splitlines())])
+        return "\n  | ".join([line, *(printable(part) for part in str(trace).splitlines())])
 
 
 def _keep(record: logging.LogRecord) -> bool:
@@ -257,7 +257,8 @@ def _quoted(value: Value) -> str:
     return json.dumps(text)
 
 
-def _printable(text: str) -> str:
+def printable(text: str) -> str:
+    """Escape every character that moves a terminal's cursor or changes its colours."""
     return "".join(c if c.isprintable() else json.dumps(c)[1:-1] for c in text)
 
 

@@ -29,6 +29,7 @@ from typing import Final
 
 from ottla.cli.failure import CommandError
 from ottla.cli.server.forked_child import ForkedChild
+from ottla.runtime.backoff import Backoff
 from ottla.runtime.child_process import describe_exit
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.waiting import wait_for_event
@@ -210,7 +211,8 @@ class Supervisor:
 
     async def _keep_one(self, name: str, run: _Run) -> None:
         loop = asyncio.get_running_loop()
-        pause_s, started_s = 0.0, loop.time()
+        backoff = Backoff(self._pause_s * 1000, PAUSE_MAX_S * 1000)
+        pause_ms, started_s = 0.0, loop.time()
         while True:
             await run.tasks[-1]
             if self._stopping.is_set():
@@ -225,17 +227,14 @@ class Supervisor:
                     self._stopping.set()
                 return
             if loop.time() - started_s >= self._steady_s:
-                pause_s = 0.0
-            if await self._stops_within(pause_s):
+                pause_ms = 0.0
+                backoff.succeeded()
+            await wait_for_event(self._stopping, pause_ms)
+            if self._stopping.is_set():
                 return
-            pause_s = min(max(2 * pause_s, self._pause_s), PAUSE_MAX_S)
+            pause_ms = backoff.next_delay_ms()
             started_s = loop.time()
             run = await self._spawn(name)  # the same child's next process
-
-    async def _stops_within(self, pause_s: float) -> bool:
-        """Wait; return whether it was stopped meanwhile."""
-        await wait_for_event(self._stopping, pause_s * 1000)
-        return self._stopping.is_set()
 
     # --- The end ---
 

@@ -21,6 +21,7 @@ from ottla.model.errors import UnsupportedCompressionError
 from ottla.model.wording import counted
 from ottla.record.batch import BatchHeader
 from ottla.record.records import Record
+from ottla.runtime.logging import printable
 from ottla.runtime.read_only import ReadOnlyFileSystem
 from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE
 from ottla.storage.dump.contents import dump, is_dumpable
@@ -128,7 +129,7 @@ def _as_text(item: Item) -> str:
             fields = item._asdict().items()
             text = "  " + ", ".join(f"{name} {value}" for name, value in fields)
         case TextLine():
-            text = f"  {_printable(item.text)}"
+            text = f"  {printable(item.text)}"
         case Finding():
             text = f"  NOT SOUND: {item}"
         case _:
@@ -168,12 +169,7 @@ def _shown(content: bytes | None) -> str:
         return "null"
     cut = content[:BYTES_SHOWN_MAX].decode(errors="backslashreplace")
     more = f"... ({len(content)} bytes)" if len(content) > BYTES_SHOWN_MAX else ""
-    return f'"{_printable(cut)}"{more}'
-
-
-def _printable(text: str) -> str:
-    """Leave no character that moves a terminal's cursor or changes its colours."""
-    return "".join(each if each.isprintable() else json.dumps(each)[1:-1] for each in text)
+    return f'"{printable(cut)}"{more}'
 
 
 # --- JSON -------------------------------------------------------------------------------

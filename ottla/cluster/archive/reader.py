@@ -33,6 +33,7 @@ from ottla.model.archive import ArchiveEntry
 from ottla.model.errors import OffsetNotAvailableError
 from ottla.model.ids import TopicId
 from ottla.model.limits import MIB
+from ottla.runtime.waiting import wait_for_event
 from ottla.storage.chunks import manifest
 from ottla.storage.chunks.copy import ChunkCopy
 from ottla.storage.segment.reader import LogRead
@@ -123,9 +124,7 @@ class ArchiveReader:
         """Wait until a read from ``offset`` is worth repeating."""
         woken = asyncio.Event()
         if self._cached(partition, offset, woken.set) is None:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(RETRY_MS / 1000):
-                    await woken.wait()
+            await wait_for_event(woken, RETRY_MS)
 
     def _cached(
         self, partition: ReadablePartition, offset: int, wake: Callable[[], None]
