@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import Final
 
 from ottla.config.broker_setting import BrokerSetting, Section
-from ottla.config.values import Location, Number
+from ottla.config.values import Flag, Location, Number
 from ottla.model.limits import MIB
 
 ARCHIVE_LOCATION: Final = "archive.location"
+ARCHIVE_EMBEDDED: Final = "archive.embedded"
 ARCHIVE_DELETE_DELAY: Final = "archive.delete.delay.ms"
 ARCHIVE_CACHE_BYTES: Final = "archive.cache.bytes"
 
@@ -20,6 +21,15 @@ ARCHIVE_ROWS: Final = (
         default="",
         documentation="The directory or bucket of the [archive](archive.md), for topics with "
         "remote.storage.enable. All brokers must have the same one.",
+    ),
+    BrokerSetting(
+        key=ARCHIVE_EMBEDDED,
+        section=Section.STORAGE,
+        kind=Flag(),
+        default="false",
+        documentation="Set by `ottla up` for its default archive. If true, a copy of the data "
+        "directories is assumed to have its own copy of the archive, and compacted and internal "
+        "topics ignore remote.storage.enable instead of rejecting it.",
     ),
     BrokerSetting(
         key=ARCHIVE_CACHE_BYTES,

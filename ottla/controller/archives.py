@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from ottla.config.archive_settings import ARCHIVE_LOCATION
+from ottla.config.archive_settings import ARCHIVE_EMBEDDED, ARCHIVE_LOCATION
 from ottla.config.topic_settings import effective_value, split_list
 from ottla.controller import archive_records
 from ottla.controller.decisions import Decision, decided
@@ -45,15 +45,16 @@ _ENABLE: Final = "remote.storage.enable"
 _POLICY: Final = "cleanup.policy"
 
 
-def decide_on_archive(state: MetadataState, request: ArchiveRequest) -> Decision[None]:
+def decide_on_archive(
+    state: MetadataState, request: ArchiveRequest, broker_configs: Mapping[str, str]
+) -> Decision[None]:
     """Decide on a request of a leader, or of the broker that is the controller."""
     image = state.image
     if image.metadata_level < ARCHIVE:
         raise InvalidRequestError(f"the archive needs Ottla {VERSIONS[ARCHIVE]} on all brokers")
     if isinstance(request, RenewArchiveClaim):
-        return decided(
-            state, None, (archive_records.cluster_archive_changed(_claimed(image, request)),)
-        )
+        claimed = _claimed(image, request, is_embedded=_is_embedded(broker_configs))
+        return decided(state, None, (archive_records.cluster_archive_changed(claimed),))
     if image.archive is None:
         raise InvalidRequestError("the cluster has no archive yet")
     topic, partition = _led(image, request)
@@ -102,17 +103,24 @@ def _from(archive: Archive, start_offset: Offset) -> Archive:
     return replace(archive, start_offset=start_offset, end_offset=end_offset)
 
 
-def _claimed(image: ClusterImage, request: RenewArchiveClaim) -> ClusterArchive:
+def _is_embedded(broker_configs: Mapping[str, str]) -> bool:
+    return broker_configs.get(ARCHIVE_EMBEDDED) == "true"
+
+
+def _claimed(
+    image: ClusterImage, request: RenewArchiveClaim, *, is_embedded: bool
+) -> ClusterArchive:
     before = image.archive or ClusterArchive(prefix=request.prefix)
     if before.prefix != request.prefix:
         raise InvalidUpdateVersionError(f"the cluster's archive is already at {before.prefix}")
     brokers = [image.brokers[broker_id] for broker_id in sorted(image.brokers)]
     serving = {broker.directory_id for broker in brokers if not broker.fenced}
-    # On other data directories, the cluster may be a copy; the earlier claims are its source's.
+    # On other data directories, the cluster may be a copy; the earlier claims are its source's,
+    # unless they were copied with it.
     is_original = not before.directory_ids or not serving.isdisjoint(before.directory_ids)
     if not serving:
         raise InvalidRequestError("no broker is serving yet")
-    claims = (*before.claims, request.claim) if is_original else (request.claim,)
+    claims = (*before.claims, request.claim) if is_original or is_embedded else (request.claim,)
     directory_ids = tuple(broker.directory_id for broker in brokers)
     return replace(before, claims=claims[-CLAIMS_MAX:], directory_ids=directory_ids)
 
@@ -131,7 +139,8 @@ def check_archive_settings(
     """Raise :exc:`InvalidConfigError` if a topic with ``configs`` could not keep its promises.
 
     Without a store, and for settings that are not ``altered``, everything is accepted, as it was
-    by the versions without an archive.
+    by the versions without an archive. Nobody has asked for an embedded one, so it rejects only
+    the compaction of archived records.
     """
     has_store = image.archive is not None or bool(broker_configs.get(ARCHIVE_LOCATION))
     if (
@@ -140,7 +149,7 @@ def check_archive_settings(
         or altered.keys().isdisjoint((_ENABLE, _POLICY))
     ):
         return
-    is_enabled = configs.get(_ENABLE) == "true"
+    is_enabled = configs.get(_ENABLE) == "true" and not _is_embedded(broker_configs)
     if is_enabled and name in INTERNAL_TOPICS:
         raise InvalidConfigError(f"{_ENABLE} cannot be true for the internal topic {name!r}")
     if not _is_compacted(configs, broker_configs):

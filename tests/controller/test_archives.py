@@ -18,11 +18,12 @@ ARCHIVED = {"remote.storage.enable": "true"}
 COMPACTED = {"cleanup.policy": "compact"}
 MANIFEST = ArchiveEntry(**dict.fromkeys(ArchiveEntry.__struct_fields__, 1) | {"name": "page"})
 WITH_STORE = TopicDefaults(broker_configs={"archive.location": "/archive"})
+EMBEDDED = TopicDefaults(broker_configs={**WITH_STORE.broker_configs, "archive.embedded": "true"})
 
 
 class Archiving(Metadata):
-    def __init__(self):
-        super().__init__()
+    def __init__(self, **options):
+        super().__init__(**options)
         for broker in (1, 2):
             self.start(broker, directory=broker)
         self.claim("first")
@@ -114,6 +115,30 @@ def test_cluster_on_other_data_directories_gives_up_the_claims_of_its_source(met
     metadata.start(1, incarnation=2, directory=11)
 
     assert metadata.claim("second") == ("second",)
+
+
+def test_copy_of_a_cluster_keeps_the_claims_that_were_copied_with_an_embedded_archive():
+    metadata = Archiving(defaults=EMBEDDED)
+    metadata.fence(1, 2)
+    metadata.start(1, incarnation=2, directory=11)
+
+    assert metadata.claim("second") == ("first", "second")
+
+
+def test_embedded_archive_accepts_the_settings_as_earlier_versions_did():
+    metadata = Archiving(defaults=EMBEDDED)
+    metadata.create("__scheduled_records")
+    enable = ConfigChange("remote.storage.enable", "true")
+
+    assert metadata.create("keys", configs=ARCHIVED | COMPACTED).error is None
+    assert metadata.alter("__scheduled_records", enable).error is None
+
+
+def test_records_in_an_embedded_archive_cannot_be_compacted():
+    metadata = Archiving(defaults=EMBEDDED)
+    metadata.change(1, 10)
+
+    assert "while it has archived records" in metadata.error_of(cleanup_policy="compact")
 
 
 def test_nothing_is_archived_before_the_upgrade_is_finished():

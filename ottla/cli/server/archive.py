@@ -1,20 +1,24 @@
 """The archive of ``ottla up``: where it is, and what ``--archive`` means for topics.
 
-Without the flag it is a directory beside the brokers' data, for the topics that enable it. With the
-flag, all topics are archived by default. The location is stored with the data, because a later run
-without it could not read the archived records. Total retention is never changed.
+Without the flag it is a directory beside the brokers' data, for the topics that enable it, unless
+that could lose records: the parent of a configured ``log.dir`` may not be kept with it, and brokers
+on other machines could not read it. With the flag, all topics are archived by default. The location
+is stored with the data, because a later run without it could not read the archived records. Total
+retention is never changed.
 """
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 from uuid import uuid4
 
 from ottla.cli.failure import CommandError
-from ottla.config.archive_settings import ARCHIVE_LOCATION
+from ottla.config.archive_settings import ARCHIVE_EMBEDDED, ARCHIVE_LOCATION
 from ottla.config.broker_config import BrokerConfig
 from ottla.config.sources import Found
 from ottla.config.topic_settings import resolve_topic_settings
@@ -24,9 +28,15 @@ from ottla.model.store_location import parse_location
 from ottla.model.wording import as_size, duration
 from ottla.runtime.posix import PosixFileSystem
 from ottla.runtime.stores import open_blocking_store
+from ottla.storage.directory.checkpoints import read_meta_properties
 
 DEFAULT_DIRECTORY: Final = "archive"
 LOCATION_FILE: Final = "archive-location"
+
+CHECK_TIMEOUT_S: Final = 20
+"""A bucket's own deadline for a wrong location is shorter; a network file system may have none."""
+
+_QUORUM_KEYS: Final = ("controller.quorum.voters", "controller.quorum.bootstrap.servers")
 
 _ORIGIN: Final = "the default of --archive"
 
@@ -38,7 +48,7 @@ TOPIC_DEFAULTS: Final = (
 )
 """Only closed segments are archived, so they are smaller than Kafka's."""
 
-_CHECK: Final = f"import sys, {__name__} as it; sys.exit(it.problem_of(sys.argv[1]) or 0)"
+_CHECK: Final = f"import sys, {__name__} as it; sys.exit(it.problem_of(*sys.argv[1:]) or 0)"
 
 
 def checked_location(text: str) -> str:
@@ -76,39 +86,72 @@ def store_location(data: Path, location: str) -> None:
 
 def archive_defaults(flag: str | None, config: BrokerConfig) -> tuple[Found, ...]:
     """Return the settings that apply unless the user sets them; checks a new location."""
-    data, configured = config.storage.log_dir.parent, config.values.get(ARCHIVE_LOCATION)
+    configured, has_own_directory = config.values.get(ARCHIVE_LOCATION), "log.dir" in config.values
+    data = config.storage.log_dir if has_own_directory else config.storage.log_dir.parent
     if flag is not None and configured:
         raise CommandError(f"--archive and {ARCHIVE_LOCATION} cannot be combined; remove one")
     if configured is not None and flag is None:
         return ()
-    location = stored_location(data)
+    location, default = stored_location(data), data.absolute() / DEFAULT_DIRECTORY
     if flag is not None and (wanted := checked_location(flag)) != location:
-        _check(wanted)
+        check_location(wanted, location or str(default), config.storage.log_dir)
         store_location(data, location := wanted)
-    if location is None:
-        default = str(data.absolute() / DEFAULT_DIRECTORY)
-        return (Found(ARCHIVE_LOCATION, default, "the default location"),)
-    return Found(ARCHIVE_LOCATION, location, "--archive"), *TOPIC_DEFAULTS
+    if location is not None:
+        return Found(ARCHIVE_LOCATION, location, "--archive"), *TOPIC_DEFAULTS
+    if has_own_directory or any(key in config.values for key in _QUORUM_KEYS):
+        return ()
+    # A copy of the data could share a linked or mounted directory.
+    is_embedded = not (os.path.islink(default) or os.path.ismount(default))  # noqa: PTH114 -- never raises
+    return (
+        Found(ARCHIVE_LOCATION, str(default), "the default location"),
+        Found(ARCHIVE_EMBEDDED, str(is_embedded).lower(), "the default location"),
+    )
 
 
-def _check(location: str) -> None:
-    """In another process, because one that has used a bucket cannot fork brokers."""
-    command = [sys.executable, "-c", _CHECK, location]
-    checked = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603
+def check_location(
+    location: str, previous: str, log_dir: Path, *, timeout_s: float = CHECK_TIMEOUT_S
+) -> None:
+    """Try the store in another process, because one that has used a bucket cannot fork brokers."""
+    command = [sys.executable, "-P", "-c", _CHECK, location, previous, str(log_dir)]
+    try:
+        checked = subprocess.run(  # noqa: S603
+            command, capture_output=True, text=True, check=False, timeout=timeout_s
+        )
+    except subprocess.TimeoutExpired:
+        raise CommandError(
+            f"cannot use the archive: {location} did not complete a write within {timeout_s:g} s; "
+            "check its server or mount, or specify another location"
+        ) from None
     if checked.returncode:
         raise CommandError(f"cannot use the archive: {checked.stderr.strip()}")
 
 
-def problem_of(location: str) -> str:
-    """Return why a store cannot be listed and written; empty if it can."""
+def problem_of(location: str, previous: str, log_dir: str) -> str:
+    """Return why the cluster in ``log_dir`` cannot change to a store; empty if it can."""
     try:
         store, name = open_blocking_store(location), f"probe-{uuid4()}"
         store.check()
         store.put(name, b"")
         store.delete([name])
+        archives = _archives_in(previous, Path(log_dir))
+        if archives and set(archives).isdisjoint(store.children()):
+            return (
+                f"this cluster's archive is in {previous}, and {store.location} lacks it; copy "
+                f"{archives[0]} there first, or omit --archive"
+            )
     except OttlaError as error:
         return str(error)
     return ""
+
+
+def _archives_in(location: str, log_dir: Path) -> list[str]:
+    """Return the cluster's directories in a store; none if the store is gone, as after a move."""
+    with suppress(OttlaError, OSError):
+        if (meta := read_meta_properties(PosixFileSystem(), log_dir)) and meta.cluster_id:
+            store = open_blocking_store(location, read_only=True)
+            store.check()
+            return [name for name in store.children() if name.startswith(f"{meta.cluster_id}-")]
+    return []
 
 
 def archive_line(config: BrokerConfig) -> str:

@@ -23,7 +23,7 @@ from ottla.cli.server.local_voters import broker_directories, local_voters
 from ottla.cli.server.options import Sources, load
 from ottla.cli.server.ports import Endpoint, check_port, free_ports, port_flag
 from ottla.config.addresses import Address
-from ottla.config.archive_settings import ARCHIVE_LOCATION
+from ottla.config.archive_settings import ARCHIVE_EMBEDDED, ARCHIVE_LOCATION
 from ottla.config.broker_config import BrokerConfig
 from ottla.config.inter_broker_settings import REQUIRED, SECRET_LOCATION
 from ottla.config.listeners import REPLICATION_LISTEN, GrpcListener, KafkaListener, write_listeners
@@ -314,6 +314,7 @@ def _shared(common: BrokerConfig) -> dict[str, str]:
         "min.insync.replicas",
         "ssl.client.auth",
         ARCHIVE_LOCATION,
+        ARCHIVE_EMBEDDED,
         *(found.key for found in (*UP_DEFAULTS, *TOPIC_DEFAULTS)),
     )
     return {

@@ -41,7 +41,7 @@ from ottla.replication.leader import PartitionLeader
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.objects import StoreError
-from ottla.storage.chunks.manifest import PAGE_ENTRIES, chunk_at, first_kept
+from ottla.storage.chunks.manifest import PAGE_ENTRIES, chunk_at, first_kept, trimmed
 from ottla.storage.chunks.names import ObjectNames
 from ottla.storage.compaction.rules import Aborted, SegmentToCompact
 from ottla.storage.segment.damage import DamagedLogError
@@ -425,6 +425,10 @@ class Archiver:
             start_offset=archive.end_offset,
             end_offset=Offset(segments[-1].next_offset),
         )
+        if archive.manifest is not None and not archive.is_empty:
+            # If the commit could not read these pages, every retry would upload more garbage.
+            load = self._objects.loader(partition)
+            await trimmed(await load(archive.manifest), archive.start_offset, load)
         aborted = await loop.run_in_executor(self._readers, find)
         job = UploadJob(
             log_directory=str(log.directory),
