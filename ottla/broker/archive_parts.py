@@ -30,6 +30,7 @@ from ottla.model.administration import ArchiveStatus
 from ottla.model.errors import InvalidConfigError
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.memory import memory_budget
 from ottla.runtime.objects import StoreError
 
 STORE_FAILED: Final = Event("archive.store_failed", Severity.ERROR)
@@ -107,6 +108,9 @@ def archive_reader(
         clock=surroundings.clock,
         instruments=instruments,
         bytes_max=int(_value(config, ARCHIVE_CACHE_BYTES)),
+        in_memory_bytes_max=min(
+            surroundings.archive_sizes.in_memory_bytes, memory_budget().archived_bytes
+        ),
     )
     return ArchiveReader(cache)
 

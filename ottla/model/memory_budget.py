@@ -117,6 +117,11 @@ class MemoryBudget(Struct, frozen=True):
         return self.limit_bytes // 8
 
     @property
+    def archived_bytes(self) -> int:
+        """For downloaded chunks of the archive; further ones go to the disk."""
+        return self.limit_bytes // 16
+
+    @property
     def kept_bytes(self) -> int:
         """Freed memory that the allocator keeps for reuse."""
         return min(_KEPT_BYTES_MAX, self.limit_bytes // 32)

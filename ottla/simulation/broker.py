@@ -132,6 +132,7 @@ class SimulatedBroker(Broker):
             archive_sizes=ArchiveSizes(
                 chunk_bytes=archives.chunk_bytes,
                 page_entries=archives.page_entries,
+                in_memory_bytes=3 * archives.chunk_bytes,
             ),
         )
 

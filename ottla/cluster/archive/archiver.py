@@ -21,6 +21,7 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 
 from ottla.cluster.archive.building import ArchiveChange, empty_chunk, next_version
+from ottla.cluster.archive.cache import IN_MEMORY_BYTES_MAX
 from ottla.cluster.archive.claims import CONTROLLER_TIMEOUT_MS, Claims
 from ottla.cluster.archive.collector import Collector
 from ottla.cluster.archive.cutting import CHUNK_BYTES, UploadJob
@@ -78,6 +79,7 @@ class ArchiveSizes(Struct, frozen=True, kw_only=True):
 
     chunk_bytes: int = CHUNK_BYTES
     page_entries: int = PAGE_ENTRIES
+    in_memory_bytes: int = IN_MEMORY_BYTES_MAX
 
 
 class Backlog(NamedTuple):

@@ -7,12 +7,16 @@ threads of their own, so a slow store holds up no other reader.
 A chunk is evicted only after it was read to its end, or has had :data:`GRACE_MS` to be read. When
 more partitions are read than the cache has space for, downloads therefore wait their turn instead
 of evicting each other. Chunks that a reader needs now go before those that are read ahead.
+
+Writing a chunk to the disk costs as much as downloading it, and most chunks are read once. So the
+first few stay in memory instead, until they were read and their space is needed. A chunk that is
+wanted again after that has several readers, and goes to the disk.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict
+from collections import OrderedDict, deque
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Executor
 from contextlib import suppress
@@ -26,6 +30,7 @@ from ottla.metrics.instruments import Instruments
 from ottla.model.archive import Archive, ArchiveEntry
 from ottla.model.errors import CorruptMessageError, OffsetNotAvailableError, StorageError
 from ottla.model.ids import Offset, TopicId
+from ottla.model.limits import MIB
 from ottla.runtime.clock import Clock
 from ottla.runtime.files import FileSystem
 from ottla.runtime.futures import may_go_unretrieved
@@ -38,6 +43,9 @@ CACHE_DIRECTORY: Final = "archive-cache"
 
 DOWNLOADS_AT_ONCE: Final = 4
 """Each holds one chunk in memory."""
+
+IN_MEMORY_BYTES_MAX: Final = 48 * MIB
+"""For one sequential reader's chunk, and those that are read ahead."""
 
 CACHE_THREADS: Final = 2
 
@@ -109,6 +117,7 @@ class Cached:
         self.chunk: Final = chunk
         self.size_bytes: Final = chunk.entry.size_bytes
         self.copy: ChunkCopy | None = None
+        self.is_in_memory = False
         self.failure = ""
         self.changed_at_ms = self.used_at_ms = 0
         self.is_finished = False
@@ -141,6 +150,7 @@ class ChunkCache:
         clock: Clock,
         instruments: Instruments,
         bytes_max: int,
+        in_memory_bytes_max: int,
     ) -> None:
         """A single chunk is kept even if it is larger than ``bytes_max``."""
         self.objects: Final = objects
@@ -153,6 +163,9 @@ class ChunkCache:
         self._clock = clock
         self._instruments = instruments
         self._bytes_max = bytes_max
+        self._in_memory_bytes_max = in_memory_bytes_max
+        self._dropped: deque[_Key] = deque(maxlen=CHUNKS_MAX)
+        """The latest chunks that gave their memory to others."""
         self._known: dict[_Key, Cached] = {}
         self._wanted: OrderedDict[Cached, None] = OrderedDict()
         self._ahead: OrderedDict[Cached, None] = OrderedDict()
@@ -271,6 +284,8 @@ class ChunkCache:
         if not self._make_space(cached.size_bytes):
             return None
         del queue[cached]
+        is_shared = cached.chunk.key in self._dropped
+        cached.is_in_memory = not is_shared and self._make_memory(cached.size_bytes)
         self._held[cached] = None
         self.size_bytes += cached.size_bytes
         self._downloads += 1
@@ -299,12 +314,25 @@ class ChunkCache:
             self._forget(victim)
         return True
 
+    def _make_memory(self, size_bytes: int) -> bool:
+        in_memory = [each for each in self._held if each.is_in_memory]
+        lacking = (
+            size_bytes + sum(each.size_bytes for each in in_memory) - self._in_memory_bytes_max
+        )
+        for each in in_memory:
+            if lacking > 0 and each.is_finished and not each.threads:
+                lacking -= each.size_bytes
+                self._dropped.append(each.chunk.key)
+                self._forget(each)
+        return lacking <= 0
+
     async def _download(self, cached: Cached) -> None:
         chunk, directory = cached.chunk, self._path / str(next(self._serials))
         try:
             content = await self._retried(chunk, partial(self.objects.get, *chunk))
+            copy = partial(ChunkCopy, is_in_memory=cached.is_in_memory)
             cached.copy = await asyncio.get_running_loop().run_in_executor(
-                self._threads, ChunkCopy, chunk.entry, content, directory, self._file_system
+                self._threads, copy, chunk.entry, content, directory, self._file_system
             )
         except ArchiveReadError as error:
             cached.failure = str(error)

@@ -1,4 +1,4 @@
-"""A chunk on the local disk, as a closed segment that is read like those of a log.
+"""A downloaded chunk, on the local disk or in memory, that is read like a log's closed segment.
 
 Offsets whose batches were left out get gap batches, so readers pass them as they pass those of
 compaction. The indexes are built in memory at their first use; a sequential reader needs none.
@@ -16,7 +16,7 @@ from typing import Final
 from ottla.model.archive import ArchiveEntry
 from ottla.model.limits import KIB
 from ottla.record.batch import BatchHeader, read_header
-from ottla.runtime.files import Buffer, FileSystem
+from ottla.runtime.files import Buffer, File, FileSystem
 from ottla.storage.chunks.batches import batches_in, contiguous
 from ottla.storage.log.counting import count_batches
 from ottla.storage.log.lookups import latest_record
@@ -24,16 +24,40 @@ from ottla.storage.segment import time_lookup
 from ottla.storage.segment.entry_file import WouldWaitError
 from ottla.storage.segment.reader import LogRead, SegmentReader, read_segment, trusting_index_first
 from ottla.storage.segment.segment import Segment
+from ottla.storage.segment.tail import SegmentFile
 from ottla.storage.segment.time_lookup import FoundRecord
 
 _INDEX_INTERVAL_BYTES: Final = 16 * KIB
+
+
+class _Unwritten(SegmentFile):
+    """An empty file that reads as ``content``."""
+
+    def __init__(self, file: File, content: Buffer) -> None:
+        super().__init__(file)
+        self._content = memoryview(content)
+
+    @property
+    def size(self) -> int:
+        return len(self._content)
+
+    def read_at(self, position: int, size: int) -> bytes:
+        return bytes(self._content[position : position + size])  # a view would keep it all
+
+    read_cached = read_at
 
 
 class ChunkCopy:
     """One chunk, in a directory of its own. Any number of threads may read it."""
 
     def __init__(
-        self, chunk: ArchiveEntry, content: Buffer, directory: Path, file_system: FileSystem
+        self,
+        chunk: ArchiveEntry,
+        content: Buffer,
+        directory: Path,
+        file_system: FileSystem,
+        *,
+        is_in_memory: bool,
     ) -> None:
         """Store the verified ``content`` of a chunk."""
         offsets = range(chunk.start_offset, chunk.end_offset)
@@ -49,7 +73,10 @@ class ChunkCopy:
             created_ms=0,
         )
         try:
-            segment.log.append([content])
+            if is_in_memory:
+                segment.log = _Unwritten(segment.log, content)
+            else:
+                segment.log.append([content])
         except OSError:
             self.remove()
             raise

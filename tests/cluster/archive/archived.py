@@ -50,6 +50,7 @@ class Archived(Sharing):
     """Also has the topic ``web``, of 20 partitions."""
 
     cache_bytes = 1 << 20
+    in_memory_bytes = 0
 
     def make_archive_reader(self):
         self.bucket = SimulatedStore()
@@ -63,6 +64,7 @@ class Archived(Sharing):
             clock=self.clock,
             instruments=self.counted,
             bytes_max=self.cache_bytes,
+            in_memory_bytes_max=self.in_memory_bytes,
         )
         self.archive_reader = ArchiveReader(self.chunk_cache)
         return self.archive_reader

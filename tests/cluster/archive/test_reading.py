@@ -294,6 +294,25 @@ async def test_a_reader_that_leaves_does_not_keep_the_cache_from_others(world):
     assert await world.read_all(20) == numbered(range(20, 30))
 
 
+@pytest.mark.parametrize("world", [{"in_memory_bytes": 1 << 20}], indirect=True)
+async def test_chunks_that_fit_into_memory_are_not_written_to_the_disk(world):
+    await world.fill(30)
+    world.disk.fail("append", errno.ENOSPC, name_suffix=".log")
+
+    assert (await world.find(START_MS + 17)).offset == 17
+    assert await world.read_all(3) == numbered(range(3, 30))
+
+
+@pytest.mark.parametrize("world", [{"in_memory_bytes": 4_000}], indirect=True)
+async def test_chunk_that_has_left_the_memory_is_downloaded_only_once_more(world):
+    await world.fill(200)
+
+    for _ in range(4):
+        assert await world.read_all() == numbered(range(200))
+
+    assert max(map(world.held.downloads.count, world.chunk_names())) == 2
+
+
 # --- A store that fails ---
 
 
