@@ -35,6 +35,7 @@ from ottla.model.replacing import replace
 from ottla.model.topic_names import TRANSACTION_STATE
 from ottla.model.wording import named
 from ottla.storage.chunks.chunk import StoredFile
+from ottla.storage.chunks.writer import NewFile
 
 ROUNDS_MAX: Final = 10
 """Rounds of one backup. Each is shorter than the previous one, so a third is already rare."""
@@ -182,7 +183,7 @@ async def _stored(metadata: Metadata, files: BackupFiles) -> StoredFile:
     """Write the last file, and wait until all are durable."""
 
     def write() -> StoredFile:
-        new = files.create("metadata")
+        new = NewFile("metadata")
         new.append([metadata.snapshot])
         stored = files.finish(new)
         files.wait_for_puts()

@@ -7,15 +7,14 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Final, TypeVar
 
 from ottla.backup.attempt import Attempt
 from ottla.model.limits import MIB
-from ottla.record.checksum import crc32c
-from ottla.runtime.files import Buffer
 from ottla.storage.chunks.chunk import StoredFile
+from ottla.storage.chunks.writer import NewFile
 
 PUTS_AT_ONCE: Final = 16
 PUT_BYTES_AT_ONCE: Final = 45 * MIB
@@ -24,23 +23,6 @@ PUT_BYTES_AT_ONCE: Final = 45 * MIB
 PUT_THREADS: Final = "ottla-backup-put"
 
 T = TypeVar("T")
-
-
-class NewFile:
-    """A file that is being gathered."""
-
-    def __init__(self, suffix: str) -> None:
-        self.suffix: Final = suffix
-        self.buffers: list[Buffer] = []
-        self.size_bytes = 0
-        self.crc32c = 0
-
-    def append(self, buffers: Sequence[Buffer]) -> None:
-        """Add at the end, and update the checksum."""
-        self.buffers += buffers
-        for buffer in buffers:
-            self.size_bytes += len(buffer)
-            self.crc32c = crc32c(buffer, self.crc32c)
 
 
 class BackupFiles:
@@ -57,10 +39,6 @@ class BackupFiles:
         """Run ``work`` on the writing thread, where it may call the methods below."""
         return await asyncio.wrap_future(self._writer.submit(work))
 
-    def create(self, suffix: str) -> NewFile:
-        """Begin a file."""
-        return NewFile(suffix)
-
     def finish(self, new: NewFile) -> StoredFile:
         """End a file. It is durable after :meth:`wait_for_puts`."""
         puts = self._puts
@@ -73,9 +51,6 @@ class BackupFiles:
         file = self.attempt.new_file(new.suffix, new.size_bytes, new.crc32c)
         puts.append((new.size_bytes, self._putters.submit(self.attempt.put, file, new.buffers)))
         return file
-
-    def discard(self, new: NewFile) -> None:
-        """Give up a file, of which nothing was written."""
 
     def wait_for_puts(self) -> None:
         """Return when all finished files are durable."""

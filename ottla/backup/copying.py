@@ -23,7 +23,7 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from ottla.backup.chunks import BackupFiles, NewFile
+from ottla.backup.chunks import BackupFiles
 from ottla.backup.cut import Counted
 from ottla.backup.errors import BackupError
 from ottla.backup.leaders import Leaders
@@ -32,7 +32,7 @@ from ottla.backup.manifest import PartitionBackup
 from ottla.client.addresses import Address
 from ottla.client.rpc import error_from_message
 from ottla.grpc_common.fields import take_field
-from ottla.model.errors import CorruptMessageError, OffsetNotAvailableError, OffsetOutOfRangeError
+from ottla.model.errors import CorruptMessageError, OffsetNotAvailableError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX
 from ottla.storage.chunks.batches import batches_in
@@ -138,7 +138,7 @@ class PartitionCopier:
         return identity_of(next(batches_in(content)).header) == last
 
     async def _copy_range(
-        self, partition: TopicPartition, offsets: range, writer: ChunkWriter[NewFile]
+        self, partition: TopicPartition, offsets: range, writer: ChunkWriter
     ) -> None:
         """Fetch the next response while the previous one is written."""
         fetch = partial(self._fetch, partition, max_bytes=FETCH_RESPONSE_BYTES_MAX)
@@ -151,9 +151,6 @@ class PartitionCopier:
                 self._advance(*await self._files.run(partial(writer.add, content, next_offset)))
                 if next_offset >= offsets.stop:
                     return
-        except OffsetOutOfRangeError:
-            await self._files.run(writer.abandon)
-            raise
         except CorruptMessageError as error:
             raise BackupError(
                 f"{partition}: {error}, so it was damaged on its way from the broker; check the "

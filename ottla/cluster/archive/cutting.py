@@ -20,13 +20,12 @@ from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.model.limits import MIB
 from ottla.record.batch import HEADER_BYTES, BatchHeader, TimestampType, read_header, sound_prefix
-from ottla.record.checksum import crc32c
 from ottla.runtime.files import Buffer, FileSystem
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.objects import ObjectStore
 from ottla.storage.chunks.chunk import Chunk, StoredFile
 from ottla.storage.chunks.names import ObjectNames
-from ottla.storage.chunks.writer import ChunkWriter
+from ottla.storage.chunks.writer import ChunkWriter, NewFile
 from ottla.storage.compaction.aborted import AbortedTransactions
 from ottla.storage.compaction.rules import Aborted, SegmentToCompact
 from ottla.storage.format import LOG_SUFFIX, segment_file
@@ -57,40 +56,19 @@ class UploadJob(Struct, frozen=True, kw_only=True):
     chunk_bytes: int = CHUNK_BYTES
 
 
-class GatheredChunk:
-    """A chunk in memory."""
-
-    def __init__(self) -> None:
-        self.buffers: list[Buffer] = []
-        self.size_bytes = 0
-        self.crc32c = 0
-
-    def append(self, buffers: Sequence[Buffer]) -> None:
-        for buffer in buffers:
-            self.buffers.append(buffer)
-            self.size_bytes += len(buffer)
-            self.crc32c = crc32c(buffer, self.crc32c)
-
-
 class GatheredChunks:
     """See :class:`~ottla.storage.chunks.writer.ChunkFiles`."""
 
     def __init__(self, chunk_bytes: int = CHUNK_BYTES) -> None:
         self.chunk_bytes = chunk_bytes
-        self._finished: deque[GatheredChunk] = deque()
+        self._finished: deque[NewFile] = deque()
 
-    def create(self, suffix: str) -> GatheredChunk:  # noqa: ARG002
-        return GatheredChunk()
-
-    def finish(self, new: GatheredChunk) -> StoredFile:
+    def finish(self, new: NewFile) -> StoredFile:
         self._finished.append(new)
         return StoredFile(name="", size_bytes=new.size_bytes, crc32c=new.crc32c)
 
-    def discard(self, new: GatheredChunk) -> None:
-        pass
-
     def take(
-        self, writer: ChunkWriter[GatheredChunk], names: ObjectNames, *, wall_ms: int
+        self, writer: ChunkWriter, names: ObjectNames, *, wall_ms: int
     ) -> Iterator[tuple[ArchiveEntry, list[Buffer]]]:
         """Yield the entries and contents of the chunks that ``writer`` has finished."""
         while self._finished:

@@ -3,45 +3,43 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Generic, Protocol, TypeVar
+from typing import Final, Protocol
 
 from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.record.batch import BatchHeader, RecordBatch, crc_matches
+from ottla.record.checksum import crc32c
 from ottla.runtime.files import Buffer
 from ottla.storage.chunks.batches import batches_in, commit_time_ms, only_offsets
 from ottla.storage.chunks.chunk import Chunk, LastBatch, StoredFile
 
 
-class ChunkFile(Protocol):
-    """A chunk that is being written."""
+class NewFile:
+    """A file that is gathered in memory, and then stored whole."""
 
-    @property
-    def size_bytes(self) -> int:
-        """The bytes written so far."""
+    def __init__(self, suffix: str) -> None:
+        self.suffix: Final = suffix
+        self.buffers: list[Buffer] = []
+        self.size_bytes = 0
+        self.crc32c = 0
 
     def append(self, buffers: Sequence[Buffer]) -> None:
-        """Write at the end."""
+        """Add at the end, and update the checksum."""
+        self.buffers += buffers
+        for buffer in buffers:
+            self.size_bytes += len(buffer)
+            self.crc32c = crc32c(buffer, self.crc32c)
 
 
-F = TypeVar("F", bound=ChunkFile)
-
-
-class ChunkFiles(Protocol[F]):
+class ChunkFiles(Protocol):
     """Where chunks are written."""
 
     @property
     def chunk_bytes(self) -> int:
         """A chunk ends once it has this size."""
 
-    def create(self, suffix: str) -> F:
-        """Begin a file."""
-
-    def finish(self, new: F) -> StoredFile:
-        """End a file."""
-
-    def discard(self, new: F) -> None:
-        """Give up a file."""
+    def finish(self, new: NewFile) -> StoredFile:
+        """Take a complete file."""
 
 
 def identity_of(header: BatchHeader) -> LastBatch:
@@ -49,12 +47,12 @@ def identity_of(header: BatchHeader) -> LastBatch:
     return LastBatch(header.last_offset, header.partition_leader_epoch, header.crc)
 
 
-class ChunkWriter(Generic[F]):
+class ChunkWriter:
     """Writes one range of a partition's offsets as chunks."""
 
     def __init__(
         self,
-        files: ChunkFiles[F],
+        files: ChunkFiles,
         offsets: range,
         *,
         new_from: int = 0,
@@ -71,10 +69,10 @@ class ChunkWriter(Generic[F]):
         self._offsets = offsets
         self._new_from = new_from
         self._leaves_out = leaves_out
-        self._file: F | None = None
         self._begin_chunk(offsets.start)
 
     def _begin_chunk(self, start_offset: int) -> None:
+        self._file = NewFile("log")
         self._start_offset = start_offset
         self._records = 0
         self._max_timestamp_ms = NO_TIMESTAMP_MS
@@ -89,19 +87,11 @@ class ChunkWriter(Generic[F]):
         """
         records_before = self._records
         buffers = self._kept(content)
-        file = self._file = self._file or self._files.create("log")
-        if buffers:
-            file.append(buffers)
+        self._file.append(buffers)
         stored = self._records - records_before, sum(map(len, buffers))
-        if next_offset >= self._offsets.stop or file.size_bytes >= self._files.chunk_bytes:
-            self._end_chunk(file, min(next_offset, self._offsets.stop))
+        if next_offset >= self._offsets.stop or self._file.size_bytes >= self._files.chunk_bytes:
+            self._end_chunk(min(next_offset, self._offsets.stop))
         return stored
-
-    def abandon(self) -> None:
-        """Give up the unfinished chunk."""
-        if self._file is not None:
-            self._files.discard(self._file)
-            self._file = None
 
     def _kept(self, view: memoryview) -> list[Buffer]:
         """Check and count the batches, and return the bytes of those to store."""
@@ -146,11 +136,10 @@ class ChunkWriter(Generic[F]):
         elif (at_ms := commit_time_ms(batch)) is not None:
             self._first_commit_ms = min(at_ms, self._first_commit_ms or at_ms)
 
-    def _end_chunk(self, file: F, end_offset: int) -> None:
-        self._file = None
+    def _end_chunk(self, end_offset: int) -> None:
         self.chunks.append(
             Chunk(
-                file=self._files.finish(file),
+                file=self._files.finish(self._file),
                 start_offset=self._start_offset,
                 end_offset=end_offset,
                 records=self._records,
