@@ -83,6 +83,7 @@ from typing import Final, Protocol, assert_never
 from msgspec import Struct
 
 from ottla.model.ids import NO_UNCLEAN_EPOCH, LeaderEpoch, Offset
+from ottla.model.producers import EncodedProducers
 from ottla.replication.removals import RemovalGuard
 
 FOLLOWER_BACKOFF_MIN_MS: Final = 50
@@ -139,6 +140,8 @@ class LeaderOutOfRange(Struct, frozen=True, kw_only=True):
 
     generation: int
     log_start_offset: Offset
+    producers: EncodedProducers | None = None
+    """Those whose batches before that are in the archive."""
 
 
 class LeaderRejected(Struct, frozen=True, kw_only=True):
@@ -225,6 +228,7 @@ class StartAt(Struct, frozen=True):
     offset: Offset
     missed_removal: bool = False
     """Whether the reason is a tombstone or marker that the leader no longer has."""
+    producers: EncodedProducers | None = None
 
 
 class DeleteBefore(Struct, frozen=True):
@@ -523,12 +527,18 @@ class PartitionFollower:
         if not ahead and (not incomparable or (is_empty and offset == self._log_end_offset)):
             # The leader's log has the requested offset now, though perhaps not a moment ago.
             return self._rejected(now_ms)
-        return self._start_at(offset)
+        return self._start_at(offset, producers=event.producers)
 
-    def _start_at(self, offset: Offset, *, missed_removal: bool = False) -> list[Effect]:
+    def _start_at(
+        self,
+        offset: Offset,
+        *,
+        missed_removal: bool = False,
+        producers: EncodedProducers | None = None,
+    ) -> list[Effect]:
         self._state = _State.TRUNCATING
         self._copied_from = offset
-        return [StartAt(offset, missed_removal)]
+        return [StartAt(offset, missed_removal, producers)]
 
     def _rejected(self, now_ms: int) -> list[Effect]:
         self._state = _State.REJECTED

@@ -100,7 +100,7 @@ class FollowResponse(_message.Message):
     def __init__(self, partitions: _Optional[_Iterable[_Union[FollowedPartition, _Mapping]]] = ..., packed: _Optional[bytes] = ..., round: _Optional[bytes] = ...) -> None: ...
 
 class FollowedPartition(_message.Message):
-    __slots__ = ("handle", "generation", "error", "diverging", "records", "high_watermark", "log_start_offset", "rest_bytes", "replicated_offset", "retained_from_offset")
+    __slots__ = ("handle", "generation", "error", "diverging", "records", "high_watermark", "log_start_offset", "rest_bytes", "replicated_offset", "retained_from_offset", "producer_snapshot", "earlier_batches")
     HANDLE_FIELD_NUMBER: _ClassVar[int]
     GENERATION_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
@@ -111,6 +111,8 @@ class FollowedPartition(_message.Message):
     REST_BYTES_FIELD_NUMBER: _ClassVar[int]
     REPLICATED_OFFSET_FIELD_NUMBER: _ClassVar[int]
     RETAINED_FROM_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    PRODUCER_SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
+    EARLIER_BATCHES_FIELD_NUMBER: _ClassVar[int]
     handle: int
     generation: int
     error: _types_pb2.Error
@@ -121,7 +123,9 @@ class FollowedPartition(_message.Message):
     rest_bytes: int
     replicated_offset: int
     retained_from_offset: int
-    def __init__(self, handle: _Optional[int] = ..., generation: _Optional[int] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., diverging: _Optional[_Union[DivergingEpoch, _Mapping]] = ..., records: _Optional[bytes] = ..., high_watermark: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., rest_bytes: _Optional[int] = ..., replicated_offset: _Optional[int] = ..., retained_from_offset: _Optional[int] = ...) -> None: ...
+    producer_snapshot: bytes
+    earlier_batches: bytes
+    def __init__(self, handle: _Optional[int] = ..., generation: _Optional[int] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., diverging: _Optional[_Union[DivergingEpoch, _Mapping]] = ..., records: _Optional[bytes] = ..., high_watermark: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., rest_bytes: _Optional[int] = ..., replicated_offset: _Optional[int] = ..., retained_from_offset: _Optional[int] = ..., producer_snapshot: _Optional[bytes] = ..., earlier_batches: _Optional[bytes] = ...) -> None: ...
 
 class DivergingEpoch(_message.Message):
     __slots__ = ("epoch", "end_offset")

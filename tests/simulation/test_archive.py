@@ -12,6 +12,7 @@ from ottla.controller.requests import (
     Reassignment,
 )
 from ottla.model.administration import ConfigChange
+from ottla.model.errors import OutOfOrderSequenceError
 from ottla.model.ids import TopicPartition
 from ottla.record.builder import BatchBuilder
 from ottla.simulation.store import StoreFaults
@@ -56,6 +57,14 @@ class Archiving:
     def write_and_archive(self):
         self.write()
         self.until(lambda: self.local_starts() == {self.partition.log.log_end_offset})
+
+    def hand_over(self):
+        """Make a new replica the only one."""
+        replicas = self.cluster.image.partition(OLD).replicas
+        (new,) = (each for each in self.cluster.machines if each.id not in replicas)
+        self.submit(Reassign(partitions=(Reassignment(topic_partition=OLD, replicas=(new.id,)),)))
+        self.until(lambda: self.leader is new)
+        self.wait(500)
 
     @property
     def leader(self):
@@ -103,18 +112,51 @@ def test_while_the_store_is_down_producers_continue_and_nothing_is_deleted(old):
     assert old.backlog() == (0, None, "")
 
 
+def test_nothing_is_uploaded_while_the_manifest_is_missing(old):
+    old.create()
+    old.write_and_archive()
+    name = next(n for n in old.store.objects if n.endswith(old.partition.archive.manifest.name))
+    manifest = old.store.objects.pop(name)
+    old.hand_over()
+    before = set(old.store.objects)
+
+    old.write()
+    old.wait(3_000)
+
+    assert "archived offsets 0 to 4 of old-0" in old.backlog().error
+    assert not [each for each in set(old.store.objects) - before if each.endswith(".log")]
+    old.store.objects[name] = manifest
+    old.until(lambda: old.partition.archive.end_offset == 10, 15_000)
+
+
 def test_new_replica_copies_only_the_local_part(old):
     old.create()
     old.write_and_archive()
     old.alter(local_retention_ms="3600000")
     old.write(2)
-    replicas = old.cluster.image.partition(OLD).replicas
-    (new,) = (each for each in old.cluster.machines if each.id not in replicas)
 
-    old.submit(Reassign(partitions=(Reassignment(topic_partition=OLD, replicas=(new.id,)),)))
-    old.until(lambda: old.leader is new)
+    old.hand_over()
 
     assert (old.partition.start_offset, old.local_starts()) == (0, {5})
+
+
+def test_new_replica_recognises_retries_of_archived_batches(old):
+    def send(sequence):
+        now_ms = old.leader.process.clock.wall_ms()
+        sent = batch(timestamp_ms=now_ms, producer_id=7, producer_epoch=0, sequence=sequence)
+        results = old.cluster.produce(OLD, sent)
+        old.until(lambda: results)
+        return results[0]
+
+    old.create()
+    for sequence in range(3):
+        send(sequence)
+    old.write_and_archive()
+    old.hand_over()
+
+    assert [send(sequence).base_offset for sequence in range(3)] == [0, 1, 2]
+    assert isinstance(send(4), OutOfOrderSequenceError)
+    assert send(3).base_offset == 8
 
 
 def test_retention_bytes_counts_the_archive_and_the_log_together(old):

@@ -410,6 +410,28 @@ def test_log_that_starts_again_holds_nothing(offset: int) -> None:
     assert values_in(world.log) == [(offset, b"p")]
 
 
+def producers_before(offset: int):
+    leader = World()
+    for sequence in range(4):
+        leader.append(batch(b"p", producer=7, sequence=sequence))
+    return leader.log.producer_states.before(offset, high_watermark=4)
+
+
+@pytest.mark.parametrize("stop", [World.restart, World.kill, World.crash])
+def test_new_start_keeps_the_leaders_producers_through_a_stop_and_a_truncation(stop) -> None:
+    for seed in range(5):
+        world = World(SimulatedDisk(seed))
+        world.log.start_at(Offset(3), now_ms=NOW_MS, producers=producers_before(3))
+        world.append(batch(b"p", producer=7, sequence=3))
+
+        stop(world)
+        world.log.truncate_to(Offset(3), now_ms=NOW_MS)
+
+        sent = [batch(b"p", producer=7, sequence=sequence) for sequence in range(4)]
+        assert [world.append(each).base_offset for each in sent] == [0, 1, 2, 3]
+        assert offsets(world) == [3]
+
+
 def test_epochs_of_before_a_new_start_do_not_come_back_after_a_crash() -> None:
     for seed in range(20):
         world = World(SimulatedDisk(seed))

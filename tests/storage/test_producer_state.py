@@ -14,8 +14,14 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import Offset
 from ottla.model.limits import SEQUENCE_MAX
+from ottla.model.publishers import PUBLISHER_ID_MIN
 from ottla.record.batch import CONTROL_BIT, TRANSACTIONAL_BIT, BatchHeader
-from ottla.storage.log.producer_state import Duplicate, ProducerStates, decode_entries
+from ottla.storage.log.producer_state import (
+    PRODUCERS_HANDED_OVER_MAX,
+    Duplicate,
+    ProducerStates,
+    decode_entries,
+)
 
 DAY_MS = 86_400_000
 
@@ -553,3 +559,24 @@ def test_snapshot_whose_count_is_wrong_is_refused(count: int) -> None:
 
     with pytest.raises(ValueError, match="do not hold"):
         decode_entries(content)
+
+
+def handed_over(states: ProducerStates, offset: int, *, high_watermark: int) -> list[int]:
+    snapshot = states.before(offset, high_watermark=high_watermark).snapshot
+    return [entry.producer_id for entry in decode_entries(snapshot)]
+
+
+def test_new_replica_learns_of_the_most_recent_producers_below_its_start(states) -> None:
+    start = PRODUCERS_HANDED_OVER_MAX + 1
+    for offset in range(start + 1):
+        states.append(batch(0, producer=offset, offset=offset))
+
+    assert handed_over(states, start, high_watermark=start) == list(range(1, start))
+
+
+def test_new_replica_does_not_learn_a_publishers_uncommitted_number(states) -> None:
+    for number in range(2):
+        states.append(batch(0, producer=PUBLISHER_ID_MIN, epoch=number, offset=number))
+
+    assert handed_over(states, 1, high_watermark=1) == []
+    assert handed_over(states, 1, high_watermark=2) == [PUBLISHER_ID_MIN]

@@ -23,6 +23,7 @@ from msgspec import Struct
 from ottla.cluster.partitions.flusher import Flusher
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
+from ottla.model.producers import EncodedProducers
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.storage.directory.log_manager import LogManager
@@ -45,6 +46,8 @@ class PlannedTruncation(Struct, frozen=True, kw_only=True):
     """Whether to save the removed records beside the log, because no other may have them."""
     done: Callable[[StorageError | None], None]
     """Called on the event loop when it is durable, or has failed."""
+    producers: EncodedProducers | None = None
+    """Of a restarted log: those whose batches are only in the archive."""
 
 
 class LogTruncator:
@@ -111,7 +114,9 @@ class LogTruncator:
                     ),
                 )
             if planned.restarts:
-                removed = planned.log.start_at(planned.offset, now_ms=now_ms)
+                removed = planned.log.start_at(
+                    planned.offset, now_ms=now_ms, producers=planned.producers
+                )
             else:
                 removed = planned.log.truncate_to(planned.offset, now_ms=now_ms)
         except StorageError as error:

@@ -58,14 +58,20 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, Offset, ProducerEpoch, ProducerId
 from ottla.model.limits import BATCHES_REMEMBERED_PER_PRODUCER, SEQUENCE_MAX
+from ottla.model.producers import EncodedProducers
 from ottla.model.publishers import PUBLISHER_ID_MIN, number_of
 from ottla.record.batch import CONTROL_BIT, NO_SEQUENCE, TRANSACTIONAL_BIT, BatchHeader
 from ottla.record.checksum import crc32c
-from ottla.storage.log.earlier_batches import EarlierBatch
+from ottla.storage.log.earlier_batches import EarlierBatch, decode_earlier, encode_earlier
 
 PRODUCERS_PER_PARTITION_MAX: Final = 100_000
 """Producers whose state a partition keeps: about 100 MB if all are active. Beyond that, the one
 that has been idle longest is dropped, and its duplicates could go undetected.
+"""
+
+PRODUCERS_HANDED_OVER_MAX: Final = 1_000
+"""Producers that a new replica learns of without their batches: at most 175 kB per partition. Only
+recently active ones still retry.
 """
 
 SNAPSHOT_VERSION: Final = 1
@@ -458,6 +464,36 @@ class ProducerStates:
                 producer.batches.clear()
                 producer.batches.extend(map(_Batch.of, of_producer))
                 producer.batches.extend(last)
+
+    def before(self, offset: int, *, high_watermark: int) -> EncodedProducers:
+        """Return the remembered batches below ``offset``, for a replica whose log starts there.
+
+        Their transactions must have ended. The replica learns everything else from its log.
+        """
+        found: list[tuple[int, _Producer]] = []
+        for producer_id, producer in reversed(self._producers.items()):
+            batches = producer.batches
+            if not batches or batches[0].last_offset >= offset:
+                continue
+            if producer_id >= PUBLISHER_ID_MIN and batches[-1].last_offset >= high_watermark:
+                continue  # Its epoch is that of a batch which the replica may never get.
+            earlier = _Producer(producer.epoch)
+            earlier.batches.extend(each for each in batches if each.last_offset < offset)
+            earlier.timestamp_ms = earlier.batches[-1].timestamp_ms
+            found.append((producer_id, earlier))
+            if len(found) == PRODUCERS_HANDED_OVER_MAX:
+                break
+        states = ProducerStates(expiration_ms=self._expiration_ms)
+        states._producers.update(reversed(found))
+        snapshot = states.encode()
+        return EncodedProducers(
+            snapshot, encode_earlier(states.earlier_batches(), snapshot=snapshot)
+        )
+
+    def adopt(self, producers: EncodedProducers) -> None:
+        """Replace everything by a result of :meth:`before`; raises as :meth:`load` does."""
+        self.load(producers.snapshot)
+        self.load_earlier(decode_earlier(producers.earlier, snapshot=producers.snapshot))
 
     @classmethod
     def decode(cls, content: bytes, *, expiration_ms: int) -> ProducerStates:

@@ -13,9 +13,11 @@ harmless if those records reappear.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 from ottla.model.errors import OffsetOutOfRangeError, StorageError
 from ottla.model.ids import Offset
+from ottla.model.producers import EncodedProducers
 from ottla.storage.directory.partition_files import is_marked_deleted
 from ottla.storage.log.compaction_note import remove_compacted_to
 from ottla.storage.log.producer_replay import replay
@@ -81,14 +83,16 @@ def delete_records_before(state: LogState, offset: int) -> RemovedSegments:
     return removed
 
 
-def start_at(state: LogState, offset: int, *, now_ms: int) -> RemovedSegments:
+def start_at(
+    state: LogState, offset: int, *, now_ms: int, producers: EncodedProducers | None = None
+) -> RemovedSegments:
     """Empty the log; see :meth:`ottla.storage.log.log.PartitionLog.start_at`."""
     state.check_writable()
     settle(state, now_ms=now_ms)
     # A crash in the midst of it may leave any number of the old segments, or none.
     _note_truncation(state, end_offset=offset, believed_end=0)
     try:
-        return _begin_anew(state, offset, now_ms=now_ms)
+        return _begin_anew(state, offset, producers, now_ms=now_ms)
     except OSError as error:
         raise state.failed_midway(error, "emptying") from error
 
@@ -122,7 +126,9 @@ def _cut_end(
     return removed
 
 
-def _begin_anew(state: LogState, offset: int, *, now_ms: int) -> RemovedSegments:
+def _begin_anew(
+    state: LogState, offset: int, producers: EncodedProducers | None, *, now_ms: int
+) -> RemovedSegments:
     state.log_end_offset = min(state.log_end_offset, Offset(offset))
     state.snapshots.remove_above(-1)
     state.leader_epochs.clear()
@@ -132,13 +138,25 @@ def _begin_anew(state: LogState, offset: int, *, now_ms: int) -> RemovedSegments
         if is_marked_deleted(name):
             state.file_system.remove(state.directory / name)
     removed = unlink(state.directory, state.segments.all, file_system=state.file_system)
+    state.producer_states.clear()
+    if producers is not None:
+        _begin_with(state, offset, producers)
     state.segments.replace_all(state.new_segment(offset, now_ms=now_ms))
     state.durability.sync_names(state.segments)
-    state.producer_states.clear()
     state.log_start_offset = Offset(offset)
     state.durability.after_truncation(offset)
     state.log_end_offset = Offset(offset)
     return removed
+
+
+def _begin_with(state: LogState, offset: int, producers: EncodedProducers) -> None:
+    """Store the producers before the first segment exists, so that no crash leaves only that."""
+    # A snapshot is no reason to fail: the replica may be starting anew to free a full disk.
+    with suppress(ValueError, OSError):
+        state.producer_states.adopt(producers)
+        for path in state.snapshots.write(offset, state.producer_states):
+            state.durability.file_made(unsynced=path)
+    state.durability.sync_names(state.segments)
 
 
 def _note_truncation(state: LogState, *, end_offset: int, believed_end: int) -> None:
