@@ -291,25 +291,41 @@ def reading(site: Site) -> Iterator[Figure]:
         yield from _read_from(site, location, count, f"{DELAY_MS} ms per request")
 
 
+def _p99_of_many(site: Site, program: str, name: str, configs: Mapping[str, str]) -> float:
+    with site.cluster(name) as cluster:
+        _create(cluster, "web", MANY_PARTITIONS, configs)
+        target = {"brokers": cluster.kafka_bootstrap, "topic": "web", "consumers": 2}
+        window = {"partitions": MANY_PARTITIONS, "lead-in": 8, "seconds": 15}
+        command = [program, *programs.flags({**MANY, **target, **window})]
+        p99 = programs.run_windowed(command, lambda: 0.0)["p99"]
+        count = sum(each[0] > 0 for each in _archives(cluster, "web"))
+        if "remote.storage.enable" in configs and count < MANY_PARTITIONS:
+            raise BenchmarkError("some partitions were not archived during the load")
+    return p99
+
+
 def many(site: Site) -> Iterator[Figure]:
-    """Every partition closes a segment, and archives it, every five seconds."""
+    """Every partition closes a segment, archives it and deletes it, every five seconds.
+
+    The first comparison is with a topic that closes no segment. In the second, all replicas close
+    and delete segments at that pace on both sides, so only the archive differs.
+    """
     program = str(programs.build_applications(site.home))
-    archived = _ARCHIVED | {"local.retention.ms": "5000"}
-    p99: dict[bool, list[float]] = {False: [], True: []}
-    for number in range(site.rounds):
-        for is_archived in (True, False) if number % 2 else (False, True):
-            with site.cluster(f"many-{number}-{is_archived}") as cluster:
-                _create(cluster, "web", MANY_PARTITIONS, archived if is_archived else {})
-                target = {"brokers": cluster.kafka_bootstrap, "topic": "web", "consumers": 2}
-                window = {"partitions": MANY_PARTITIONS, "lead-in": 8, "seconds": 15}
-                command = [program, *programs.flags({**MANY, **target, **window})]
-                p99[is_archived].append(programs.run_windowed(command, lambda: 0.0)["p99"])
-                if is_archived and not all(each[0] for each in _archives(cluster, "web")):
-                    raise BenchmarkError("some partitions were not archived during the load")
-    yield Figure(name="`many`: p99", unit="ms", rounds=p99[False])
-    yield Figure(name="`many`: p99 while it is archived", unit="ms", rounds=p99[True])
-    ratio = statistics.median(p99[True]) / statistics.median(p99[False])
-    yield Figure(name="`many`: ratio", unit="", rounds=[ratio], goal=1.3, lower_is_better=True)
+    archived, closed = _ARCHIVED | {"local.retention.ms": "5000"}, {"segment.ms": "5000"}
+    comparisons: dict[str, list[dict[str, str]]] = {
+        "`many`": [{}, archived],
+        "`many`, same segments": [closed | {"retention.ms": "5000"}, closed | archived],
+    }
+    for index, (what, sides) in enumerate(comparisons.items()):
+        p99: list[list[float]] = [[], []]
+        for number in range(site.rounds):
+            for side in (1, 0) if number % 2 else (0, 1):
+                name = f"many-{index}-{number}-{side}"
+                p99[side].append(_p99_of_many(site, program, name, sides[side]))
+        yield Figure(name=f"{what}: p99", unit="ms", rounds=p99[0])
+        yield Figure(name=f"{what}: p99 while it is archived", unit="ms", rounds=p99[1])
+        ratio = statistics.median(p99[1]) / statistics.median(p99[0])
+        yield Figure(name=f"{what}: ratio", unit="", rounds=[ratio], goal=1.3, lower_is_better=True)
 
 
 def main() -> int:

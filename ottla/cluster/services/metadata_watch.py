@@ -26,6 +26,7 @@ from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.services.replica_description import WhyOffline, described_elsewhere
 from ottla.model.errors import Result, UnknownTopicOrPartitionError
 from ottla.model.image import ClusterImage, TopicImage
+from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
 
 METADATA_WATCH_INTERVAL_MS: Final = 20
@@ -146,13 +147,21 @@ def _changed_topics(before: ClusterImage, now: ClusterImage) -> set[str]:
     for name, topic in now.topics.items():
         old = before.topics.get(name)
         # Images share what did not change, so that this is all there is to do for most.
-        if old is not topic and (old is None or _looks(old) != _looks(topic)):
+        if old is not topic and (old is None or not _look_alike(old, topic)):
             changed.add(name)
     return changed
 
 
+def _look_alike(old: TopicImage, new: TopicImage) -> bool:
+    """Clients do not see the archive of a partition, which changes with every upload."""
+    return _looks(old) == _looks(new) and all(
+        one is other or replace(one, archive=other.archive) == other
+        for one, other in zip(old.partitions, new.partitions, strict=True)
+    )
+
+
 def _looks(topic: TopicImage) -> tuple[object, ...]:
-    return topic.topic_id, topic.partitions, topic.configs.get("max.message.bytes")
+    return topic.topic_id, len(topic.partitions), topic.configs.get("max.message.bytes")
 
 
 def _described(

@@ -11,6 +11,7 @@ import pytest
 from ottla.cluster.api.services import MetadataChange
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.services.metadata_watch import METADATA_WATCH_INTERVAL_MS, MetadataWatches
+from ottla.model.archive import Archive
 from ottla.model.errors import UnknownTopicOrPartitionError
 from ottla.model.ids import (
     BrokerEpoch,
@@ -140,6 +141,9 @@ def test_what_does_not_concern_a_watch_does_not_wake_it() -> None:
 
         world.publish(topic("b", epoch=1))
         world.publish(replace(topic("a"), configs={"retention.ms": "1"}))
+        archive = Archive(start_offset=0, end_offset=0)
+        archived = tuple(replace(each, archive=archive) for each in topic("a").partitions)
+        world.publish(replace(topic("a"), partitions=archived))
         world.publish(topic("__consumer_offsets"))
         await let_pass(1_000)
 
