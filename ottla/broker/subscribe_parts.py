@@ -96,6 +96,7 @@ class SubscribeParts:
         self.service = service = BrokerSubscribeService(
             host,
             lambda ended: Shared(
+                metadata=control.metadata,
                 peers=peers,
                 feeds=feeds,
                 decoder=decoder,

@@ -62,9 +62,10 @@ EpochBefore = Callable[[int], int | None]
 
 
 class MetadataWithEpochs(ConsumerGroupMetadata):
-    """Also carries a consumer's leader epochs to the producer; it stays a tuple of three."""
+    """Also carries a consumer's leader epochs and topic ids; it stays a tuple of three."""
 
     epochs: Mapping[TopicPartition, EpochBefore] = MappingProxyType({})
+    topic_ids: Mapping[TopicPartition, bytes] = MappingProxyType({})
 
 
 async def commit_offsets(
@@ -73,10 +74,12 @@ async def commit_offsets(
     committer: Committer,
     *,
     transaction: groups_pb2.CommitOffsetsRequest.Transaction | None = None,
+    topic_ids: Mapping[TopicPartition, bytes] = MappingProxyType({}),
 ) -> None:
     """Commit; raises the first error. What was committed before it stays.
 
-    Within a ``transaction``, they count once that is committed.
+    Within a ``transaction``, they count once that is committed. With its id in ``topic_ids``, an
+    offset is rejected if its topic has been recreated.
     """
     for piece in _pieces(offsets.items()):
         request = groups_pb2.CommitOffsetsRequest(
@@ -92,6 +95,7 @@ async def commit_offsets(
                 offset=committed.offset,
                 leader_epoch=committed.leader_epoch,
                 metadata=committed.metadata,
+                topic_id=topic_ids.get(partition),
             )
         response = await coordinator.call(
             lambda connection: connection.groups.CommitOffsets, request

@@ -103,7 +103,7 @@ class NewPartitions:
                 for name, numbers in new.items()
                 if self._is_read(group, name)
                 for topic_partition in (TopicPartition(name, number) for number in numbers)
-                if self._offsets.get(group.group_id, topic_partition) is None
+                if self._offsets.current(group.group_id, topic_partition, after) is None
             ]
             if begun:
                 request = CommitOffsets(group_id=group.group_id, offsets=begun)

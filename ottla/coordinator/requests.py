@@ -226,6 +226,8 @@ class OffsetToCommit(Struct, frozen=True, kw_only=True):
     offset: Offset
     leader_epoch: LeaderEpoch = NO_LEADER_EPOCH
     metadata: str = ""
+    log_epoch: LeaderEpoch = NO_LEADER_EPOCH
+    """A leader epoch in which the offset was valid; by default, the current one."""
 
 
 class CommittingTransaction(Struct, frozen=True):

@@ -229,7 +229,7 @@ class GroupServing:
         if group is not None:
             group.check_fetch(request.member_id, request.member_epoch)
         found = self._offsets.fetch(
-            request.group_id, request.partitions, require_stable=request.require_stable
+            request.group_id, request.partitions, self.image, require_stable=request.require_stable
         )
         present = self._groups.get(request.group_id)
         effects.answer(token, self._new_partitions.complete(present, found))

@@ -91,6 +91,7 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
                     offsets=[
                         OffsetToCommit(
                             topic_partition=TopicPartition(one.topic, one.partition),
+                            topic_id=_topic_id(one.topic_id) if one.topic_id else None,
                             offset=Offset(one.offset),
                             leader_epoch=LeaderEpoch(one.leader_epoch)
                             if one.HasField("leader_epoch")
@@ -355,13 +356,15 @@ def _partitions_in(
 ) -> Mapping[TopicId, Sequence[int]]:
     partitions: dict[TopicId, Sequence[int]] = {}
     for topic in topics:
-        if len(topic.topic_id) != _TOPIC_ID_BYTES:
-            raise InvalidRequestError(
-                f"a topic id must have {_TOPIC_ID_BYTES} bytes, not {len(topic.topic_id)}"
-            )
-        partitions[TopicId(UUID(bytes=topic.topic_id))] = list(topic.partitions)
+        partitions[_topic_id(topic.topic_id)] = list(topic.partitions)
     _check_count(sum(map(len, partitions.values())))
     return partitions
+
+
+def _topic_id(given: bytes) -> TopicId:
+    if len(given) != _TOPIC_ID_BYTES:
+        raise InvalidRequestError(f"a topic id must have {_TOPIC_ID_BYTES} bytes, not {len(given)}")
+    return TopicId(UUID(bytes=given))
 
 
 def _check_count(partitions: int) -> None:

@@ -23,7 +23,7 @@ from ottla.http_api.messages import Format, Header, PollResponse, ReceivedRecord
 if TYPE_CHECKING:
     from ottla.http_api.converting import DecodedParts
 
-EVENT_ID_CHARACTERS_MAX: Final = 512
+EVENT_ID_CHARACTERS_MAX: Final = 1_024
 """A position grows with the partitions of its topic. If it is longer than this, only the last event
 of a delivery has an id, or the ids would cost more than the records.
 """

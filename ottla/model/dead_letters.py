@@ -25,6 +25,9 @@ DELIVERY_COUNT: Final = HEADER_PREFIX + "delivery.count"
 MESSAGE: Final = HEADER_PREFIX + "message"
 TRACEBACK: Final = HEADER_PREFIX + "traceback"
 """Not in KIP-1191, and only present if the worker sent one."""
+SOURCE_LOG: Final = HEADER_PREFIX + "source.log"
+"""Not in KIP-1191, and only present without a copy: ``TOPIC_ID:LEADER_EPOCH``, the id in hex.
+Whichever record gets the offset later has another topic id or a later leader epoch."""
 
 
 def own_headers(headers: Iterable[tuple[str, bytes | None]]) -> list[tuple[str, bytes | None]]:

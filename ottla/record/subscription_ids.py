@@ -9,6 +9,9 @@ position without a group   base64url of a topic tag, a varint per partition, and
 
 Numbers count a subscription's deliveries of records, so a late acknowledgement cannot be mistaken
 for one of a later delivery of the same record.
+
+From metadata level 4, the offsets of a position are followed by a separator, and by the leader
+epoch in which each was valid. An unclean election after that may have given it to another record.
 """
 
 from __future__ import annotations
@@ -22,14 +25,16 @@ from typing import Final, NamedTuple
 from ottla.model.errors import InvalidRecordError, InvalidRequestError
 from ottla.model.ids import BrokerId, TopicId
 from ottla.model.limits import PARTITIONS_PER_TOPIC_MAX
-from ottla.record.varint import VARLONG_BYTES_MAX, read_varlong
+from ottla.record.varint import VARLONG_BYTES_MAX, encode, read_varlong
 
 EARLIEST_OFFSET: Final = -1
 """Stands for the log start offset, wherever that is when the partition is read."""
 
+_EPOCHS_FOLLOW: Final = -2
+_EPOCH_MAX: Final = 2**31 - 1
 _TAG_BYTES: Final = 5
 _CHECKSUM_BYTES: Final = 4
-_POSITION_CHARACTERS_MAX: Final = 2 * VARLONG_BYTES_MAX * PARTITIONS_PER_TOPIC_MAX
+_POSITION_CHARACTERS_MAX: Final = 3 * VARLONG_BYTES_MAX * PARTITIONS_PER_TOPIC_MAX
 
 _SUBSCRIPTION: Final = r"[0-9]{1,10}-[0-9a-f]{16}"
 _ACK_ID: Final = re.compile(rf"({_SUBSCRIPTION})\.([0-9]{{1,18}})(?:-([0-9]{{1,18}}))?")
@@ -44,6 +49,15 @@ class GroupPosition(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.subscription_id}~{self.number}"
+
+
+class PlainPosition(NamedTuple):
+    """How far a subscription without a group has read, by partition."""
+
+    topic_tag: bytes
+    offsets: list[int]
+    leader_epochs: list[int]
+    """Empty if they are unknown."""
 
 
 def subscription_id_of(broker_id: BrokerId, random_bits: int) -> str:
@@ -86,16 +100,21 @@ def topic_tag_of(topic_id: TopicId) -> bytes:
     return topic_id.bytes[-_TAG_BYTES:]
 
 
-def join_offsets(topic_tag: bytes, varints: Sequence[bytes]) -> str:
+def encode_epochs(leader_epochs: Sequence[int]) -> bytes:
+    """Return the ``epochs`` of :func:`join_offsets`."""
+    return b"".join(map(encode, (_EPOCHS_FOLLOW, *leader_epochs))) if leader_epochs else b""
+
+
+def join_offsets(topic_tag: bytes, varints: Sequence[bytes], epochs: bytes = b"") -> str:
     """Return the position with the next offset of each partition, each as a varint."""
-    body = topic_tag + b"".join(varints)
+    body = topic_tag + b"".join(varints) + epochs
     return base64.urlsafe_b64encode(body + _checksum(body)).rstrip(b"=").decode()
 
 
-def decode_offsets(position: str) -> tuple[bytes, list[int]]:
-    """Return the topic tag and the offsets of a position; raise :exc:`InvalidRequestError`."""
+def decode_position(position: str) -> PlainPosition:
+    """Return the contents of a position without a group; raise :exc:`InvalidRequestError`."""
     try:
-        return _decode_offsets(position)
+        return _decode_position(position)
     except (ValueError, IndexError, InvalidRecordError):
         raise InvalidRequestError(
             f"{position[:60]!r} is not the position of a subscription without a group; send the "
@@ -103,7 +122,7 @@ def decode_offsets(position: str) -> tuple[bytes, list[int]]:
         ) from None
 
 
-def _decode_offsets(position: str) -> tuple[bytes, list[int]]:
+def _decode_position(position: str) -> PlainPosition:
     if len(position) > _POSITION_CHARACTERS_MAX:
         raise ValueError(len(position))
     decoded = base64.b64decode(position + "=" * (-len(position) % 4), b"-_", validate=True)
@@ -111,13 +130,19 @@ def _decode_offsets(position: str) -> tuple[bytes, list[int]]:
     if len(body) <= _TAG_BYTES or decoded[-_CHECKSUM_BYTES:] != _checksum(body):
         raise ValueError(position)
     offsets: list[int] = []
-    index = _TAG_BYTES
+    epochs: list[int] = []
+    numbers, index = offsets, _TAG_BYTES
     while index < len(body):
-        offset, index = read_varlong(body, index)
-        if offset < EARLIEST_OFFSET or len(offsets) == PARTITIONS_PER_TOPIC_MAX:
-            raise ValueError(offset)
-        offsets.append(offset)
-    return body[:_TAG_BYTES], offsets
+        number, index = read_varlong(body, index)
+        if number == _EPOCHS_FOLLOW and numbers is offsets:
+            numbers = epochs
+        elif number < EARLIEST_OFFSET or len(numbers) == PARTITIONS_PER_TOPIC_MAX:
+            raise ValueError(number)
+        else:
+            numbers.append(number)
+    if not offsets or len(numbers) != len(offsets) or max(epochs, default=0) > _EPOCH_MAX:
+        raise ValueError(position)
+    return PlainPosition(body[:_TAG_BYTES], offsets, epochs)
 
 
 def _checksum(body: bytes) -> bytes:

@@ -88,18 +88,20 @@ class GroupHeartbeatResponse(_message.Message):
 class CommitOffsetsRequest(_message.Message):
     __slots__ = ("group_id", "member_id", "member_epoch", "partitions", "transaction")
     class Partition(_message.Message):
-        __slots__ = ("topic", "partition", "offset", "leader_epoch", "metadata")
+        __slots__ = ("topic", "partition", "offset", "leader_epoch", "metadata", "topic_id")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         OFFSET_FIELD_NUMBER: _ClassVar[int]
         LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
         METADATA_FIELD_NUMBER: _ClassVar[int]
+        TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
         topic: str
         partition: int
         offset: int
         leader_epoch: int
         metadata: str
-        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., metadata: _Optional[str] = ...) -> None: ...
+        topic_id: bytes
+        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., metadata: _Optional[str] = ..., topic_id: _Optional[bytes] = ...) -> None: ...
     class Transaction(_message.Message):
         __slots__ = ("transactional_id", "producer_id", "producer_epoch")
         TRANSACTIONAL_ID_FIELD_NUMBER: _ClassVar[int]

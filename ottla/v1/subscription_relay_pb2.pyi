@@ -91,16 +91,18 @@ class Relayed(_message.Message):
         offsets: _containers.RepeatedScalarFieldContainer[int]
         def __init__(self, offsets: _Optional[_Iterable[int]] = ...) -> None: ...
     class FindOffset(_message.Message):
-        __slots__ = ("topic", "partition", "timestamp_ms", "read_committed")
+        __slots__ = ("topic", "partition", "timestamp_ms", "read_committed", "ended_epoch")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         TIMESTAMP_MS_FIELD_NUMBER: _ClassVar[int]
         READ_COMMITTED_FIELD_NUMBER: _ClassVar[int]
+        ENDED_EPOCH_FIELD_NUMBER: _ClassVar[int]
         topic: str
         partition: int
         timestamp_ms: int
         read_committed: bool
-        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., read_committed: _Optional[bool] = ...) -> None: ...
+        ended_epoch: int
+        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., read_committed: _Optional[bool] = ..., ended_epoch: _Optional[int] = ...) -> None: ...
     class OpenShare(_message.Message):
         __slots__ = ("group_id", "member_id", "topic", "topic_id", "partitions", "starts_at_latest", "read_committed", "metadata_offset")
         GROUP_ID_FIELD_NUMBER: _ClassVar[int]
@@ -253,14 +255,16 @@ class Relayed(_message.Message):
         partitions: _containers.RepeatedScalarFieldContainer[int]
         def __init__(self, member: _Optional[_Union[Relayed.Member, _Mapping]] = ..., partitions: _Optional[_Iterable[int]] = ...) -> None: ...
     class Commit(_message.Message):
-        __slots__ = ("member", "partitions", "offsets")
+        __slots__ = ("member", "partitions", "offsets", "log_epochs")
         MEMBER_FIELD_NUMBER: _ClassVar[int]
         PARTITIONS_FIELD_NUMBER: _ClassVar[int]
         OFFSETS_FIELD_NUMBER: _ClassVar[int]
+        LOG_EPOCHS_FIELD_NUMBER: _ClassVar[int]
         member: Relayed.Member
         partitions: _containers.RepeatedScalarFieldContainer[int]
         offsets: _containers.RepeatedScalarFieldContainer[int]
-        def __init__(self, member: _Optional[_Union[Relayed.Member, _Mapping]] = ..., partitions: _Optional[_Iterable[int]] = ..., offsets: _Optional[_Iterable[int]] = ...) -> None: ...
+        log_epochs: _containers.RepeatedScalarFieldContainer[int]
+        def __init__(self, member: _Optional[_Union[Relayed.Member, _Mapping]] = ..., partitions: _Optional[_Iterable[int]] = ..., offsets: _Optional[_Iterable[int]] = ..., log_epochs: _Optional[_Iterable[int]] = ...) -> None: ...
     class RelayedHeader(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]

@@ -2,9 +2,16 @@
 
 from __future__ import annotations
 
+from uuid import UUID
+
 import pytest
 
-from ottla.coordinator.requests import ConsumerHeartbeat, FetchOffsets
+from ottla.coordinator.requests import (
+    CommitOffsets,
+    ConsumerHeartbeat,
+    FetchOffsets,
+    OffsetToCommit,
+)
 from ottla.model.ids import TopicPartition
 from tests.coordinator.shell import DAY_MS, Member, Shell, stable, subscription
 
@@ -40,6 +47,18 @@ def join_by_heartbeat(shell: Shell, *topics: str, expression: str = "") -> None:
             client_host="/127.0.0.1",
         )
     )
+
+
+def test_offset_left_from_a_deleted_topic_does_not_keep_members_from_the_first_record(shell):
+    outdated = OffsetToCommit(
+        topic_partition=TopicPartition("new", 0), topic_id=UUID(int=1), offset=7
+    )
+    shell.answered(CommitOffsets(group_id="g", offsets=[outdated]))
+    join_by_heartbeat(shell, "new")
+
+    shell.make_topics(t=2, other=1, new=1)
+
+    assert begins(shell, "new") == 0
 
 
 def test_members_begin_a_partition_that_is_added_at_its_first_record(shell: Shell) -> None:

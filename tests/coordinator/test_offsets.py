@@ -24,13 +24,24 @@ from ottla.model.errors import (
     UnknownMemberIdError,
 )
 from ottla.model.ids import Offset, TopicId, TopicPartition
+from ottla.model.metadata_levels import COMMIT_EPOCHS
+from ottla.model.replacing import replace
 from ottla.wire.group_records import (
     OffsetCommitKey,
     OffsetCommitValue,
     read_record_key,
     read_record_value,
 )
-from tests.coordinator.shell import Member, Shell, commit_of, failure, stable, subscription
+from tests.coordinator.shell import (
+    NOBODY_LEADS,
+    Member,
+    Shell,
+    commit_of,
+    failure,
+    image_of,
+    stable,
+    subscription,
+)
 
 T0, U0 = TopicPartition("t", 0), TopicPartition("u", 0)
 
@@ -280,6 +291,20 @@ def test_group_goes_with_its_last_offset_if_it_never_had_members() -> None:
 # --- Topics that go ---
 
 
+@pytest.mark.parametrize(("stated", "stored"), [(-1, 5), (3, 3)])
+def test_commit_keeps_the_log_epoch_that_it_states_or_gets_the_current_one(stated, stored):
+    shell = Shell()
+    shell.make_topics(t=1)
+    topic = replace(shell.image.topics["t"], partitions=(replace(NOBODY_LEADS, leader_epoch=5),))
+    image = replace(shell.image, topics={"t": topic}, metadata_level=COMMIT_EPOCHS)
+    shell.perform(shell.shard.image_changed(image, shell.now_ms))
+
+    offset = OffsetToCommit(topic_partition=T0, offset=Offset(7), log_epoch=stated)
+    shell.answered(CommitOffsets(group_id="g", offsets=[offset]))
+
+    assert fetched(shell, T0)[0].log_epoch == stored
+
+
 def test_offsets_of_a_deleted_topic_are_forgotten() -> None:
     shell = Shell()
     shell.change_topics(t=1, u=2)
@@ -314,6 +339,22 @@ def test_offsets_of_a_topic_deleted_while_the_log_is_read_are_forgotten() -> Non
     assert shell.committed("g") == {U0: 2}
     shell.reload()
     assert shell.committed("g") == {U0: 2}
+
+
+@pytest.mark.parametrize("is_recreated_unseen", [True, False])
+def test_offsets_of_a_topic_deleted_without_a_coordinator_do_not_apply_to_its_successor(
+    is_recreated_unseen,
+):
+    shell = Shell()
+    shell.change_topics(t=1, u=2)
+    shell.answered(commit_of("g", ("t", 0, 1), ("u", 0, 2)))
+    shell.image = image_of({"t": 3, "u": 2} if is_recreated_unseen else {"u": 2})
+    shell.reload()
+
+    shell.change_topics(t=3, u=2)
+
+    assert shell.committed("g") == {U0: 2}
+    assert [one.offset for one in fetched(shell, T0, U0)] == [-1, 2]
 
 
 def test_offset_committed_for_a_topic_before_its_coordinator_knows_it_stays() -> None:

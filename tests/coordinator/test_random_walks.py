@@ -13,6 +13,7 @@ from ottla.coordinator.requests import ClassicGroupDescription, Joined
 from ottla.coordinator.shard import GroupShard
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
+from ottla.model.image import ClusterImage
 from ottla.wire.group_records import (
     OffsetCommitKey,
     OffsetCommitValue,
@@ -37,7 +38,7 @@ def offsets_of(shard: GroupShard) -> dict[tuple[str, TopicPartition], int]:
     return {
         (group_id, one.topic_partition): one.offset
         for group_id in shard._offsets.group_ids
-        for one in shard._offsets.fetch(group_id, None)
+        for one in shard._offsets.fetch(group_id, None, ClusterImage(cluster_id=""))
     }
 
 
@@ -90,7 +91,11 @@ def check_groups(shell: LossyShell) -> None:
 def check_offsets(shell: LossyShell) -> None:
     """Check that what is counted of the offsets is right."""
     offsets = shell.shard._offsets
-    listed = [one for group_id in offsets.group_ids for one in offsets.fetch(group_id, None)]
+    listed = [
+        one
+        for group_id in offsets.group_ids
+        for one in offsets.fetch(group_id, None, ClusterImage(cluster_id=""))
+    ]
     assert len(offsets) == len(listed)
     assert offsets._text == sum(len(one.topic_partition.topic + one.metadata) for one in listed)
 

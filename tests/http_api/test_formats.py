@@ -15,7 +15,7 @@ from ottla.http_api.encoding import poll_response, record_events
 from ottla.http_api.messages import BATCH_ITEMS_MAX, PollQuery, RecordQuery
 from ottla.model.errors import InvalidRequestError, MessageTooLargeError
 from ottla.record.records import Record
-from ottla.record.subscription_ids import decode_offsets, join_offsets
+from ottla.record.subscription_ids import decode_position, join_offsets
 from ottla.record.varint import encode
 
 AWKWARD = [
@@ -95,7 +95,7 @@ def test_json_with_line_breaks_is_embedded_and_also_given_exactly():
 
 def ids_of(events):
     return [
-        decode_offsets(line[4:])[1][0]
+        decode_position(line[4:])[1][0]
         for line in events.decode().split("\n")
         if line.startswith("id: ")
     ]

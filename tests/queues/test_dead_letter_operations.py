@@ -6,10 +6,19 @@ from uuid import uuid4
 
 import pytest
 
-from ottla.client import Admin, ConfigChange, ConfigResource, Consumer, Producer, TopicPartition
+from ottla.client import (
+    Admin,
+    ConfigChange,
+    ConfigResource,
+    Consumer,
+    NewTopic,
+    Producer,
+    TopicPartition,
+)
 from ottla.client.admin.dead_letters import LETTERS_PER_TRANSACTION_MAX
 from ottla.model import dead_letters as names
 from ottla.model.errors import InvalidRequestError, OttlaError
+from ottla.testing.sandbox_queue import OttlaQueue
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
@@ -145,6 +154,29 @@ async def test_letter_without_a_copy_is_resent_from_the_original(queue):
 
     assert list((await queue.resend()).skipped) == ["0"]
     assert await queue.values() == [b"there", b"there"]
+
+
+@pytest.mark.parametrize("is_recreated", [False, True])
+async def test_letter_without_a_copy_is_not_resent_from_a_later_topic(queue, is_recreated):
+    def work(value):
+        raise ValueError(value)
+
+    no_copies = ConfigChange(names.COPY_SETTING, "false")
+    once = ConfigChange("share.delivery.count.limit", "1")
+    await queue.admin.alter_configs({ConfigResource.group(queue.name): [no_copies, once]})
+    jobs = OttlaQueue(queue.name, grpc=queue.broker.grpc, direct_grpc=queue.broker.direct_grpc)
+    await asyncio.to_thread(jobs.send, b"failed")
+    await asyncio.to_thread(jobs.run, work)
+    if is_recreated:
+        await queue.admin.delete_topics([queue.name])
+        await queue.admin.create_topics([NewTopic(queue.name, partitions=1)])
+        await asyncio.to_thread(jobs.send, b"other")
+        await asyncio.to_thread(jobs.run, bytes)
+
+    resolution = await queue.resend()
+
+    assert ["was deleted" in why for why in resolution.skipped.values()] == [True] * is_recreated
+    assert await queue.values() == ([b"other"] if is_recreated else [b"failed", b"failed"])
 
 
 async def test_letters_of_other_groups_in_a_shared_topic_are_left_alone(queue):

@@ -107,6 +107,26 @@ def test_offsets_that_a_consumer_committed_with_epochs_are_verified(cluster, adm
         assert consumer.getone().value == b"first"
 
 
+def test_dead_letter_without_a_copy_is_not_resent_from_the_record_that_got_its_offset(
+    cluster, admin
+):
+    def work(value):
+        if value == b"lost":
+            raise ValueError(value)
+
+    configs = {dead_letters.COPY_SETTING: "false", "share.delivery.count.limit": "1"}
+    admin.create_queue("bills", partitions=1, replication_factor=2, configs=configs)
+    queue = cluster.queue("bills", **configs)
+    admin.alter_configs(
+        {ConfigResource.topic("dlq.bills"): [ConfigChange("min.insync.replicas", "1")]}
+    )
+    with losing_records(cluster, admin, "bills", then_send=[b"new"]):
+        queue.send(b"lost")
+        queue.run(work)
+
+    assert "was deleted" in admin.resend_dead_letters("bills").skipped["0"]
+
+
 def test_new_dead_letters_are_not_taken_for_discarded_ones(cluster, admin):
     headers = {dead_letters.GROUP: "mail"}
     admin.create_queue("mail", partitions=1, replication_factor=2)

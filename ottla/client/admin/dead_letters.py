@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator, Collection, Iterable, Mapping, Sequence
 from contextlib import aclosing, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
 from ottla.client.admin.letter_topic import (
@@ -25,6 +25,7 @@ from ottla.client.admin.letter_topic import (
     read_resolved,
     read_state,
 )
+from ottla.client.admin.logs import Logs
 from ottla.client.admin.offset_sets import OffsetSet, Span
 from ottla.client.admin.queue_creation import topic_exists
 from ottla.client.admin.session import session_of
@@ -93,6 +94,8 @@ class DeadLetter:
     """False if it names no topic, or if a consumer wrote it instead of a broker."""
     traceback: str = ""
     """The end of the last attempt's traceback, if its worker sent one."""
+    source_log: str = field(default="", repr=False, compare=False)
+    """Without a copy: identifies the log that had the original at ``offset``."""
 
     @property
     def error(self) -> str:
@@ -294,8 +297,20 @@ class _Run:
             source = TopicPartition(letter.topic, letter.partition)
             originals = read_records(self._admin, source, letter.offset, letter.offset + 1)
             for found in [each async for each in originals]:
-                return replace(letter, key=found.key, value=found.value, headers=found.headers)
+                if await self._is_original(source, found.offset, letter.source_log):
+                    return replace(letter, key=found.key, value=found.value, headers=found.headers)
         return f"it has no copy of the record, and the original in {letter.topic} was deleted"
+
+    async def _is_original(self, source: TopicPartition, offset: int, source_log: str) -> bool:
+        """Return whether the record that was just read is the one that a letter was written for."""
+        topic_id, _, epoch = source_log.partition(":")
+        if not epoch.isdecimal() or len(epoch) > _DIGITS_MAX:
+            return not source_log  # earlier versions wrote none
+        (described,) = await self._admin.describe_topics([source.topic])
+        logs = Logs(self._admin, [described])
+        epochs = await logs.epochs_at({source: offset})
+        logs.check()
+        return described.topic_id.hex == topic_id and epochs[source] <= int(epoch)
 
 
 _OF_ONE_RECORD: Final = (MessageTooLargeError, RecordListTooLargeError, InvalidRecordError)
@@ -347,6 +362,7 @@ def _letter(partition: int, record: Record, stated: Mapping[str, str]) -> DeadLe
         timestamp_ms=record.timestamp_ms,
         cause=stated.get(names.MESSAGE, ""),
         traceback=stated.get(names.TRACEBACK, ""),
+        source_log=stated.get(names.SOURCE_LOG, ""),
         attempts=number(names.DELIVERY_COUNT),
         topic=stated.get(names.TOPIC, ""),
         partition=number(names.PARTITION),

@@ -437,9 +437,7 @@ class Consumer:
         assert self._session is not None
         group_id = self._session.coordinator_for("commit").group_id
         group = self._session.group
-        metadata = MetadataWithEpochs(
-            *(group.metadata() if group else ConsumerGroupMetadata(group_id))
-        )
+        metadata = group.metadata() if group else MetadataWithEpochs(group_id)
         metadata.epochs = self._epochs()
         return metadata
 

@@ -40,7 +40,7 @@ from ottla.client.consumer.group_member import GroupMember, Subscription
 from ottla.client.consumer.rebalance_listener import ListenerCalls, RebalanceListener
 from ottla.client.coordinators import GroupCoordinator
 from ottla.client.errors import ACCESS_REFUSALS
-from ottla.client.group_offsets import ConsumerGroupMetadata, OffsetAndMetadata, stable_offsets
+from ottla.client.group_offsets import MetadataWithEpochs, OffsetAndMetadata, stable_offsets
 from ottla.client.metadata import MetadataCache
 from ottla.client.settings import ConsumerSettings
 from ottla.model.errors import (
@@ -249,7 +249,7 @@ class GroupSession:
         """See :meth:`GroupCommits.by_hand`."""
         await self._commits.by_hand(offsets)
 
-    def metadata(self) -> ConsumerGroupMetadata:
+    def metadata(self) -> MetadataWithEpochs:
         """See :meth:`GroupCommits.metadata`."""
         return self._commits.metadata()
 

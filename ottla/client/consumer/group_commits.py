@@ -21,7 +21,7 @@ from ottla.client.consumer.rebalance_listener import is_listening
 from ottla.client.coordinators import GroupCoordinator
 from ottla.client.group_offsets import (
     Committer,
-    ConsumerGroupMetadata,
+    MetadataWithEpochs,
     OffsetAndMetadata,
     commit_offsets,
 )
@@ -109,16 +109,17 @@ class GroupCommits:
             self._by_hand(requested, None if offsets is not None else before, memberships)
         )
 
-    def metadata(self) -> ConsumerGroupMetadata:
+    def metadata(self) -> MetadataWithEpochs:
         """Return who has processed what the application has in hand.
 
         Raises :exc:`FencedMemberEpochError` if others may have, by now.
         """
         if self._handed.has_lost:
             raise self._fenced()
-        return ConsumerGroupMetadata(
-            self._coordinator.group_id, self._member.member_id, self._member.epoch
-        )
+        member = self._member
+        metadata = MetadataWithEpochs(self._coordinator.group_id, member.member_id, member.epoch)
+        metadata.topic_ids = dict(member.owned)
+        return metadata
 
     async def _by_hand(
         self, requested: Offsets, before: Mapping[TopicPartition, int] | None, memberships: int
@@ -170,12 +171,12 @@ class GroupCommits:
             await asyncio.wait(set(self._under_way))
 
     async def _commit(self, offsets: Offsets) -> None:
-        memberships = self._memberships
+        memberships, topic_ids = self._memberships, dict(self._member.owned)
         deadline_s = time.monotonic() + self._settings.request_timeout_ms / 1000
         while offsets:
             committer = Committer(self._member.member_id, self._member.epoch)
             try:
-                await commit_offsets(self._coordinator, offsets, committer)
+                await commit_offsets(self._coordinator, offsets, committer, topic_ids=topic_ids)
             except StaleMemberEpochError:
                 if self._is_ending or time.monotonic() > deadline_s:
                     raise

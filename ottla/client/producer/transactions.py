@@ -200,6 +200,7 @@ class TransactionManager:
                     self._group,
                     given,
                     Committer(consumer.member_id, consumer.member_epoch),
+                    topic_ids=group.topic_ids if isinstance(group, MetadataWithEpochs) else {},
                     transaction=groups_pb2.CommitOffsetsRequest.Transaction(
                         transactional_id=self._coordinator.transactional_id,
                         producer_id=self._accumulator.identity.producer_id,

@@ -21,7 +21,8 @@ from ottla.record.records import Record
 from ottla.record.subscription_ids import (
     GroupPosition,
     ack_id_of,
-    decode_offsets,
+    decode_position,
+    encode_epochs,
     join_offsets,
     parse_group_position,
 )
@@ -124,14 +125,14 @@ class Delivery(Struct, frozen=True, kw_only=True):
             for count in range(1, self.record_count + 1):
                 yield str(GroupPosition(self.subscription_id, self.first_number + count))
             return
-        topic_tag, offsets = decode_offsets(self.position)
+        topic_tag, offsets, leader_epochs = decode_position(self.position)
         for part in reversed(self.parts):
             offsets[part.partition] = part.records[0].offset
-        varints = list(map(encode, offsets))
+        varints, epochs = list(map(encode, offsets)), encode_epochs(leader_epochs)
         for part in self.parts:
             for record in part.records:
                 varints[part.partition] = encode(record.offset + 1)
-                yield join_offsets(topic_tag, varints)
+                yield join_offsets(topic_tag, varints, epochs)
 
 
 class Acknowledgements(Struct, frozen=True, kw_only=True):

@@ -41,9 +41,10 @@ from ottla.model.errors import (
     CoordinatorLoadInProgressError,
     NotCoordinatorError,
     OttlaError,
+    UnknownTopicIdError,
     UnknownTopicOrPartitionError,
 )
-from ottla.model.ids import BrokerId, TopicPartition
+from ottla.model.ids import BrokerId, TopicId, TopicPartition
 from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS
 
@@ -135,7 +136,11 @@ class BrokerGroupsService:
             # From the check to the append nothing else gets a turn.
             return await shard.submit(replace(request, offsets=offsets))
 
-        return await self._of_existing(request.offsets, lambda one: one.topic_partition, commit)
+        return await self._of_existing(
+            request.offsets,
+            lambda one: self._why_unknown(one.topic_partition, one.topic_id),
+            commit,
+        )
 
     async def _delete_offsets(self, request: DeleteOffsets) -> Outcomes:
         shard = self._shard(request.group_id)
@@ -143,24 +148,35 @@ class BrokerGroupsService:
         async def delete(partitions: Sequence[TopicPartition]) -> Outcomes:
             return await shard.submit(replace(request, partitions=partitions))
 
-        return await self._of_existing(request.partitions, lambda partition: partition, delete)
+        return await self._of_existing(request.partitions, self._why_unknown, delete)
 
     async def _of_existing(
         self,
         parts: Sequence[Part],
-        partition_of: Callable[[Part], TopicPartition],
+        why_unknown: Callable[[Part], OttlaError | None],
         submit: Callable[[Sequence[Part]], Awaitable[Outcomes]],
     ) -> Outcomes:
         """Submit what is about partitions that exist; return the outcomes of all."""
-        image = self._metadata.image
-        exist = [image.partition(partition_of(part)) is not None for part in parts]
-        existing = [part for part, exists in zip(parts, exist, strict=True) if exists]
+        errors = list(map(why_unknown, parts))
+        existing = [part for part, error in zip(parts, errors, strict=True) if error is None]
         # A request about nothing at all is the coordinator's to judge, too.
         outcomes = iter(await submit(existing) if existing or not parts else ())
-        return [
-            next(outcomes) if exists else _unknown(partition_of(part))
-            for part, exists in zip(parts, exist, strict=True)
-        ]
+        return [next(outcomes) if error is None else error for error in errors]
+
+    def _why_unknown(
+        self, partition: TopicPartition, topic_id: TopicId | None = None
+    ) -> OttlaError | None:
+        image = self._metadata.image
+        if image.partition(partition) is None:
+            return UnknownTopicOrPartitionError(
+                f"there is no partition {partition.partition} of topic {partition.topic!r}"
+            )
+        if topic_id is not None and topic_id != image.topics[partition.topic].topic_id:
+            return UnknownTopicIdError(
+                f"the offset for {partition} belongs to another topic of that name, with the id "
+                f"{topic_id}; if the topic was recreated, read the new one before committing"
+            )
+        return None
 
     def _shard(self, group_id: str) -> HostedGroups:
         partition = group_partition(group_id, self._metadata.image)
@@ -170,9 +186,3 @@ class BrokerGroupsService:
                 "which creates it"
             )
         return self._shards.find(partition.partition)
-
-
-def _unknown(partition: TopicPartition) -> OttlaError:
-    return UnknownTopicOrPartitionError(
-        f"there is no partition {partition.partition} of topic {partition.topic!r}"
-    )

@@ -276,14 +276,17 @@ class DeadLetterWriter:
             dead_letters.DELIVERY_COUNT: dead.delivery_count,
             dead_letters.MESSAGE: cause + note,
         }
+        # A dead letter that was sent again, and failed again, has headers of the same names.
+        kept = [] if original is None else dead_letters.own_headers(original.headers)
+        if original is None or (original.key is None and original.value is None and not kept):
+            leader_epoch = self._hosted.leader.leader_epoch
+            facts[dead_letters.SOURCE_LOG] = f"{self._hosted.topic_id.hex}:{leader_epoch}"
         own: list[tuple[str, bytes | None]] = [
             (name, str(value).encode(errors="replace")) for name, value in facts.items()
         ]
         optional = [(dead_letters.TRACEBACK, traceback.encode())] if traceback else []
         if original is None:
             return _Letter(offset, None, None, [*own, *optional])
-        # A dead letter that was sent again, and failed again, has headers of the same names.
-        kept = dead_letters.own_headers(original.headers)
         headers = [*kept[: HEADERS_PER_RECORD_MAX - len(own)], *own, *optional]
         return _Letter(offset, original.key, original.value, headers[:HEADERS_PER_RECORD_MAX])
 

@@ -90,6 +90,8 @@ class FindOffset(Call[Offsets], frozen=True):
     topic_partition: TopicPartition
     timestamp_ms: int | None
     read_committed: bool
+    ended_epoch: int | None = None
+    """Instead, find where this leader epoch ended. From metadata level 4."""
 
 
 class OpenShare(Call[Done], frozen=True):
@@ -260,6 +262,8 @@ class Commit(Call[Done], frozen=True):
     member: Member
     partitions: tuple[int, ...]
     offsets: tuple[int, ...]
+    log_epochs: tuple[int, ...] = ()
+    """The leader epochs in which the offsets were valid; -1 or empty: unknown."""
 
 
 # --- To the broker that holds a subscription ---

@@ -222,8 +222,12 @@ class OrderedSubscription(GroupSubscription[int]):
         async def attempt() -> None:
             if offsets := self._progress.uncommitted():
                 numbers = tuple(each.partition for each in offsets)
+                # An unclean election ends the subscription, which keeps the topic of before.
+                known = self.topic.partitions
+                epochs = tuple(known[n].leader_epoch if n < len(known) else -1 for n in numbers)
+                commit = calls.Commit(self.member, numbers, tuple(offsets.values()), epochs)
                 try:
-                    await self._call(calls.Commit(self.member, numbers, tuple(offsets.values())))
+                    await self._call(commit)
                 except _OUTDATED as error:
                     if self.failure is None:  # The member is about to learn why.
                         raise self._unavailable(error) from None

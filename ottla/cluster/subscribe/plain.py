@@ -1,4 +1,7 @@
-"""A subscription without a group. Its position is its whole state, so any broker can resume it."""
+"""A subscription without a group. Its position is its whole state, so any broker can resume it.
+
+An unclean election ends the subscription, and the next one verifies the position with the leader.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +15,7 @@ from ottla.cluster.api.subscribe import (
     Start,
     SubscribeRequest,
 )
+from ottla.cluster.subscribe.calls import FindOffset
 from ottla.cluster.subscribe.options import outcomes_by_subscription
 from ottla.cluster.subscribe.reader import TopicReader
 from ottla.cluster.subscribe.subscription import BaseSubscription, Shared
@@ -21,10 +25,14 @@ from ottla.model.errors import (
     OttlaError,
     UnknownTopicOrPartitionError,
 )
+from ottla.model.ids import TopicPartition
 from ottla.model.image import TopicImage
+from ottla.model.metadata_levels import COMMIT_EPOCHS
 from ottla.record.subscription_ids import (
     EARLIEST_OFFSET,
-    decode_offsets,
+    PlainPosition,
+    decode_position,
+    encode_epochs,
     join_offsets,
     topic_tag_of,
 )
@@ -42,6 +50,7 @@ class PlainSubscription(BaseSubscription):
         self._tag = topic_tag_of(topic.topic_id)
         self._varints: list[bytes] = []
         """The next offset of each partition; empty until the start is known."""
+        self._epochs = b""
 
     async def open(self) -> None:
         offsets = await self._first_offsets()
@@ -52,13 +61,13 @@ class PlainSubscription(BaseSubscription):
     async def _first_offsets(self) -> Sequence[int]:
         start, count = self.request.start, len(self.topic.partitions)
         if self.request.position:
-            tag, offsets = decode_offsets(self.request.position)
-            if tag != self._tag:
+            position = decode_position(self.request.position)
+            if position.topic_tag != self._tag:
                 raise OffsetOutOfRangeError(
                     f"the position does not belong to topic {self.topic.name!r}, which may have "
                     "been recreated; subscribe without a position"
                 )
-            return offsets
+            return await self._verified(position)
         if isinstance(start, FromOffsets):
             if unknown := [number for number in start.offsets if not 0 <= number < count]:
                 raise UnknownTopicOrPartitionError(
@@ -69,10 +78,28 @@ class PlainSubscription(BaseSubscription):
             return [EARLIEST_OFFSET] * count
         return await self._find_starts(range(count))
 
+    async def _verified(self, position: PlainPosition) -> Sequence[int]:
+        """Return the offsets, each taken back to where an unclean election truncated its log."""
+        name, offsets = self.topic.name, list(position.offsets)
+        epochs = enumerate(zip(position.leader_epochs, self.topic.partitions, strict=False))
+        doubtful = [
+            FindOffset(TopicPartition(name, number), None, read_committed=False, ended_epoch=epoch)
+            for number, (epoch, partition) in epochs
+            if epoch < partition.unclean_epoch
+        ]
+        for call, end_offset in zip(doubtful, await self._find(doubtful), strict=True):
+            number = call.topic_partition.partition
+            offsets[number] = min(offsets[number], end_offset)
+        return offsets
+
     def topic_changed(self, topic: TopicImage) -> None:
         self.topic = topic
         if self._varints:
             self._add([EARLIEST_OFFSET] * (len(topic.partitions) - len(self._varints)))
+            if self._shared.metadata.image.metadata_level >= COMMIT_EPOCHS:
+                # This broker may not have seen all partitions of a position yet.
+                epochs = [partition.leader_epoch for partition in topic.partitions]
+                self._epochs = encode_epochs([*epochs, *[0] * (len(self._varints) - len(epochs))])
 
     def _add(self, offsets: Sequence[int]) -> None:
         for offset in offsets:
@@ -100,7 +127,7 @@ class PlainSubscription(BaseSubscription):
             )
 
     def delivery(self, parts: Sequence[DeliveredRecords] = ()) -> Delivery:
-        return Delivery(parts=parts, position=join_offsets(self._tag, self._varints))
+        return Delivery(parts=parts, position=join_offsets(self._tag, self._varints, self._epochs))
 
     def _next_bytes(self) -> int:
         return self._reader.next_bytes()

@@ -11,6 +11,7 @@ from typing import Any, Final, TypeVar, cast
 
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.services import (
+    EpochToFind,
     FetchFailed,
     OffsetToFind,
     PartitionToFetch,
@@ -33,7 +34,7 @@ from ottla.model.errors import (
     OffsetOutOfRangeError,
     OttlaError,
 )
-from ottla.model.ids import Offset, TopicPartition
+from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.limits import FETCH_WAIT_MAX_MS, KIB
 from ottla.record.subscription_ids import EARLIEST_OFFSET
 
@@ -150,6 +151,8 @@ class RelaySession:
             self._gate.check()
 
     async def _find(self, call: calls.FindOffset) -> calls.Offsets:
+        if call.ended_epoch is not None:
+            return calls.Offsets((self._end_of_epoch(call.topic_partition, call.ended_epoch),))
         # The end first, so that a record which arrives in between is not skipped.
         partition, committed = call.topic_partition, call.read_committed
         offset = await self._offset(partition, SpecialPosition.LATEST, committed=committed)
@@ -157,6 +160,17 @@ class RelaySession:
             found = await self._offset(partition, call.timestamp_ms, committed=committed)
             offset = offset if found < 0 else found
         return calls.Offsets((offset,))
+
+    def _end_of_epoch(self, partition: TopicPartition, epoch: int) -> int:
+        query = EpochToFind(topic_partition=partition, epoch=LeaderEpoch(epoch))
+        (found,) = self._services.offsets.end_offsets_of_epochs([query])
+        if isinstance(found, OttlaError):
+            raise found
+        if found is None:
+            raise OffsetNotAvailableError(
+                f"{partition} has not reached leader epoch {epoch}; retry"
+            )
+        return found.end_offset
 
     async def _offset(
         self, partition: TopicPartition, position: SpecialPosition | int, *, committed: bool

@@ -19,7 +19,7 @@ from ottla.coordinator.classic.subscription import CONSUMER_PROTOCOL_TYPE
 from ottla.coordinator.share.requests import ShareHeartbeat
 from ottla.coordinator.subscription_members import CLASSIC_PROTOCOLS
 from ottla.model.errors import MemberIdRequiredError, RebalanceInProgressError
-from ottla.model.ids import Offset, TopicPartition
+from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.replacing import replace
 
 CLASSIC_SESSION_TIMEOUT_MS: Final = 6_000
@@ -173,6 +173,7 @@ class GroupRelay:
     async def commit(self, call: calls.Commit) -> calls.Done:
         """Serve :class:`~ottla.cluster.subscribe.calls.Commit`."""
         member = call.member
+        epochs = call.log_epochs or (-1,) * len(call.partitions)
         request = requests.CommitOffsets(
             group_id=member.group_id,
             member_id=member.member_id,
@@ -182,8 +183,9 @@ class GroupRelay:
                     topic_partition=TopicPartition(member.topic, number),
                     topic_id=member.topic_id,
                     offset=Offset(offset),
+                    log_epoch=LeaderEpoch(epoch),
                 )
-                for number, offset in zip(call.partitions, call.offsets, strict=True)
+                for number, offset, epoch in zip(call.partitions, call.offsets, epochs, strict=True)
             ],
         )
         for error in await self._groups.submit(request):

@@ -45,6 +45,7 @@ from ottla.model import errors
 from ottla.model.acls import Operation, Resource, ResourceType
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage, TopicImage
+from ottla.model.metadata_levels import COMMIT_EPOCHS
 from ottla.model.share_delivery import AcknowledgeType
 from ottla.record import subscription_ids as ids
 from ottla.record.records import Record
@@ -206,6 +207,13 @@ class BrokerSubscribeService:
             if topic is None or (topic is not known and topic.topic_id != known.topic_id):
                 subscription.end(
                     errors.UnknownTopicOrPartitionError(f"topic {known.name!r} was deleted")
+                )
+            elif topic is not known and _may_skip_records(subscription, topic, image):
+                subscription.end(
+                    errors.BrokerNotAvailableError(
+                        f"an unclean election may have lost records of topic {known.name!r}; "
+                        "subscribe again to continue where its log was truncated"
+                    )
                 )
             elif topic is not known:
                 subscription.topic_changed(topic)
@@ -471,6 +479,18 @@ def _relayed(record: Record) -> calls.RelayedRecord:
     headers = tuple(calls.RelayedHeader(*header) for header in record.headers)
     return calls.RelayedRecord(
         record.offset, record.timestamp_ms, record.key, record.value, headers
+    )
+
+
+def _may_skip_records(
+    subscription: BaseSubscription, topic: TopicImage, image: ClusterImage
+) -> bool:
+    """Return whether its offsets may mean other records now. A queue's leader checks its own."""
+    pairs = zip(subscription.topic.partitions, topic.partitions, strict=False)
+    return (
+        image.metadata_level >= COMMIT_EPOCHS
+        and not subscription.request.queue
+        and any(before.unclean_epoch != after.unclean_epoch for before, after in pairs)
     )
 
 

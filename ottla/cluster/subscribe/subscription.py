@@ -23,6 +23,7 @@ from ottla.cluster.api.subscribe import (
     FromTime,
     SubscribeRequest,
 )
+from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.subscribe.calls import FindOffset
 from ottla.cluster.subscribe.decoding import Decoder, size_of
 from ottla.cluster.subscribe.feeds import Feeds
@@ -46,6 +47,7 @@ _RECORD_OVERHEAD_BYTES: Final = size_of((0, 0, None, None, ()))  # type: ignore[
 class Shared(Struct, frozen=True, kw_only=True):
     """What the subscriptions of one broker have in common."""
 
+    metadata: MetadataCache
     peers: Peers
     feeds: Feeds
     decoder: Decoder
@@ -249,19 +251,27 @@ class BaseSubscription(ABC):
 
     async def _find_starts(self, partitions: Sequence[int]) -> list[int]:
         """Return the offsets of the request's time, or of the end."""
-        start, offsets = self.request.start, list[int]()
+        start, name, committed = (
+            self.request.start,
+            self.topic.name,
+            not self.request.read_uncommitted,
+        )
         timestamp_ms = start.timestamp_ms if isinstance(start, FromTime) else None
+        return await self._find(
+            [FindOffset(TopicPartition(name, each), timestamp_ms, committed) for each in partitions]
+        )
 
-        async def find(number: int) -> int | OttlaError:
-            partition = TopicPartition(self.topic.name, number)
-            call = FindOffset(partition, timestamp_ms, not self.request.read_uncommitted)
+    async def _find(self, calls: Sequence[FindOffset]) -> list[int]:
+        offsets: list[int] = []
+
+        async def find(call: FindOffset) -> int | OttlaError:
             try:
-                return (await self._shared.peers.at_leader(partition, call)).offsets[0]
+                return (await self._shared.peers.at_leader(call.topic_partition, call)).offsets[0]
             except OttlaError as error:
                 return error
 
-        for first in range(0, len(partitions), OFFSET_LOOKUPS_AT_ONCE):
-            some = partitions[first : first + OFFSET_LOOKUPS_AT_ONCE]
+        for first in range(0, len(calls), OFFSET_LOOKUPS_AT_ONCE):
+            some = calls[first : first + OFFSET_LOOKUPS_AT_ONCE]
             for found in await asyncio.gather(*map(find, some)):
                 if isinstance(found, OttlaError):
                     raise self.failure or found

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable
+from uuid import UUID
 
 import pytest
 
@@ -16,6 +17,7 @@ from ottla.model.errors import (
     OttlaError,
     StorageError,
     UnknownMemberIdError,
+    UnknownTopicIdError,
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset, TopicPartition
@@ -446,6 +448,16 @@ async def test_another_broker_may_coordinate(groups: GroupWorld) -> None:
 
 
 # --- Partitions that do not exist ----------------------------------------------------------
+
+
+async def test_an_offset_of_another_topic_of_the_same_name_is_not_committed(groups):
+    await groups.commit(1)
+    outdated = replace(commit(9).offsets[0], topic_id=UUID(int=404))
+
+    (outcome,) = await groups.groups.submit(CommitOffsets(group_id="group", offsets=[outdated]))
+
+    assert isinstance(outcome, UnknownTopicIdError)
+    assert await groups.committed() == 1
 
 
 async def test_an_offset_of_a_partition_that_does_not_exist_is_not_committed(

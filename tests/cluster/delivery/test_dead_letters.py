@@ -43,7 +43,8 @@ async def test_a_dead_letter_identifies_its_record_and_copies_it_if_wanted(shari
     await reject(sharing, builder.build(), errors__deadletterqueue__copy__record__enable=setting)
     (letter,) = await written(sharing)
     assert (letter.key, letter.value) == ((b"k", b"v") if copies else (None, None))
-    assert list(letter.headers) == [
+    assert (dead_letters.SOURCE_LOG in dict(letter.headers)) is not copies
+    assert list(letter.headers)[: 6 + copies] == [
         *headers[:copies],
         ("__dlq.errors.topic", b"jobs"),
         ("__dlq.errors.partition", b"0"),

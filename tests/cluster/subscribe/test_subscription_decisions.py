@@ -7,7 +7,7 @@ from ottla.cluster.subscribe.ledger import Ledger
 from ottla.cluster.subscribe.progress import REVOCATION_SILENCE_MAX_MS, Progress
 from ottla.model.errors import InvalidRequestError
 from ottla.record.records import Record
-from ottla.record.subscription_ids import decode_offsets, join_offsets
+from ottla.record.subscription_ids import decode_position, encode_epochs, join_offsets
 from ottla.record.varint import encode
 
 
@@ -73,6 +73,14 @@ def test_leaders_take_turns_when_a_queue_has_room_for_one_record():
 
 def test_a_truncated_position_is_rejected():
     position = join_offsets(b"topic", [encode(-1), encode(70_000)])
-    assert decode_offsets(position) == (b"topic", [-1, 70_000])
+    assert decode_position(position) == (b"topic", [-1, 70_000], [])
     with pytest.raises(InvalidRequestError):
-        decode_offsets(position[:-2])
+        decode_position(position[:-2])
+
+
+def test_a_position_has_a_leader_epoch_for_each_partition_or_for_none():
+    varints = [encode(-1), encode(7)]
+    assert decode_position(join_offsets(b"topic", varints, encode_epochs([0, 3])))[2] == [0, 3]
+    for epochs in ([3], [1, 2, 3], [0, 2**31], [-2, 1, 1]):
+        with pytest.raises(InvalidRequestError):
+            decode_position(join_offsets(b"topic", varints, encode_epochs(epochs)))
