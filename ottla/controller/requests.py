@@ -289,6 +289,21 @@ class AlterPartition(Struct, frozen=True, kw_only=True):
     isr: tuple[ProposedMember, ...]
 
 
+class Deletion(Struct, frozen=True, kw_only=True):
+    """The leader of this epoch has deleted the records before ``offset``."""
+
+    topic_id: TopicId
+    partition: int
+    leader_epoch: LeaderEpoch
+    offset: Offset
+
+
+class RecordDeletions(TypedRequest[None], frozen=True, kw_only=True):
+    """A leader reports deletions that all in-sync replicas have stored."""
+
+    deletions: tuple[Deletion, ...]
+
+
 class AlterPartitions(TypedRequest["tuple[PartitionResult, ...]"], frozen=True, kw_only=True):
     """A leader proposes in-sync sets (KIP-497, KIP-903). Answer: a :class:`PartitionResult` each.
 
@@ -684,6 +699,7 @@ Request = (
     | UnregisterBroker
     | SetDraining
     | AlterPartitions
+    | RecordDeletions
     | ReportLogs
     | ListReportedLogs
     | Reassign

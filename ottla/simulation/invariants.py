@@ -137,13 +137,15 @@ class Invariants:
             ledger.lossy.add(broker)
 
     def got_wrong_files(self, broker: BrokerId) -> None:
-        """Expect nothing of a broker whose files were changed, nor that it hides what was deleted.
+        """Expect nothing of a broker whose files were changed.
 
-        An older copy has records that were deleted since, and knows nothing of that.
+        An older copy has records that were deleted since, and hides only those of which the
+        metadata log has the deletion.
         """
         self.wiped(broker)
         for ledger in self.ledgers.values():
-            ledger.low_watermark = Offset(0)
+            recorded = 0 if ledger.image is None else ledger.image.deleted_before
+            ledger.low_watermark = min(ledger.low_watermark, Offset(recorded))
 
     def appended(
         self,

@@ -8,7 +8,8 @@ beforehand.
 Deleting a prefix raises the log start offset at once, which hides the records. The response is sent
 when no crash can bring them back: when the new offset is on the disks of this broker and all
 in-sync replicas. Whole segments below it are removed later, off the event loop. If the partition
-has an archive, the controller first commits the new start.
+has an archive, the controller first commits the new start. Otherwise it records the deletion last,
+in case the replicas lose their files.
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ from ottla.cluster.partitions.lookups import Lookups, leader_epochs
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.services.produce import check_partitions
+from ottla.controller.requests import Deletion
 from ottla.model.errors import (
     InvalidTopicError,
     OffsetOutOfRangeError,
@@ -60,6 +62,12 @@ class DeleteArchived(Protocol):
     async def __call__(self, partition: Partition, offset: Offset, *, timeout_ms: int) -> None: ...
 
 
+class DeletionRecorder(Protocol):
+    """Records completed deletions in the metadata log, if that is possible in time."""
+
+    async def __call__(self, deletions: Sequence[Deletion], *, timeout_ms: int) -> None: ...
+
+
 class BrokerOffsetsService:
     """See :class:`~ottla.cluster.api.services.OffsetsService`."""
 
@@ -72,6 +80,7 @@ class BrokerOffsetsService:
         readers: Executor,
         remove_later: RemoveLater,
         delete_archived: DeleteArchived | None = None,
+        record_deletions: DeletionRecorder | None = None,
     ) -> None:
         """Wire it; ``readers`` are the threads for reads that may wait for the disk."""
         self._partitions = partitions
@@ -80,6 +89,7 @@ class BrokerOffsetsService:
         self._readers = readers
         self._remove_later = remove_later
         self._delete_archived = delete_archived
+        self._record_deletions = record_deletions
 
     async def list_offsets(self, queries: Sequence[OffsetToFind]) -> list[Result[OffsetFound]]:
         """Answer each query.
@@ -113,10 +123,20 @@ class BrokerOffsetsService:
         check_partitions([topic_partition for topic_partition, _ in before])
         deadline_ms = self._clock.now_ms() + timeout_ms
         begun = [await self._delete(name, offset, deadline_ms) for name, offset in before]
-        return [
-            each if isinstance(each, OttlaError) else await self._deleted(*each, deadline_ms)
-            for each in begun
-        ]
+        results: list[Result[Offset]] = []
+        completed = []
+        for each in begun:
+            if isinstance(each, OttlaError):
+                results.append(each)
+                continue
+            partition, deletion = each
+            results.append(await self._deleted(partition, deletion.offset, deadline_ms))
+            if partition.archive is None and not isinstance(results[-1], OttlaError):
+                completed.append(deletion)
+        if completed and self._record_deletions is not None:
+            left_ms = max(1, deadline_ms - self._clock.now_ms())
+            await self._record_deletions(completed, timeout_ms=left_ms)
+        return results
 
     def log_start_here(self, topic_partition: TopicPartition) -> Offset | None:
         partition = self._partitions.partitions.get(topic_partition)
@@ -202,7 +222,7 @@ class BrokerOffsetsService:
 
     async def _delete(
         self, topic_partition: TopicPartition, offset: Offset, deadline_ms: int
-    ) -> Result[tuple[Partition, Offset]]:
+    ) -> Result[tuple[Partition, Deletion]]:
         """Hide what is below ``offset``; return what to wait for."""
         try:
             partition = self._partitions.led(topic_partition)
@@ -225,9 +245,10 @@ class BrokerOffsetsService:
                     f"{topic_partition}: offset {offset} is not committed; specify an offset from "
                     f"{partition.start_offset} to {high_watermark} to delete the records before it"
                 )
+            epoch = partition.leader.leader_epoch
             if partition.archive is not None and offset > partition.archive.start_offset:
                 assert self._delete_archived is not None
-                epoch, left_ms = partition.leader.leader_epoch, deadline_ms - self._clock.now_ms()
+                left_ms = deadline_ms - self._clock.now_ms()
                 await self._delete_archived(partition, offset, timeout_ms=max(1, left_ms))
                 partition.check_leader_epoch(epoch)
             if partition.archive is not None or offset > partition.start_offset:
@@ -237,7 +258,12 @@ class BrokerOffsetsService:
             partition.keep_log_start()
         except OttlaError as error:
             return error
-        return partition, offset
+        return partition, Deletion(
+            topic_id=partition.topic_id,
+            partition=topic_partition.partition,
+            leader_epoch=epoch,
+            offset=offset,
+        )
 
     async def _deleted(
         self, partition: Partition, offset: Offset, deadline_ms: int

@@ -45,6 +45,7 @@ from ottla.controller.requests import (
     DeleteAcls,
     DeleteSchemaVersions,
     DeleteTopics,
+    Deletion,
     DescribeMoves,
     EarlierEpoch,
     ElectLeaders,
@@ -62,6 +63,7 @@ from ottla.controller.requests import (
     ReadmitVoter,
     Reassign,
     Reassignment,
+    RecordDeletions,
     RegisterBroker,
     RegisterSchema,
     RegistryRequest,
@@ -315,6 +317,12 @@ REQUESTS: dict[type, st.SearchStrategy[object]] = {
     AdvanceArchiveStart: st.builds(
         AdvanceArchiveStart, topic_id=UUIDS, partition=INT32, leader_epoch=INT32, start_offset=INT64
     ),
+    RecordDeletions: st.builds(
+        RecordDeletions,
+        deletions=several(
+            st.builds(Deletion, topic_id=UUIDS, partition=INT32, leader_epoch=INT32, offset=INT64)
+        ),
+    ),
     RenewArchiveClaim: st.builds(RenewArchiveClaim, prefix=TEXT, claim=TEXT),
     RegisterSchema: st.builds(
         RegisterSchema,
@@ -380,6 +388,7 @@ ANSWERS: dict[type, st.SearchStrategy[object]] = {
     SetDraining: st.none(),
     AlterPartitions: OF_PARTITIONS,
     ReportLogs: st.none(),
+    RecordDeletions: st.none(),
     StartMoves: st.none(),
     CancelMoves: st.none(),
     AdvanceMoves: OF_PARTITIONS,

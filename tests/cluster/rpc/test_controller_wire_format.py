@@ -39,6 +39,7 @@ from ottla.controller.requests import (
     DeleteAcls,
     DeleteSchemaVersions,
     DeleteTopics,
+    Deletion,
     DescribeMoves,
     ElectLeaders,
     EstablishCluster,
@@ -55,6 +56,7 @@ from ottla.controller.requests import (
     ReadmitVoter,
     Reassign,
     Reassignment,
+    RecordDeletions,
     RegisterBroker,
     RegisterSchema,
     RemoveVoter,
@@ -109,6 +111,12 @@ ACL: Final = Acl(
 
 REQUESTS: Final[list[tuple[Any, str]]] = [
     (RenewArchiveClaim(prefix="p", claim="c"), "0807a00102e205060a0170120163"),
+    (
+        RecordDeletions(
+            deletions=(Deletion(topic_id=UUID(int=1), partition=2, leader_epoch=3, offset=4),)
+        ),
+        "0807a00102fa051a0a180a1000000000000000000000000000000001100218032004",
+    ),
     (
         AdvanceArchiveStart(topic_id=UUID(int=1), partition=2, leader_epoch=3, start_offset=4),
         "0807a00102da05180a1000000000000000000000000000000001100218032004",
