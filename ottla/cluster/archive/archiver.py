@@ -39,6 +39,7 @@ from ottla.model.ids import LeaderEpoch, Offset
 from ottla.model.limits import GIB
 from ottla.model.replacing import replace
 from ottla.replication.leader import PartitionLeader
+from ottla.runtime.backoff import backoff_delay_ms
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.objects import StoreError
@@ -100,7 +101,7 @@ class _Led(Struct, eq=False):
     since_ms: int
     """Wall time."""
     error: str = ""
-    retry_ms: int = 0
+    failures: int = 0
     retry_at_ms: int = 0
     trimmed_to: int = -1
     """The start for which the manifest is known to have no expired chunk."""
@@ -212,7 +213,7 @@ class Archiver:
                     self._collector.sweep_soon(led.partition)
         for led in ready:
             if led.retry_at_ms <= now_ms:
-                led.error, led.retry_ms = "", 0
+                led.error, led.failures = "", 0
         return self.uploaded_bytes > uploaded_bytes
 
     # --- Failures ---
@@ -245,8 +246,9 @@ class Archiver:
                 emit(FAILED, partition=first.partition.topic_partition, reason=str(error))
             for led in current:
                 led.error = str(error)
-                led.retry_ms = min(max(ROUND_INTERVAL_MS, 2 * led.retry_ms), RETRY_MAX_MS)
-                led.retry_at_ms = self._clock.now_ms() + led.retry_ms
+                delay_ms = backoff_delay_ms(led.failures, ROUND_INTERVAL_MS, RETRY_MAX_MS)
+                led.retry_at_ms = self._clock.now_ms() + int(delay_ms)
+                led.failures += 1
             return False
         return True
 

@@ -36,6 +36,7 @@ from ottla.runtime.files import FileSystem
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.objects import StoreError, StoreUnavailableError
+from ottla.runtime.waiting import wait_for_event
 from ottla.storage.chunks.copy import ChunkCopy
 from ottla.storage.chunks.manifest import Load
 
@@ -266,9 +267,7 @@ class ChunkCache:
                         with suppress(OSError):  # The next start removes it.
                             await loop.run_in_executor(self._threads, self._obsolete.pop().remove)
                     is_idle = not (self._known or self._held)
-                    with suppress(TimeoutError):
-                        async with asyncio.timeout(None if is_idle else RETRY_MS / 1000):
-                            await self._changed.wait()
+                    await wait_for_event(self._changed, None if is_idle else RETRY_MS)
         finally:
             for cached in self._held:
                 if cached.copy is not None and not cached.threads:

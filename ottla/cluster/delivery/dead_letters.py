@@ -17,7 +17,7 @@ from typing import Final, NamedTuple, Protocol
 
 from ottla.cluster.delivery.group import DeliveryGroup
 from ottla.cluster.delivery.stored_state import StoredState
-from ottla.cluster.delivery.windows import Window, off_the_loop
+from ottla.cluster.delivery.windows import Window
 from ottla.cluster.partitions.partition import Partition
 from ottla.config.share_settings import allows_dead_letters
 from ottla.config.topic_settings import DEAD_LETTERS_ALLOWED
@@ -36,9 +36,12 @@ from ottla.model.share_delivery import TRACEBACK_SEPARATOR, AcquiredRange
 from ottla.record.batch import split_batches
 from ottla.record.builder import BatchBuilder, size_upper_bound
 from ottla.record.records import HEADERS_PER_RECORD_MAX, Record, iterate_records
+from ottla.runtime.backoff import Backoff
+from ottla.runtime.decoding import decode_off_loop
 from ottla.runtime.files import Buffer
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.response_memory import Reservation
+from ottla.runtime.waiting import wait_for_event
 
 DEAD_LETTER_FAILED: Final = Event("share.dead_letter_failed", Severity.WARNING)
 """A dead letter could not be written; its record stays unfinished until a retry succeeds."""
@@ -52,7 +55,8 @@ DEAD_LETTERS_AT_ONCE_MAX: Final = 200
 DEAD_LETTER_TIMEOUT_MS: Final = 30_000
 """For one append. It outlasts a change of leader, because a retry may write a duplicate."""
 
-DEAD_LETTER_RETRY_MS: Final = (100, 30_000)
+DEAD_LETTER_RETRY_MIN_MS: Final = 100
+DEAD_LETTER_RETRY_MAX_MS: Final = 30_000
 """The first and the longest pause after a failure."""
 
 _READ_BYTES: Final = 16 * KIB
@@ -111,7 +115,7 @@ class DeadLetterWriter:
         self._retry.set()
 
     async def _run(self) -> None:
-        pause_ms, pause_max_ms = DEAD_LETTER_RETRY_MS
+        backoff = Backoff(DEAD_LETTER_RETRY_MIN_MS, DEAD_LETTER_RETRY_MAX_MS)
         while (machine := self._state.machine) and machine.archiving_records:
             self._retry.clear()
             try:
@@ -119,13 +123,11 @@ class DeadLetterWriter:
             except OttlaError as failure:
                 error = failure
             if error is None or self._state.machine is not machine:
-                self.error, pause_ms = "", DEAD_LETTER_RETRY_MS[0]
+                self.error = ""
+                backoff.succeeded()
                 continue
             self._failed(error)
-            with suppress(TimeoutError):
-                async with asyncio.timeout(pause_ms / 1000):
-                    await self._retry.wait()
-            pause_ms = min(2 * pause_ms, pause_max_ms)
+            await wait_for_event(self._retry, backoff.next_delay_ms())
         self.error, self._is_running = "", False
 
     def _failed(self, error: OttlaError) -> None:
@@ -260,7 +262,7 @@ class DeadLetterWriter:
         end, threads = min(end, run_end), self._context.threads
         batches = await window.batches_of([AcquiredRange(first, end, 0)], threads)
         decode = partial(_decoded, batches, range(first, end))
-        return await off_the_loop(threads, sum(map(len, batches)), decode), end
+        return await decode_off_loop(sum(map(len, batches)), decode, threads), end
 
     def _letter(
         self, offset: int, dead: DeadRange, original: Record | None, *, is_lost: bool

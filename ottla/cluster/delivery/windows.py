@@ -9,13 +9,12 @@ boundaries of single records looked up, once per batch.
 
 from __future__ import annotations
 
-import asyncio
 from bisect import bisect_left, bisect_right
 from collections import OrderedDict
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from concurrent.futures import Executor
 from functools import partial
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from ottla.model.errors import OttlaError
 from ottla.model.limits import KIB
@@ -24,16 +23,12 @@ from ottla.model.share_delivery import AcquiredRange
 from ottla.record.batch import BASE_BYTES, CODEC_MASK, CONTROL_BIT, HEADER, RecordBatch, with_header
 from ottla.record.keys import record_ends, scan_keys
 from ottla.record.records import record_bytes
+from ottla.runtime.decoding import decode_off_loop
 from ottla.runtime.files import Buffer
-from ottla.runtime.memory import decompression_slots
-
-T = TypeVar("T")
 
 WINDOWS_PER_PARTITION_MAX: Final = 4
 """One for new records, and a few for records that are delivered again."""
 
-INLINE_BYTES_MAX: Final = 64 * KIB
-"""The records in more bytes than this are located on a thread."""
 
 TRIMMED_BATCH_BYTES_MIN: Final = 1 * KIB
 """A smaller batch is cheaper to send whole than to rebuild."""
@@ -62,18 +57,6 @@ def _unpack(batch: RecordBatch) -> _Unpacked | None:
     except OttlaError:
         return None
     return _Unpacked(records, scan.offset_deltas, scan.ends)
-
-
-async def off_the_loop(threads: Executor, size_bytes: int, work: Callable[[], T]) -> T:
-    """Decode ``size_bytes`` of batches, on a thread unless they are few."""
-    if size_bytes <= INLINE_BYTES_MAX:
-        return work()
-
-    def in_slot() -> T:
-        with decompression_slots():
-            return work()
-
-    return await asyncio.get_running_loop().run_in_executor(threads, in_slot)
 
 
 class Window:
@@ -119,7 +102,7 @@ class Window:
 
     async def find_runs(self, threads: Executor) -> None:
         """Find the offsets that have records; call it once, before any other method."""
-        await off_the_loop(threads, len(self._data) if self._compacted else 0, self._find_runs)
+        await decode_off_loop(len(self._data) if self._compacted else 0, self._find_runs, threads)
 
     def _find_runs(self) -> None:
         firsts, ends = self._run_firsts, self._run_ends
@@ -198,7 +181,7 @@ class Window:
         batch = self.batch(number)
         unpacked_number, unpacked = self._unpacked
         if unpacked_number != number:
-            unpacked = await off_the_loop(threads, len(batch.view), partial(_unpack, batch))
+            unpacked = await decode_off_loop(len(batch.view), partial(_unpack, batch), threads)
             self._unpacked = number, unpacked
         if unpacked is None:
             return batch.view

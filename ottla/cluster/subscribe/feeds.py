@@ -19,7 +19,7 @@ from typing import Final, NamedTuple, Protocol
 
 from ottla.cluster.subscribe.calls import PartitionRead, ReadPartition
 from ottla.cluster.subscribe.decoding import Chunk, Decoder
-from ottla.cluster.subscribe.peers import Backoff, Peers, timed
+from ottla.cluster.subscribe.peers import Peers, new_backoff, timed
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId, TopicId, TopicPartition
 from ottla.model.limits import KIB, MIB, REQUEST_BYTES_MAX
@@ -161,7 +161,7 @@ class Feeds:
 
     async def _read_waiting(self, feed: Feed, offset: int) -> Chunk:
         """Retry for as long as a subscription waits: a partition may be offline for any time."""
-        backoff = Backoff()
+        backoff = new_backoff()
         while True:
             try:
                 leader = self._peers.leader_of(feed.id.topic_partition)
@@ -189,7 +189,7 @@ class Feeds:
             if not error.retriable:
                 raise
         feed.end_offset = EARLIEST_OFFSET
-        await Backoff().pause()
+        await new_backoff().pause()
         return None
 
     async def _call(

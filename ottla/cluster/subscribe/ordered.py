@@ -19,7 +19,7 @@ from ottla.cluster.api.subscribe import (
 from ottla.cluster.subscribe import calls
 from ottla.cluster.subscribe.grouped import GroupSubscription, Identity
 from ottla.cluster.subscribe.ledger import Run
-from ottla.cluster.subscribe.peers import Backoff
+from ottla.cluster.subscribe.peers import new_backoff
 from ottla.cluster.subscribe.progress import Progress
 from ottla.cluster.subscribe.reader import TopicReader
 from ottla.cluster.subscribe.subscription import Shared
@@ -77,7 +77,7 @@ class OrderedSubscription(GroupSubscription[int]):
         return await self._shared.peers.at_coordinator(self.request.group, call)
 
     async def _be_member(self) -> None:
-        failures, backoff = 0, Backoff()
+        failures, backoff = 0, new_backoff()
         while True:
             for member_id, take_part in ((self._member_id, self._consumer), ("", self._classic)):
                 self.member = replace(self.member, member_id=member_id, epoch=0)
@@ -100,7 +100,7 @@ class OrderedSubscription(GroupSubscription[int]):
             except _REMOVED:
                 self._lose_all()
                 self.member = replace(self.member, epoch=0)
-                await Backoff().pause()
+                await new_backoff().pause()
             except errors.InconsistentGroupProtocolError:  # A classic consumer waits to join.
                 self._assign(calls.Assigned(self.member.member_id, self.member.epoch))
                 while self._progress.owned:
@@ -122,7 +122,7 @@ class OrderedSubscription(GroupSubscription[int]):
                 self._lose_all()
                 if isinstance(error, errors.UnknownMemberIdError):
                     self.member = replace(self.member, member_id="", epoch=0)
-                await Backoff().pause()
+                await new_backoff().pause()
 
     async def _stay_for_generation(self, assigned: calls.Assigned) -> None:
         stay = calls.StayClassic(

@@ -16,6 +16,7 @@ from ottla.model.errors import (
     RequestTimedOutError,
 )
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
+from ottla.runtime.backoff import Backoff
 from ottla.runtime.clock import Clock
 
 T = TypeVar("T")
@@ -28,16 +29,9 @@ RETRIES_MAX_MS: Final = 30_000
 """How long a call is retried. That outlasts a failover, and ends before a member's session does."""
 
 
-class Backoff:
-    """The growing pause between the attempts of one operation."""
-
-    def __init__(self) -> None:
-        self._pause_ms = RETRY_BACKOFF_MIN_MS
-
-    async def pause(self) -> None:
-        """Wait before the next attempt."""
-        await asyncio.sleep(self._pause_ms / 1000)
-        self._pause_ms = min(2 * self._pause_ms, RETRY_BACKOFF_MAX_MS)
+def new_backoff() -> Backoff:
+    """Return the delays between the attempts of one operation."""
+    return Backoff(RETRY_BACKOFF_MIN_MS, RETRY_BACKOFF_MAX_MS)
 
 
 async def timed(link: Link, call: Call[T]) -> T:
@@ -92,7 +86,7 @@ class Peers:
 
     async def retried(self, attempt: Callable[[], Awaitable[T]], target: str) -> T:
         """Repeat after retriable errors; raise :exc:`BrokerNotAvailableError` if they persist."""
-        backoff = Backoff()
+        backoff = new_backoff()
         failing_since_ms: int | None = None
         while True:
             began_ms = self._clock.now_ms()
@@ -104,7 +98,7 @@ class Peers:
                 now_ms = self._clock.now_ms()
                 has_waited = now_ms - began_ms > 2 * CALL_TIMEOUT_MS
                 if failing_since_ms is None or has_waited:
-                    backoff, failing_since_ms = Backoff(), now_ms
+                    backoff, failing_since_ms = new_backoff(), now_ms
                 if now_ms - failing_since_ms >= RETRIES_MAX_MS:
                     raise BrokerNotAvailableError(
                         f"{target} was unavailable for {RETRIES_MAX_MS} ms ({error}); subscribe "

@@ -25,7 +25,7 @@ from ottla.cluster.subscribe.demand import Demand, in_order
 from ottla.cluster.subscribe.grouped import GroupSubscription, Identity
 from ottla.cluster.subscribe.ledger import Run
 from ottla.cluster.subscribe.options import reason_of
-from ottla.cluster.subscribe.peers import Backoff, timed
+from ottla.cluster.subscribe.peers import new_backoff, timed
 from ottla.cluster.subscribe.subscription import Shared, SubscriptionClosedError
 from ottla.model.errors import (
     BrokerNotAvailableError,
@@ -82,7 +82,7 @@ class QueueSubscription(GroupSubscription[_Lane]):
                 epoch = (await self._shared.peers.at_coordinator(self.request.group, stay)).epoch
             except (UnknownMemberIdError, FencedMemberEpochError):
                 epoch = 0
-                await Backoff().pause()
+                await new_backoff().pause()
             self.member = replace(self.member, epoch=epoch)
             if not self._has_joined:
                 setup = self._shared.queues
@@ -125,7 +125,7 @@ class QueueSubscription(GroupSubscription[_Lane]):
         )
 
     async def _serve(self, leader: BrokerId) -> None:
-        backoff = Backoff()
+        backoff = new_backoff()
         while self._partitions[leader]:
             try:
                 link = self._links[leader] = self._shared.peers.link_to(leader)
@@ -133,7 +133,7 @@ class QueueSubscription(GroupSubscription[_Lane]):
                 has_records = True
                 while True:
                     has_records = await self._acquire(leader, link, has_records=has_records)
-                    backoff = Backoff() if has_records else backoff
+                    backoff = new_backoff() if has_records else backoff
             except OttlaError as error:
                 if not error.retriable:
                     raise
