@@ -70,6 +70,7 @@ from ottla.model.errors import (
 from ottla.model.ids import BrokerId, MetadataOffset
 from ottla.model.wording import plural
 from ottla.runtime.futures import may_go_unretrieved
+from ottla.runtime.waiting import wait_for_event
 from ottla.v1.controller_pb2 import ControllerRequest, ControllerResponse
 
 Answer = TypeVar("Answer")
@@ -186,7 +187,7 @@ class ControllerClient:
 
     async def wait_moved(self, *, timeout_ms: int) -> None:
         """Wait until the role of this node or its idea of the leader changes, or the time is up."""
-        await _wait(self._moved, timeout_ms)
+        await wait_for_event(self._moved, timeout_ms)
 
     def address_of(self, broker_id: BrokerId) -> Address | None:
         """Return where a controller is asked; ``None`` if neither voters nor metadata say."""
@@ -229,7 +230,7 @@ class ControllerClient:
             next_target, problem_before = None, problem
             if target is None:
                 problem = ""
-                await _wait(moved, deadline.left_ms)
+                await wait_for_event(moved, deadline.left_ms)
                 continue
             try:
                 return await self._submit_to(target, request, deadline)
@@ -247,7 +248,7 @@ class ControllerClient:
                     ) from error
                 in_doubt, problem = True, problem_before or str(error)
             redirections = 0
-            await _wait(moved, min(RETRY_PAUSE_MS, deadline.left_ms))
+            await wait_for_event(moved, min(RETRY_PAUSE_MS, deadline.left_ms))
         raise self._out_of_time(problem, timeout_ms, in_doubt=in_doubt)
 
     def _out_of_time(self, problem: str, timeout_ms: int, *, in_doubt: bool) -> OttlaError:
@@ -373,15 +374,6 @@ class ControllerClient:
             await self._moved.wait()
             if self._role.leader not in {None, target}:
                 return
-
-
-async def _wait(event: asyncio.Event, timeout_ms: int) -> None:
-    """Wait for the event, or until the time is up."""
-    try:
-        async with asyncio.timeout(timeout_ms / 1000):
-            await event.wait()
-    except TimeoutError:
-        pass
 
 
 def _listed(brokers: Collection[BrokerId]) -> str:
