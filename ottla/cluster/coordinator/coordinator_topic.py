@@ -127,7 +127,7 @@ class CoordinatorTopic:
     async def _create(self) -> None:
         await self._wait_for_brokers()
         config = self._config
-        replicas = min(config.replication_factor, self._brokers(self._metadata.image))
+        replicas = min(config.replication_factor, max(1, usable_broker_count(self._metadata.image)))
         wanted = NewTopic(
             config.name,
             partitions=config.partitions,
@@ -165,10 +165,7 @@ class CoordinatorTopic:
         expected = min(self._config.replication_factor, self._config.voters)
         with suppress(RequestTimedOutError):
             await self._metadata.wait_for(
-                lambda image: self._brokers(image) >= expected,
+                lambda image: max(1, len(image.brokers)) >= expected,
                 timeout_ms=BROKERS_WAIT_MS,
                 what="the registration of the other brokers",
             )
-
-    def _brokers(self, image: ClusterImage) -> int:
-        return max(1, usable_broker_count(image))
