@@ -282,7 +282,8 @@ def reading(site: Site) -> Iterator[Figure]:
     """One partition, several times the size of the cache, of which the disks have nothing."""
     count = int((site.gb or 2) * 1e9 / RECORD_BYTES)
     with site.cluster("reading") as cluster:
-        _create(cluster, "web", 1, _ARCHIVED | {"local.retention.ms": "1000"})
+        with Admin(cluster.bootstrap) as admin:  # Further replicas would only slow the filling.
+            admin.create_topics([NewTopic("web", 1, 1, _ARCHIVED | {"local.retention.ms": "1000"})])
         _produce(cluster, 1, count)
         _wait(lambda: not _archives(cluster, "web")[0][2], "the leader's disk has no records")
     os.sync()
