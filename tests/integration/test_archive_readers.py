@@ -5,6 +5,7 @@ import re
 import subprocess
 import sys
 import time
+import urllib.error
 import urllib.request
 from typing import NamedTuple
 
@@ -280,7 +281,7 @@ def test_a_restored_cluster_reads_its_own_archive_without_that_of_its_source(sit
         assert librdkafka_values(broker.kafka_address, "large", 4 * RECORDS) == 4 * VALUES
 
 
-def test_a_damaged_chunk_is_an_error_for_the_python_consumer(site):
+def test_a_damaged_chunk_is_an_error_for_the_python_consumer_and_for_http(site):
     before = set(site.store.rglob("*.log"))
     site.create("damaged")
     site.fill("damaged", range(100))
@@ -292,3 +293,8 @@ def test_a_damaged_chunk_is_an_error_for_the_python_consumer(site):
         consumer.assign([TopicPartition("damaged", 0)])
         with pytest.raises(StorageError, match=r"archived offsets 0 to \d+ of damaged-0"):
             consumer.getone()
+    with pytest.raises(urllib.error.HTTPError) as raised:
+        site.get("/v1/topics/damaged/records")
+    with raised.value as response:
+        assert response.status == 503
+        assert re.search(r"archived offsets 0 to \d+ of damaged-0", response.read().decode())

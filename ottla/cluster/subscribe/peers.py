@@ -69,6 +69,12 @@ class Peers:
             raise LeaderNotAvailableError(f"{topic_partition} has no leader")
         return partition.leader
 
+    def is_archived(self, topic_partition: TopicPartition, offset: int) -> bool:
+        """Return whether the partition's archive has records, and ends after an offset."""
+        partition = self._metadata.image.partition(topic_partition)
+        archive = None if partition is None else partition.archive
+        return archive is not None and not archive.is_empty and offset < archive.end_offset
+
     async def at_leader(self, topic_partition: TopicPartition, call: Call[T]) -> T:
         """Call a partition's leader; raises as :meth:`retried`."""
         return await self.retried(

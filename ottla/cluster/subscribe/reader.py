@@ -35,7 +35,7 @@ class ReaderOwner(Protocol):
         """Note a partition's next offset."""
 
     def read_failed(self, partition: int, offset: int, error: OttlaError) -> None:
-        """Handle a permanent error; the partition is not read until it is sought again."""
+        """Handle a final error; the partition is not read until it is sought again."""
 
 
 class _Cursor:
