@@ -13,6 +13,26 @@ CLUSTER = [
     for folder in ("partitions", "replication", "services", "transactions", "coordinator")
 ] + ["tests/cluster/test_*broker.py"]
 ACCESS = ["tests/security/test_*.py", "tests/access/test_*.py", "tests/console/test_*.py"]
+# The steps of "The write path" in ARCHITECTURE.md.
+WRITE_PATH = [
+    "ottla/kafka/data/produce.py",
+    "ottla/cluster/services/produce.py",
+    "ottla/record/validation.py",
+    "ottla/storage/log/appending.py",
+    "ottla/storage/log/durability.py",
+    "ottla/storage/journal/*.py",
+    "ottla/cluster/partitions/partition.py",
+    "ottla/cluster/partitions/flusher.py",
+    "ottla/cluster/partitions/*_rounds.py",
+    "ottla/cluster/partitions/journal_writer.py",
+    "ottla/cluster/partitions/log_flushes.py",
+    "ottla/cluster/partitions/log_syncs.py",
+    "ottla/cluster/partitions/write_behind.py",
+    "ottla/cluster/partitions/commit_waiters.py",
+    "ottla/cluster/partitions/readers.py",
+    "ottla/cluster/replication/sent_rounds.py",
+]
+WRITING_STORAGE = ("append", "flush", "roll", "journal", "lost_journal", "copies", "costs")
 PACKAGES = {
     "transactions": Package(
         [
@@ -57,6 +77,57 @@ PACKAGES = {
             "tests/client/test_tls.py",
             "tests/cluster/**/test_*certificates.py",
             "tests/kafka/network/test_server.py",
+        ],
+    ),
+    "backup": Package(
+        ["ottla/backup/*.py", "ottla/cluster/services/backups.py"],
+        ["tests/backup/test_*.py"],
+        with_slow_tests=True,
+    ),
+    "archive": Package(
+        ["ottla/cluster/archive/*.py", "ottla/storage/chunks/*.py", "ottla/controller/archive*.py"],
+        [
+            "tests/cluster/archive/test_*.py",
+            "tests/simulation/test_archive.py",
+            "tests/controller/test_archives.py",
+            "tests/storage/test_archive_*.py",
+            "tests/backup/test_*.py",
+        ],
+        with_slow_tests=True,
+    ),
+    "delivery": Package(
+        ["ottla/delivery/*.py", "ottla/cluster/delivery/*.py"],
+        [
+            "tests/delivery/test_*.py",
+            "tests/cluster/delivery/test_*.py",
+            "tests/cluster/archive/test_reading.py",
+            "tests/cluster/coordinator/test_share_*.py",
+            "tests/kafka/*/test_share_*.py",
+            "tests/access/test_dead_letters.py",
+            "tests/access/test_queue_*.py",
+            "tests/http_api/test_queues.py",
+        ],
+        with_slow_tests=True,
+    ),
+    "values": Package(
+        ["ottla/schemas/codec/*.py"],
+        [
+            "tests/values/test_*.py",
+            "tests/schemas/codec/test_*.py",
+            "tests/client/schemas/test_decoder.py",
+            "tests/client/schemas/test_typed_records.py",
+            "tests/cli/test_cells.py",
+        ],
+        with_slow_tests=True,
+    ),
+    "writing": Package(
+        WRITE_PATH,
+        [
+            *CLUSTER,
+            "tests/kafka/data/test_produce*.py",
+            "tests/kafka/data/test_quotas.py",
+            "tests/record/test_validation.py",
+            *(f"tests/storage/test_{name}*.py" for name in WRITING_STORAGE),
         ],
     ),
 }

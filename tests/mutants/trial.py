@@ -17,7 +17,7 @@ from tests.mutants.baseline import Baseline
 from tests.mutants.forks import Forks, Limit, NotRunError
 from tests.mutants.sites import find_sites, sample
 
-IN_PROCESS = "not integration and not faults and not slow and not smoke"
+IN_PROCESS = "not integration and not faults and not smoke"
 FAR_TEST_WEIGHT = 4
 
 
@@ -26,6 +26,7 @@ class Package(NamedTuple):
 
     sources: list[str]
     tests: list[str]
+    with_slow_tests: bool = False
 
 
 def expand(root, patterns):
@@ -107,6 +108,8 @@ class Trial:
         print(f"{name}: measuring coverage")
         files = expand(self._root, self._packages[name].tests)
         items = [item for test, item in self._items.items() if test.partition("::")[0] in files]
+        if not self._packages[name].with_slow_tests:
+            items = [item for item in items if not item.get_closest_marker("slow")]
         tests = list(baseline.passed(items))
         print(f"{name}: {len(sites)} mutants, {len(tests)} tests\n")
         verdicts = Counter()
