@@ -24,6 +24,7 @@ from msgspec import Raw
 from ottla.schemas.codec import shapes
 from ottla.schemas.codec.base import Read, SchemaMismatchError, listed, shown, unexpected
 from ottla.schemas.codec.comparing import Comparison
+from ottla.schemas.codec.defaults import with_defaults
 from ottla.schemas.codec.shapes import Shape, is_pydantic
 
 CLASSES_MAX: Final = 1_000
@@ -212,9 +213,9 @@ def _mentions_pydantic(kind: object) -> bool:
     return is_pydantic(kind) or any(map(_mentions_pydantic, get_args(kind)))
 
 
-def _library_reader(kind: Any) -> Read:
-    if not _mentions_pydantic(kind):
-        return msgspec.json.Decoder(kind, dec_hook=_decode_nested).decode
+def _library_reader(shape: Shape) -> Read:
+    if not _mentions_pydantic(kind := shape.annotation):
+        return with_defaults(shape, msgspec.json.Decoder(kind, dec_hook=_decode_nested).decode)
     pydantic = import_module("pydantic")
     try:
         validate: Read = pydantic.TypeAdapter(kind).validate_json
@@ -245,7 +246,7 @@ class _Readers:
             if shape.in_pydantic:
                 return _decode
             with suppress(TypeError):
-                return _library_reader(shape.annotation)
+                return _library_reader(shape)
         inner = partial(self.of, is_checked=is_checked)
         match shape:
             case shapes.Class():
@@ -266,7 +267,7 @@ class _Readers:
             case shapes.Entries():
                 read, keys = inner(shape.value), self._keys(shape.key)
                 return lambda text: {keys(k): read(bytes(v)) for k, v in _object(text).items()}
-        return _library_reader(shape.annotation)
+        return _library_reader(shape)
 
     def _keys(self, shape: Shape) -> Callable[[str], object]:
         if shape.in_pydantic:
