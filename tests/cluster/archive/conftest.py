@@ -1,0 +1,3 @@
+"""Fixtures of the archive's tests."""
+
+from tests.events import events  # noqa: F401

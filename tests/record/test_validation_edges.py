@@ -1,0 +1,78 @@
+"""Validation at its exact limits, and with a further check of each record."""
+
+import pytest
+
+from ottla.model.errors import (
+    InvalidRecordError,
+    MessageTooLargeError,
+    RecordListTooLargeError,
+)
+from ottla.model.replacing import replace
+from ottla.record.batch import RecordBatch
+from ottla.record.builder import BatchBuilder
+from ottla.record.validation import (
+    check_batch_size,
+    check_client_batch,
+    checked_records,
+    need_records,
+)
+from ottla.schemas.required_ids import UnknownSchemaIdError
+from tests.record.test_validation import HOUR_MS, NOW_MS, batch, rules, stamped
+
+
+@pytest.mark.parametrize(
+    ("limit", "error", "remedy"),
+    [
+        ("max_message_bytes", MessageTooLargeError, "max.message.bytes"),
+        ("copied_bytes_max", MessageTooLargeError, "older version"),
+        ("segment_bytes", RecordListTooLargeError, "segment.bytes"),
+    ],
+)
+def test_batch_one_byte_beyond_a_limit_is_rejected_with_that_limit(limit, error, remedy):
+    size = len(batch().view)
+    exact = replace(rules(), max_message_bytes=size, copied_bytes_max=size, segment_bytes=size)
+
+    for check, checked in ((check_client_batch, batch()), (check_batch_size, size)):
+        check(checked, exact)
+        with pytest.raises(error, match=remedy):
+            check(checked, replace(exact, **{limit: size - 1}))
+
+
+def test_smallest_records_of_the_first_producer_are_accepted():
+    builder = BatchBuilder(producer_id=0, producer_epoch=0, base_sequence=0)
+    for _ in range(2):
+        builder.append(key=None, value=None, timestamp_ms=NOW_MS)
+
+    assert check_client_batch(RecordBatch.at(builder.build()), rules()) is None
+    with pytest.raises(InvalidRecordError, match="neither may be negative"):
+        check_client_batch(batch(producer_id=0), rules())
+
+
+@pytest.mark.parametrize(
+    ("times_ms", "before_ms", "is_needed"),
+    [
+        ((NOW_MS, NOW_MS), NOW_MS, False),
+        ((NOW_MS, NOW_MS), NOW_MS - 1, True),
+        ((NOW_MS - 5,), 5, False),
+        ((NOW_MS + HOUR_MS,), 5, False),
+    ],
+)
+def test_records_are_decoded_only_if_one_could_be_out_of_range(times_ms, before_ms, is_needed):
+    header, limits = stamped(*times_ms).header, rules(timestamp_before_max_ms=before_ms)
+
+    assert need_records(header, limits, now_ms=NOW_MS) is is_needed
+
+
+@pytest.mark.parametrize(
+    ("rejected", "summary"), [(b"b", "record 1 of"), (b"bc", "record 1 and 1 more of")]
+)
+def test_further_check_names_its_records_with_the_class_of_its_first_error(rejected, summary):
+    errors = iter([UnknownSchemaIdError("first"), InvalidRecordError("second")])
+
+    def check(_key, value, _headers):
+        return next(errors) if value[0] in rejected else None
+
+    with pytest.raises(UnknownSchemaIdError, match=f"{summary} the batch: first") as raised:
+        checked_records(batch(), rules(), key_required=False, now_ms=NOW_MS, check=check)
+
+    assert raised.value.records == dict([(1, "first"), (2, "second")][: len(rejected)])
