@@ -126,7 +126,7 @@ PACKAGES = {
             *CLUSTER,
             "tests/kafka/data/test_produce*.py",
             "tests/kafka/data/test_quotas.py",
-            "tests/record/test_validation.py",
+            "tests/record/test_validation*.py",
             *(f"tests/storage/test_{name}*.py" for name in WRITING_STORAGE),
         ],
     ),

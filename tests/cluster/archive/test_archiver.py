@@ -299,17 +299,18 @@ async def test_starved_upload_asks_for_a_sweep(world):
     assert world.bucket.calls["list"] == 1
 
 
-async def test_damaged_segment_is_reported_to_its_replica(world, events):
+async def test_damaged_segment_takes_its_replica_offline_if_another_is_in_sync(world, events):
     await world.archive(1)
     await world.write()
     world.make_cold(path := world.partition().log.segments.all[1].log.path)
     world.disk.flip_bit(path, SIZE - 1)
+    await world.change_partition(*WEB, replicas=(ME, OTHER), in_sync_replicas=(ME, OTHER))
 
     await world.round()
 
     await settle()
     assert "cannot archive web-0" in events("archive.upload_failed")[0]["reason"]
-    assert events("replica.damage_found")
+    assert events("replica.partition_offline")
 
 
 # --- The start ---

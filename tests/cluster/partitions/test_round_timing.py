@@ -255,7 +255,7 @@ async def test_pass_yields_after_each_share_of_steps_and_skips_logs_that_are_dis
 # --- Timers and waiters ---
 
 
-@pytest.mark.parametrize(("unflushed_records", "synced_at_ms"), [(1, [100, 220]), (0, [120, 220])])
+@pytest.mark.parametrize(("unflushed_records", "synced_at_ms"), [(1, [100, 221]), (0, [120, 221])])
 @in_virtual_time
 async def test_timer_of_flush_ms_runs_once_and_stops_when_a_sync_has_covered_everything(
     unflushed_records, synced_at_ms
@@ -268,8 +268,7 @@ async def test_timer_of_flush_ms_runs_once_and_stops_when_a_sync_has_covered_eve
 
     flushes.flushed(0)
     flushes.is_due()
-    await let_pass(100)
-    await let_pass(0.25)
+    await let_pass(101)
     flushes.is_due()
     await let_pass(150)
 

@@ -1,0 +1,62 @@
+"""Produce gives each version an error code that it knows, and a timeout within the service's."""
+
+import pytest
+
+from ottla.kafka.data.current_leaders import CurrentLeaders
+from ottla.kafka.data.produce import ProduceHandler
+from ottla.model.errors import (
+    InvalidTransactionStateError,
+    NotLeaderOrFollowerError,
+    RequestTimedOutError,
+    StorageError,
+    ThrottlingQuotaExceededError,
+    TransactionAbortableError,
+)
+from tests.kafka.data.server import address_of
+
+
+class Failing:
+    """A service that has to prepare each request, and then rejects it."""
+
+    def __init__(self, error):
+        self.error = error
+
+    def begin_produce(self, parts, *, timeout_ms, **_):
+        self.timeout_ms, self.transaction = timeout_ms, parts[0].transaction
+
+    async def prepare_and_begin(self, *_, **__):
+        raise self.error
+
+
+def failing(server, error):
+    metadata, service = server.world.metadata, Failing(error)
+    server.produce_handler = ProduceHandler(
+        service, metadata, CurrentLeaders(metadata, address_of), server.quotas
+    )
+    return service
+
+
+async def test_error_that_a_version_does_not_know_becomes_one_that_it_handles_alike(kafka_server):
+    for error, version, expected in (
+        (StorageError, 3, NotLeaderOrFollowerError),
+        (StorageError, 4, StorageError),
+        (TransactionAbortableError, 10, InvalidTransactionStateError),
+        (TransactionAbortableError, 11, TransactionAbortableError),
+        (ThrottlingQuotaExceededError, 13, RequestTimedOutError),
+    ):
+        failing(kafka_server, error("no"))
+
+        response = await kafka_server.produced(version=version)
+
+        assert (response.error_code, response.base_offset) == (expected.code, -1)
+
+
+@pytest.mark.parametrize(("version", "adds_partitions"), [(11, False), (12, True)])
+async def test_service_gets_the_transaction_and_the_shortest_timeout_for_none(
+    kafka_server, version, adds_partitions
+):
+    service = failing(kafka_server, StorageError("no"))
+
+    await kafka_server.produced(version=version, timeout_ms=0, transactional_id="shop")
+
+    assert (service.timeout_ms, service.transaction.adds_partitions) == (1, adds_partitions)
