@@ -64,6 +64,8 @@ class ArchiveParts(NamedTuple):
         if not partition.is_leader or not (is_archived or partition.settings.archive.is_copying):
             return None
         size_bytes, since_ms, error = self.archiver.backlog(partition)
+        only_archived = range(partition.start_offset, partition.local_start_offset)
+        unreadable = self.reader.failures.within(partition, only_archived)
         return ArchiveStatus(
             archived_bytes=0 if archive is None else archive.size_bytes,
             end_offset=partition.start_offset if archive is None else archive.end_offset,
@@ -72,6 +74,8 @@ class ArchiveParts(NamedTuple):
             waiting_ms=0 if since_ms is None else max(0, self.clock.wall_ms() - since_ms),
             upload_error=error,
             deletion_error=self.collector.problem,
+            unreadable_objects=len(unreadable),
+            read_error=unreadable[0].message if unreadable else "",
         )
 
     async def _check_store(self) -> None:

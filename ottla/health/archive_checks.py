@@ -10,7 +10,7 @@ from ottla.health.finding import Finding, Severity, first_topics
 from ottla.model.administration import ArchiveStatus
 from ottla.model.ids import TopicPartition
 from ottla.model.metadata_levels import ARCHIVE
-from ottla.model.wording import named
+from ottla.model.wording import counted, named
 
 
 def archives_of(facts: Facts) -> dict[TopicPartition, ArchiveStatus]:
@@ -22,6 +22,25 @@ def archives_of(facts: Facts) -> dict[TopicPartition, ArchiveStatus]:
         for partition in directory.partitions
         if partition.archive is not None
     }
+
+
+def check_reads(facts: Facts) -> Iterator[Finding]:
+    """Find archived objects whose last read failed."""
+    failed = {name: each for name, each in sorted(archives_of(facts).items()) if each.read_error}
+    if not failed:
+        return
+    first = next(iter(failed.values())).read_error
+    problem = f"{first[0].upper()}{first[1:]}."
+    if (count := sum(each.unreadable_objects for each in failed.values())) > 1:
+        problem += f" In all, {counted(count, 'object')} of {named(list(failed))} failed."
+    yield Finding(
+        severity=Severity.ERROR,
+        check="archive",
+        problem=problem,
+        remedy="Restore the object or the access to the store, and read these offsets again; or "
+        "delete the records up to there. Until then, consumers and queues stop at them.",
+        topics=first_topics(name.topic for name in failed),
+    )
 
 
 def check_uploads(facts: Facts) -> Iterator[Finding]:

@@ -25,6 +25,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     cluster_checks.check_partitions,
     cluster_checks.check_placement,
     cluster_checks.check_kept_records,
+    archive_checks.check_reads,
     archive_checks.check_uploads,
     archive_checks.check_deletions,
     archive_checks.check_store,

@@ -76,6 +76,9 @@ class PubSubServicer:
         topic; a group continues at the earliest record instead. UNAVAILABLE: the broker is stopping or
         isolated, or the coordinator was unavailable for 30 s. PERMISSION_DENIED also ends a stream
         whose right to read was revoked, and INVALID_ARGUMENT one with a record that cannot be decoded.
+
+        If archived records cannot be read, the stream ends with UNAVAILABLE, which names their offsets.
+        That of a queue ends only once it holds no records, and the other partitions have none.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

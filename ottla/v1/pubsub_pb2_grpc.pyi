@@ -64,6 +64,9 @@ class PubSubStub:
     topic; a group continues at the earliest record instead. UNAVAILABLE: the broker is stopping or
     isolated, or the coordinator was unavailable for 30 s. PERMISSION_DENIED also ends a stream
     whose right to read was revoked, and INVALID_ARGUMENT one with a record that cannot be decoded.
+
+    If archived records cannot be read, the stream ends with UNAVAILABLE, which names their offsets.
+    That of a queue ends only once it holds no records, and the other partitions have none.
     """
 
 @_typing.type_check_only
@@ -102,6 +105,9 @@ class PubSubAsyncStub(PubSubStub):
     topic; a group continues at the earliest record instead. UNAVAILABLE: the broker is stopping or
     isolated, or the coordinator was unavailable for 30 s. PERMISSION_DENIED also ends a stream
     whose right to read was revoked, and INVALID_ARGUMENT one with a record that cannot be decoded.
+
+    If archived records cannot be read, the stream ends with UNAVAILABLE, which names their offsets.
+    That of a queue ends only once it holds no records, and the other partitions have none.
     """
 
 class PubSubServicer(metaclass=_abc_1.ABCMeta):
@@ -155,6 +161,9 @@ class PubSubServicer(metaclass=_abc_1.ABCMeta):
         topic; a group continues at the earliest record instead. UNAVAILABLE: the broker is stopping or
         isolated, or the coordinator was unavailable for 30 s. PERMISSION_DENIED also ends a stream
         whose right to read was revoked, and INVALID_ARGUMENT one with a record that cannot be decoded.
+
+        If archived records cannot be read, the stream ends with UNAVAILABLE, which names their offsets.
+        That of a queue ends only once it holds no records, and the other partitions have none.
         """
 
 def add_PubSubServicer_to_server(servicer: PubSubServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

@@ -162,7 +162,7 @@ class PartitionDescription(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., in_sync_replicas: _Optional[_Iterable[int]] = ..., eligible_leader_replicas: _Optional[_Iterable[int]] = ..., log_start_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., size_bytes: _Optional[int] = ..., adding_replicas: _Optional[_Iterable[int]] = ..., removing_replicas: _Optional[_Iterable[int]] = ..., offline_reason: _Optional[str] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ...) -> None: ...
 
 class ArchiveStatus(_message.Message):
-    __slots__ = ("archived_bytes", "end_offset", "local_start_offset", "waiting_bytes", "waiting_ms", "upload_error", "deletion_error")
+    __slots__ = ("archived_bytes", "end_offset", "local_start_offset", "waiting_bytes", "waiting_ms", "upload_error", "deletion_error", "unreadable_objects", "read_error")
     ARCHIVED_BYTES_FIELD_NUMBER: _ClassVar[int]
     END_OFFSET_FIELD_NUMBER: _ClassVar[int]
     LOCAL_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -170,6 +170,8 @@ class ArchiveStatus(_message.Message):
     WAITING_MS_FIELD_NUMBER: _ClassVar[int]
     UPLOAD_ERROR_FIELD_NUMBER: _ClassVar[int]
     DELETION_ERROR_FIELD_NUMBER: _ClassVar[int]
+    UNREADABLE_OBJECTS_FIELD_NUMBER: _ClassVar[int]
+    READ_ERROR_FIELD_NUMBER: _ClassVar[int]
     archived_bytes: int
     end_offset: int
     local_start_offset: int
@@ -177,4 +179,6 @@ class ArchiveStatus(_message.Message):
     waiting_ms: int
     upload_error: str
     deletion_error: str
-    def __init__(self, archived_bytes: _Optional[int] = ..., end_offset: _Optional[int] = ..., local_start_offset: _Optional[int] = ..., waiting_bytes: _Optional[int] = ..., waiting_ms: _Optional[int] = ..., upload_error: _Optional[str] = ..., deletion_error: _Optional[str] = ...) -> None: ...
+    unreadable_objects: int
+    read_error: str
+    def __init__(self, archived_bytes: _Optional[int] = ..., end_offset: _Optional[int] = ..., local_start_offset: _Optional[int] = ..., waiting_bytes: _Optional[int] = ..., waiting_ms: _Optional[int] = ..., upload_error: _Optional[str] = ..., deletion_error: _Optional[str] = ..., unreadable_objects: _Optional[int] = ..., read_error: _Optional[str] = ...) -> None: ...

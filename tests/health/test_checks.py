@@ -484,6 +484,13 @@ def test_objects_that_are_not_deleted_are_reported_with_the_reason():
     assert "another cluster" in only(archiving(deletion_error="another cluster uses it")).problem
 
 
+def test_unreadable_objects_are_one_error_with_the_first_cause_and_their_number():
+    finding = only(archiving(unreadable_objects=3, read_error="cannot read offsets 0 to 9"))
+
+    assert (finding.severity, finding.topics) == (Severity.ERROR, ("web",))
+    assert finding.problem == "Cannot read offsets 0 to 9. In all, 3 objects of web-0 failed."
+
+
 def test_a_topic_that_enables_the_archive_in_vain_is_a_warning():
     enabled = {"web": {**SOUND.topic_settings["web"], "remote.storage.enable": "true"}}
 

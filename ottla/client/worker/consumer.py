@@ -30,7 +30,7 @@ from ottla.client.worker.delivery import RETURNED, Delivery, Outcome
 from ottla.client.worker.membership import Membership
 from ottla.client.worker.problems import Problems
 from ottla.client.worker.stream import ShareStream
-from ottla.model.errors import LeaderNotAvailableError, OttlaError
+from ottla.model.errors import LeaderNotAvailableError, OttlaError, StorageError
 from ottla.model.ids import TopicPartition
 
 LINGER_MS: Final = 5
@@ -50,6 +50,7 @@ RECLAIM_TIMEOUT_MS: Final = 60_000
 """Deliveries are given up when their partition has had no leader for this long."""
 
 _NOT_READ: Final = "a partition cannot be read; retrying"
+_STORAGE_FAILED: Final = "the jobs of a partition wait until they can be read"
 _NOT_CONFIRMED: Final = "an acknowledgement was not confirmed, so its job may run again"
 
 
@@ -331,7 +332,10 @@ class ShareConsumer:
             self._backoff.succeeded()
             self._problems.solved(_NOT_READ)
         self._failed_ms = now_ms
-        self._problems.note(_NOT_READ, error)
+        if isinstance(error, StorageError):  # Jobs from other partitions do not show its end.
+            self._problems.note(_STORAGE_FAILED, error, is_urgent=True)
+        else:
+            self._problems.note(_NOT_READ, error)
         if self._retry is None:
             self._retry = self._loop.call_later(self._backoff.next_delay_ms() / 1000, self._again)
 

@@ -24,7 +24,8 @@ from functools import cached_property, partial
 from itertools import count
 from typing import Final, NamedTuple, Protocol, TypeVar
 
-from ottla.cluster.archive.objects import ArchivedPartition, ArchiveObjects
+from ottla.cluster.archive.failures import ReadFailure, ReadFailures
+from ottla.cluster.archive.objects import ArchivedPartition, ArchiveObjects, DamagedObjectError
 from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.metrics.instruments import Instruments
 from ottla.model.archive import Archive, ArchiveEntry
@@ -35,7 +36,7 @@ from ottla.runtime.clock import Clock
 from ottla.runtime.files import FileSystem
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.objects import StoreError, StoreUnavailableError
+from ottla.runtime.objects import ObjectMissingError, StoreError, StoreUnavailableError
 from ottla.runtime.waiting import wait_for_event
 from ottla.storage.chunks.copy import ChunkCopy
 from ottla.storage.chunks.manifest import Load
@@ -155,6 +156,7 @@ class ChunkCache:
     ) -> None:
         """A single chunk is kept even if it is larger than ``bytes_max``."""
         self.objects: Final = objects
+        self.failures: Final = ReadFailures()
         self.size_bytes = 0
         """Of the chunks that are here or on their way."""
         self._directory = directory
@@ -246,8 +248,14 @@ class ChunkCache:
 
     def loader(self, partition: ArchivedPartition) -> Load:
         """Return the function that loads the pages of a partition's manifest."""
-        load = self.objects.loader(partition)
-        return lambda page: self._retried(ArchivedChunk(partition, page), partial(load, page))
+        load_once = self.objects.loader(partition)
+
+        async def load(page: ArchiveEntry) -> Sequence[ArchiveEntry]:
+            entries = await self._retried(ArchivedChunk(partition, page), partial(load_once, page))
+            self.failures.page_loaded(partition, page)
+            return entries
+
+        return load
 
     # --- Downloading ---
 
@@ -345,6 +353,7 @@ class ChunkCache:
         else:
             cached.failure = ""
             self._failed.pop(cached, None)
+            self.failures.chunk_downloaded(*chunk)
             self._instruments.archive_downloaded(cached.size_bytes)
         self._changed.set()
         _wake(cached)
@@ -357,7 +366,8 @@ class ChunkCache:
                         return await get()
             return await get()
         except StoreError as error:
-            raise self._failure(chunk, str(error)) from None
+            is_of_object = isinstance(error, ObjectMissingError | DamagedObjectError)
+            raise self._failure(chunk, str(error), is_of_object=is_of_object) from None
 
     def _copy_failed(self, chunk: ArchivedChunk, error: Exception) -> ArchiveReadError:
         partition, entry = chunk
@@ -366,9 +376,13 @@ class ChunkCache:
             f"cannot read the archived offsets {entry.start_offset} to {entry.end_offset - 1} of "
             f"{partition.topic_partition}: their copy in {self._path} failed ({error}); check that "
             "disk, and retry",
+            is_of_object=False,
         )
 
-    def _failure(self, chunk: ArchivedChunk, message: str) -> ArchiveReadError:
+    def _failure(
+        self, chunk: ArchivedChunk, message: str, *, is_of_object: bool
+    ) -> ArchiveReadError:
+        self.failures.add(chunk.partition, ReadFailure(chunk.entry, message, is_of_object))
         self._instruments.archive_read_failed()
         emit(
             READ_FAILED, about=chunk.key, partition=chunk.partition.topic_partition, reason=message

@@ -65,6 +65,7 @@ class ArchiveReader:
 
     def __init__(self, cache: ChunkCache) -> None:
         self.objects: Final = cache.objects
+        self.failures: Final = cache.failures
         self._cache = cache
         self._located: dict[tuple[TopicId, int], list[ArchiveEntry]] = {}
         self._located_count = 0

@@ -18,6 +18,7 @@ from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
 from ottla.cluster.api.services import OffsetToFind, SpecialPosition
+from ottla.cluster.archive.cache import ArchiveReadError
 from ottla.cluster.delivery.group import DeliveryGroup
 from ottla.cluster.partitions.lookups import leader_epochs
 from ottla.cluster.partitions.partition import Partition
@@ -299,7 +300,8 @@ class StoredState:
             partition=str(topic_partition),
             reason=str(error),
         )
-        if not error.retriable:
+        # An archive fails only the search for a group's start, so no progress is lost with it.
+        if not error.retriable or isinstance(error, ArchiveReadError):
             self._owner.end(error)
             return
         self.is_current, self._is_pausing = False, True

@@ -20,7 +20,7 @@ from typing import Final, NamedTuple, Protocol
 from ottla.cluster.subscribe.calls import PartitionRead, ReadPartition
 from ottla.cluster.subscribe.decoding import Chunk, Decoder
 from ottla.cluster.subscribe.peers import Peers, new_backoff, timed
-from ottla.model.errors import OttlaError, StorageError
+from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId, TopicId, TopicPartition
 from ottla.model.limits import KIB, MIB, REQUEST_BYTES_MAX
 from ottla.record.subscription_ids import EARLIEST_OFFSET
@@ -160,19 +160,15 @@ class Feeds:
             waiter.read_ended(result)
 
     async def _read_waiting(self, feed: Feed, offset: int) -> Chunk:
-        """Retry for as long as a subscription waits: a partition may be offline for any time.
-
-        A failed read of the archive is reported, because no other leader would do better.
-        """
+        """Retry for as long as a subscription waits: a partition may be offline for any time."""
         backoff = new_backoff()
         while True:
             try:
                 leader = self._peers.leader_of(feed.id.topic_partition)
                 read = await self._call(leader, feed, offset, WAITING_READ_BYTES)
             except OttlaError as error:
-                if not error.retriable or (
-                    isinstance(error, StorageError)
-                    and self._peers.is_archived(feed.id.topic_partition, offset)
+                if not error.retriable or self._peers.is_archive_failure(
+                    error, feed.id.topic_partition, offset
                 ):
                     raise
             else:

@@ -14,6 +14,7 @@ from ottla.model.errors import (
     LeaderNotAvailableError,
     OttlaError,
     RequestTimedOutError,
+    StorageError,
 )
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.runtime.backoff import Backoff
@@ -69,8 +70,15 @@ class Peers:
             raise LeaderNotAvailableError(f"{topic_partition} has no leader")
         return partition.leader
 
-    def is_archived(self, topic_partition: TopicPartition, offset: int) -> bool:
-        """Return whether the partition's archive has records, and ends after an offset."""
+    def is_archive_failure(
+        self, error: OttlaError, topic_partition: TopicPartition, offset: int = 0
+    ) -> bool:
+        """Return whether a read from ``offset`` may have failed in the partition's archive.
+
+        Subscribers get such an error, because no other leader would do better.
+        """
+        if not isinstance(error, StorageError):
+            return False
         partition = self._metadata.image.partition(topic_partition)
         archive = None if partition is None else partition.archive
         return archive is not None and not archive.is_empty and offset < archive.end_offset
@@ -80,6 +88,7 @@ class Peers:
         return await self.retried(
             lambda: timed(self.link_to(self.leader_of(topic_partition)), call),
             f"the leader of {topic_partition}",
+            is_final=lambda error: self.is_archive_failure(error, topic_partition),
         )
 
     async def at_coordinator(self, group_id: str, call: Call[T]) -> T:
@@ -90,7 +99,13 @@ class Peers:
 
         return await self.retried(attempt, f"the coordinator of group {group_id!r}")
 
-    async def retried(self, attempt: Callable[[], Awaitable[T]], target: str) -> T:
+    async def retried(
+        self,
+        attempt: Callable[[], Awaitable[T]],
+        target: str,
+        *,
+        is_final: Callable[[OttlaError], bool] = lambda _: False,
+    ) -> T:
         """Repeat after retriable errors; raise :exc:`BrokerNotAvailableError` if they persist."""
         backoff = new_backoff()
         failing_since_ms: int | None = None
@@ -99,7 +114,7 @@ class Peers:
             try:
                 return await attempt()
             except OttlaError as error:
-                if not error.retriable:
+                if not error.retriable or is_final(error):
                     raise
                 now_ms = self._clock.now_ms()
                 has_waited = now_ms - began_ms > 2 * CALL_TIMEOUT_MS

@@ -3,6 +3,9 @@
 Records are acquired only while the client waits for some (:mod:`~ottla.cluster.subscribe.demand`),
 and their locks are renewed until they are acknowledged or the subscription ends. An outcome goes to
 the link that the record came by; if that has ended, the record is delivered again.
+
+A partition whose archive cannot be read is retried while the others deliver. The client gets that
+error when it would otherwise wait. The error ends a subscription only if that holds no records.
 """
 
 from __future__ import annotations
@@ -31,6 +34,7 @@ from ottla.model.errors import (
     BrokerNotAvailableError,
     FencedMemberEpochError,
     OttlaError,
+    StorageError,
     UnknownMemberIdError,
 )
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
@@ -41,6 +45,13 @@ from ottla.record.records import Record
 
 UNDELIVERED_KEPT_MS: Final = 250
 """Acquired records that the client does not take within this time are returned to the queue."""
+
+UNREADABLE_RETRY_MS: Final = 1_000
+"""The pause before a partition whose archive could not be read is added to its session again."""
+
+UNREADABLE_GRACE_MS: Final = 2_000
+"""An unreadable partition ends no younger subscription, so that the other leaders can deliver
+first, and a client that subscribes again at once does not keep its coordinator busy."""
 
 _RENEWALS_PER_LOCK: Final = 3
 
@@ -74,6 +85,8 @@ class QueueSubscription(GroupSubscription[_Lane]):
         self._renewal_interval_ms = 0
         self._renewal_due_ms: int | None = None
         self._settling: dict[asyncio.Task[None], None] = {}
+        self._unreadable: dict[BrokerId, OttlaError] = {}
+        """The errors of the leaders that have dropped a partition because of its archive."""
 
     async def _be_member(self) -> None:
         while True:
@@ -168,8 +181,37 @@ class QueueSubscription(GroupSubscription[_Lane]):
             self._return(ready)
         for part in acquired.parts:
             if part.error is not None:
-                raise part.error
-        return bool(acquired.parts)
+                self._dropped(leader, TopicPartition(self.topic.name, part.partition), part.error)
+        has_records = any(part.ranges for part in acquired.parts)
+        if leader in self._unreadable and not has_records and self._is_idle():
+            self.end(self._unreadable[leader])
+        return has_records
+
+    def _dropped(self, leader: BrokerId, partition: TopicPartition, error: OttlaError) -> None:
+        if not self._shared.peers.is_archive_failure(error, partition):
+            raise error
+        if leader not in self._unreadable:
+            self._unreadable[leader] = error
+            self._spawn(self._add_again(leader))
+
+    async def _add_again(self, leader: BrokerId) -> None:
+        await asyncio.sleep(UNREADABLE_RETRY_MS / 1000)
+        del self._unreadable[leader]
+        await _attempt(self._links[leader], self._open_call(leader))
+
+    def _is_idle(self) -> bool:
+        """Return whether the client waits, and neither it nor a leader has records for it."""
+        return (
+            self.is_receiving
+            and not (self._ledger.runs or self._ready or self._grants or self._demand.granted)
+            and self._shared.clock.now_ms() - self.opened_at_ms >= UNREADABLE_GRACE_MS
+        )
+
+    def check_readable(self) -> None:
+        for error in self._unreadable.values():
+            if not self._ledger.runs:
+                self.end(error)
+            raise error.with_traceback(None)
 
     async def _decoded(self, lane: _Lane, part: calls.AcquiredPart) -> list[_Ready]:
         """Return the acquired records, and settle the offsets that have none."""
@@ -302,7 +344,7 @@ class QueueSubscription(GroupSubscription[_Lane]):
         super()._stop()
 
     def _left(self) -> None:
-        is_ours = isinstance(self.failure, BrokerNotAvailableError)
+        is_ours = isinstance(self.failure, BrokerNotAvailableError | StorageError)
         counts = not is_ours or isinstance(self.failure, SubscriptionClosedError)
         for link in self._links.values():
             close = calls.CloseShare(self.member.member_id, counts_as_attempt=counts)

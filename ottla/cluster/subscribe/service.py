@@ -472,6 +472,7 @@ async def _within(
             limit.reschedule(asyncio.get_running_loop().time() + poll.max_wait_ms / 1000)
             return await subscription.deliver(poll.max_records, poll.max_bytes, reservation)
     except TimeoutError:
+        subscription.check_readable()
         return subscription.delivery()
 
 

@@ -212,6 +212,10 @@ class BaseSubscription(ABC):
         if self.failure is not None:
             raise self.failure.with_traceback(None)
 
+    def check_readable(self) -> None:
+        """Raise why a partition cannot be read, so that an empty poll does not look complete."""
+        return
+
     async def finish(self) -> None:
         """See :class:`~ottla.cluster.api.subscribe.Subscription`."""
         self.close()

@@ -32,6 +32,7 @@ from ottla.model.errors import (
     InvalidRequestError,
     OttlaError,
     ShareSessionLimitReachedError,
+    StorageError,
     ThrottlingQuotaExceededError,
 )
 from ottla.model.ids import TopicId
@@ -47,6 +48,9 @@ from ottla.wire.messages.share_fetch import (
     ShareFetchRequest,
     ShareFetchResponse,
 )
+
+STORAGE_ERROR_PAUSE_MS: Final = 200
+"""Delays a response that has nothing but storage errors, because clients repeat it at once."""
 
 _BATCH_OPTIMIZED: Final = 0
 _RECORD_LIMIT: Final = 1
@@ -150,6 +154,10 @@ class ShareFetchHandler:
                 session.inactive[session.reading.pop(result.topic_partition)] = None
         if rate is not None:
             rate.spend((each.topic_partition.topic, len(each.records)) for each in results)
+        if results and all(isinstance(each.error, StorageError) for each in results):
+            pause_s = min(limits.max_wait_ms, STORAGE_ERROR_PAUSE_MS) / 1000
+            await asyncio.sleep(pause_s)
+            context.leave_out(pause_s)
         return 0
 
     def _activate(self, session: KafkaShareSession, fetched: _Fetched) -> None:

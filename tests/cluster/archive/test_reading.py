@@ -384,6 +384,46 @@ async def test_a_damaged_copy_is_downloaded_again_and_does_not_count_against_the
     assert world.partition().is_leader
 
 
+def unreadable(world, offsets=range(1_000)):
+    failures = world.archive_reader.failures.within(world.partition(), offsets)
+    return [each.entry.start_offset for each in failures]
+
+
+async def read_when_restored(world, offset):
+    world.clock.passed_ms += RETRY_MS
+    async with asyncio.timeout(10):
+        while isinstance(await world.read(offset), FetchFailed):  # noqa: ASYNC110
+            await asyncio.sleep(0)
+
+
+async def test_a_missing_chunk_is_remembered_until_that_chunk_is_read(world):
+    await world.fill(5)
+    await world.fill(5)
+    name = world.chunk_names()[0]
+    intact = world.bucket.objects.pop(name)
+    await world.read(0)
+
+    await world.read(5)
+    assert (unreadable(world), unreadable(world, range(5, 10))) == ([0], [])
+
+    world.bucket.objects[name] = intact
+    await read_when_restored(world, 0)
+    assert unreadable(world) == []
+
+
+async def test_failures_of_the_store_are_forgotten_after_any_download(world):
+    await world.fill(5)
+    await world.fill(5)
+    world.bucket.is_down = True
+    await world.read(0)
+    assert unreadable(world) == [0]
+
+    world.bucket.is_down = False
+    await read_when_restored(world, 5)
+
+    assert unreadable(world) == []
+
+
 # --- Counts, lag and repeats ---
 
 
@@ -478,6 +518,16 @@ async def test_a_failed_download_ends_no_lock_and_is_reported_once_the_member_ho
     world.clock.passed_ms += RETRY_MS
     (failed,) = await fetching
     assert "archived offsets 1 to 1" in str(failed.error)
+
+
+async def test_members_get_the_error_if_the_start_of_their_group_cannot_be_found(world):
+    await world.configure(share__auto__offset__reset="by_duration:P1D")
+    await world.fill(5, where=JOBS)
+    del world.bucket.objects[world.chunk_names()[0]]
+
+    (failed,) = await world.member().fetch()
+
+    assert "archived offsets 0 to 4" in str(failed.error)
 
 
 async def test_the_dead_letter_of_an_archived_job_has_its_record(world):
