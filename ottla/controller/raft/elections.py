@@ -37,6 +37,7 @@ so that a candidate with an old term catches up and retries.
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Final
 
 from msgspec import Struct, field
 
@@ -45,6 +46,9 @@ from ottla.controller.raft.journal import FIRST_BASE, Journal
 from ottla.controller.raft.messages import Message, Resigned, VoteRequest, VoteResponse
 from ottla.controller.raft.state import RaftState
 from ottla.model.ids import BrokerId
+
+WITHHOLDING_PATIENCE_MS: Final = 3_000
+"""A candidate that still asks an empty log after this long cannot win without its vote."""
 
 Send = Callable[[BrokerId, Message], None]
 """Say something to a peer; it leaves after the journal has been synced, or is lost."""
@@ -84,6 +88,9 @@ class Elections:
         self._trial: Ballot | None = None
         self._trial_won = False
         self._ballot = Ballot(0)
+        self._withholding_since_ms: int | None = None
+        self.withholds_vote = False
+        """Whether our empty log has rejected candidates for longer than an election takes."""
 
     # --- The candidate ---
 
@@ -169,6 +176,10 @@ class Elections:
             return
         if self._may_have_forgotten(candidate, request):
             granted = False
+            if self._withholding_since_ms is None:
+                self._withholding_since_ms = raft.now_ms()
+            withheld_ms = raft.now_ms() - self._withholding_since_ms
+            self.withholds_vote = withheld_ms >= WITHHOLDING_PATIENCE_MS
         elif request.pre_vote:
             granted = request.campaign_term > raft.term and self._log_is_current(request)
             if granted and not self._trial_won:

@@ -547,6 +547,25 @@ def test_voter_with_a_new_disk_does_not_elect_one_that_lacks_committed_entries()
     cluster.run_until(lambda: all("acknowledged" in each.texts() for each in machines))
 
 
+@pytest.mark.parametrize("is_founder_down", [True, False])
+def test_late_voter_reports_its_withheld_vote_only_if_that_stalls_the_election(is_founder_down):
+    cluster = Cluster(3, started=False)
+    cluster.start(1)
+    cluster.restart(2)
+    cluster.elect(1)
+    cluster.commit(1, "founded")
+    cluster.crash(1)
+    cluster.restart(3)
+    cluster.run(1_500)
+    if not is_founder_down:
+        cluster.restart(1)
+
+    cluster.run(5_000)
+
+    withholding = [node for node, engine in cluster.engines.items() if engine.withholds_vote]
+    assert withholding == [3] * is_founder_down
+
+
 def test_operator_can_let_a_voter_with_an_empty_log_vote():
     cluster = Cluster(3, started=False)
     cluster.start(1, votes_when_empty=True)
