@@ -234,6 +234,8 @@ async def test_share_fetch_has_the_error_and_the_jobs_of_other_partitions(api, q
 
 
 async def test_list_of_jobs_is_an_error_and_not_a_short_page(api, queue):
+    await poll_error(api, queue.path)  # The download has failed, however slow the machine is.
+
     async with Admin(api.address, request_timeout_ms=1_500) as admin:
         with pytest.raises(StorageError, match=OFFSETS):
             await admin.list_jobs(queue.name, "waiting")
