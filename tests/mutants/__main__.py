@@ -32,7 +32,6 @@ WRITE_PATH = [
     "ottla/cluster/partitions/readers.py",
     "ottla/cluster/replication/sent_rounds.py",
 ]
-WRITING_STORAGE = ("append", "flush", "roll", "journal", "lost_journal", "copies", "costs")
 PACKAGES = {
     "transactions": Package(
         [
@@ -116,6 +115,7 @@ PACKAGES = {
             "tests/schemas/codec/test_*.py",
             "tests/client/schemas/test_decoder.py",
             "tests/client/schemas/test_typed_records.py",
+            "tests/client/test_serialization.py",
             "tests/cli/test_cells.py",
         ],
         with_slow_tests=True,
@@ -127,7 +127,7 @@ PACKAGES = {
             "tests/kafka/data/test_produce*.py",
             "tests/kafka/data/test_quotas.py",
             "tests/record/test_validation*.py",
-            *(f"tests/storage/test_{name}*.py" for name in WRITING_STORAGE),
+            "tests/storage/test_*.py",
         ],
     ),
 }

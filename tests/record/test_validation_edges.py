@@ -4,11 +4,13 @@ import pytest
 
 from ottla.model.errors import (
     InvalidRecordError,
+    InvalidTimestampError,
     MessageTooLargeError,
     RecordListTooLargeError,
 )
+from ottla.model.limits import RECORDS_PER_BATCH_MAX
 from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch
+from ottla.record.batch import RecordBatch, with_header
 from ottla.record.builder import BatchBuilder
 from ottla.record.validation import (
     check_batch_size,
@@ -76,3 +78,42 @@ def test_further_check_names_its_records_with_the_class_of_its_first_error(rejec
         checked_records(batch(), rules(), key_required=False, now_ms=NOW_MS, check=check)
 
     assert raised.value.records == dict([(1, "first"), (2, "second")][: len(rejected)])
+
+
+def test_decoded_records_may_have_the_earliest_and_latest_time_or_none():
+    limits, times_ms = rules(timestamp_before_max_ms=5), (NOW_MS - 5, NOW_MS + HOUR_MS, -1)
+
+    checked = checked_records(stamped(*times_ms), limits, key_required=False, now_ms=NOW_MS)
+
+    assert checked.header.max_timestamp == NOW_MS + HOUR_MS
+
+
+@pytest.mark.parametrize(("before_ms", "earliest_ms"), [(5, NOW_MS - 5), (2 * NOW_MS, 0)])
+def test_rejection_of_a_time_states_the_allowed_ones(before_ms, earliest_ms):
+    late, limits = stamped(NOW_MS + HOUR_MS + 1), rules(timestamp_before_max_ms=before_ms)
+
+    with pytest.raises(InvalidTimestampError, match=f"allow {earliest_ms} to {NOW_MS + HOUR_MS}$"):
+        checked_records(late, limits, key_required=False, now_ms=NOW_MS)
+
+
+@pytest.mark.parametrize(
+    ("fields", "message"),
+    [
+        ({"record_count": 0}, "claims 0 records; send 1 to"),
+        ({"record_count": 1}, "delta of 2 instead of 0"),
+        ({"record_count": RECORDS_PER_BATCH_MAX}, "but a last offset delta"),
+        (
+            {"record_count": RECORDS_PER_BATCH_MAX, "last_offset_delta": RECORDS_PER_BATCH_MAX - 1},
+            "each takes at least",
+        ),
+    ],
+)
+def test_wrong_count_is_told_from_a_wrong_delta(fields, message):
+    with pytest.raises(InvalidRecordError, match=message):
+        check_client_batch(batch(**fields), rules())
+
+
+@pytest.mark.parametrize("first", [b"\0", b"\x7e"])
+def test_first_record_must_have_bytes_and_fit_into_its_batch(first):
+    with pytest.raises(InvalidRecordError, match="but only 30 remain"):
+        check_client_batch(with_header(batch().header, first + bytes(30)), rules())

@@ -6,6 +6,7 @@ import pytest
 
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, with_header
+from ottla.simulation.disk import SimulatedDisk
 from ottla.storage.journal.contents import read_journal
 from ottla.storage.journal.entries import (
     ENTRY_HEADER_BYTES,
@@ -17,7 +18,17 @@ from ottla.storage.journal.entries import (
 from ottla.storage.journal.journal import JOURNAL_SHARE_OF_FREE_SPACE
 from ottla.storage.journal.replay import continuation
 from tests.cluster.world import batch
-from tests.storage.test_journal import DATA, TOKEN, found, grown, journal_on, new_disk, part, write
+from tests.storage.test_journal import (
+    DATA,
+    TOKEN,
+    first_file,
+    found,
+    grown,
+    journal_on,
+    new_disk,
+    part,
+    write,
+)
 
 SIZE = 2_048
 LARGEST = SIZE - 5 * ENTRY_HEADER_BYTES
@@ -178,3 +189,68 @@ def test_replay_continues_where_an_epoch_is_unknown(previous_epoch, last_epoch):
     parts = [part(0, b"old"), part(1, b"next", previous_epoch)]
 
     assert continuation(parts, end_offset=1, last_epoch=last_epoch) == b"next"
+
+
+class Watching(SimulatedDisk):
+    def open(self, path, *, create=False):
+        file = super().open(path, create=create)
+        if path.suffix != ".tmp":  # The disk's own, for a replacement.
+            self.opened.append(file)
+        return file
+
+
+@pytest.mark.parametrize("end", ["close", "remove", "failed growth"])
+def test_journal_leaves_no_file_open(end):
+    disk = Watching(seed=0)
+    disk.opened = []
+    disk.make_directory(DATA)
+    if end == "failed growth":
+        disk.fail("sync", errno.EIO)
+        assert not journal_on(disk).grow()
+    else:
+        write(journal := witnessed(disk), 0)
+        getattr(journal, end)()
+
+    assert disk.opened
+    for file in disk.opened:
+        with pytest.raises(ValueError, match="is closed"):
+            file.read_at(0, 1)
+
+
+def test_witness_notices_that_the_last_entry_is_lost():
+    disk = new_disk()
+    write(journal := witnessed(disk), 0)
+    journal.record_end()
+
+    disk.open(first_file(disk)).overwrite(0, [bytes(SIZE)])
+
+    assert found(disk) == (
+        [],
+        f"entry 0 in {DATA}/journal is damaged or missing, but it was synced",
+    )
+
+
+def test_entries_that_were_released_stay_void_after_resuming():
+    disk = new_disk()
+    write(first := grown(disk), 0)
+    first.release(1)
+    write(first, 1)
+    journal = journal_on(disk)
+
+    journal.resume(read_journal(DATA, file_system=disk, file_bytes=[SIZE]))
+    journal.grow()
+    write(journal, 2)
+    disk.crash()
+
+    assert found(disk) == ([1, 2], None)
+
+
+def test_removed_journal_stays_removed_after_a_power_failure():
+    for seed in range(5):
+        disk = new_disk(seed)
+        write(journal := witnessed(disk), 0)
+        journal.remove()
+
+        disk.crash()
+
+        assert found(disk) == ([], None)

@@ -8,14 +8,17 @@ import pytest
 from ottla.cluster.archive.archiver import CHANGES_AT_ONCE, Archiver, ArchiveSizes, Backlog
 from ottla.cluster.archive.cutting import upload
 from ottla.cluster.archive.worker import JobEnded, ended_by
-from ottla.model.errors import OttlaError
+from ottla.cluster.partitions.maintenance import RETENTION_AFTER_UPLOAD_MS, Intervals, Maintenance
+from ottla.controller.requests import AdvanceArchiveStart
+from ottla.model.errors import InvalidRequestError, OttlaError, UnknownTopicIdError
 from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
 from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.storage.chunks import manifest
 from tests.cluster.archive.keeping import Keeping
 from tests.cluster.delivery.sharing import settle
-from tests.cluster.world import ME, OTHER, START_MS, World, batch
+from tests.cluster.world import ME, OTHER, START_MS, World, batch, broker
 
 WEB = TopicPartition("web", 0)
 CHECK_MS = 100
@@ -29,6 +32,15 @@ class Archiving(Keeping, World):
     async def start(self):
         await super().start()
         self.keep_archive()
+        self.maintenance = Maintenance(
+            replicas=self.replicas,
+            logs=self.logs,
+            directory=self.directory,
+            flusher=self.flusher,
+            clock=self.clock,
+            log_thread=self.log_thread,
+            intervals=Intervals(retention_check_ms=600_000, checkpoint_ms=600_000),
+        )
         self.after_chunk, self.end = None, JobEnded()
         self.archiver = Archiver(
             self.replicas,
@@ -428,3 +440,43 @@ async def test_discarded_archive_ends_at_the_local_start_and_its_objects_are_del
 
     assert (world.partition().start_offset, world.stored((".log", ".page"))) == (1, [])
     assert events("archive.discarded") == [{"partition": WEB, "start_offset": 1}]
+
+
+async def test_local_segments_expire_soon_after_their_upload(world):
+    await world.configure(local_retention_ms="0")
+    await world.maintenance.run_due()
+    await world.archive(1)
+
+    world.clock.passed_ms += RETENTION_AFTER_UPLOAD_MS
+    await world.maintenance.run_due()
+
+    assert (world.partition().local_start_offset, world.partition().start_offset) == (1, 0)
+
+
+async def test_archive_within_its_size_has_no_limit_of_time(world):
+    await world.configure(retention_ms="-1", retention_bytes=str(10 * SIZE))
+    await world.archive(1)
+
+    await world.round(10**12)
+
+    assert world.archived == range(1)
+
+
+async def test_controller_rejects_what_it_cannot_place_and_records_no_change_twice(world):
+    request = AdvanceArchiveStart(
+        topic_id=world.partition().topic_id, partition=0, leader_epoch=0, start_offset=0
+    )
+    with pytest.raises(InvalidRequestError, match="no archive yet"):
+        await world.submit(request, timeout_ms=1)
+    await world.archive(0)
+    offset = world.image.metadata_offset
+
+    await world.submit(request, timeout_ms=1)
+
+    assert world.image.metadata_offset == offset
+    for change in ({"partition": 1}, {"partition": -1}, {"topic_id": None}):
+        with pytest.raises(UnknownTopicIdError):
+            await world.submit(replace(request, **change), timeout_ms=1)
+    await world.publish(brokers={ME: broker(ME, fenced=True)})
+    with pytest.raises(InvalidRequestError, match="no broker is serving"):
+        await world.claims.renew()

@@ -12,7 +12,9 @@ from ottla.model.errors import (
     ThrottlingQuotaExceededError,
     TransactionAbortableError,
 )
+from tests.cluster.world import batch
 from tests.kafka.data.server import address_of
+from tests.kafka.data.test_quotas import set_quota
 
 
 class Failing:
@@ -60,3 +62,13 @@ async def test_service_gets_the_transaction_and_the_shortest_timeout_for_none(
     await kafka_server.produced(version=version, timeout_ms=0, transactional_id="shop")
 
     assert (service.timeout_ms, service.transaction.adds_partitions) == (1, adds_partitions)
+
+
+async def test_request_over_its_quota_is_throttled_also_if_it_is_prepared_first(kafka_server):
+    await kafka_server.world.alter_topic("web", compression_type="gzip")
+    set_quota(kafka_server, producer_byte_rate=1)
+
+    throttled = await kafka_server.begin(("web", 0, batch()))
+
+    assert throttled.response.responses[0].partition_responses[0].error_code == 0
+    assert throttled.response.throttle_time_ms > 0
