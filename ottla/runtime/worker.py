@@ -11,6 +11,7 @@ import asyncio
 import queue
 from collections.abc import Callable, Generator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from typing import Final, Generic, Protocol, TypeVar
 
 
@@ -43,7 +44,7 @@ class Worker(Protocol[T]):
         """Do something there, before the rounds begin."""
 
     def start(self, rounds: Rounds[T]) -> asyncio.Future[None]:
-        """Begin the rounds; done when they end, with what they raised."""
+        """Begin the rounds; done when they end, after the callbacks that they have scheduled."""
 
     def close(self) -> None:
         """Do nothing after the present work."""
@@ -73,7 +74,8 @@ class WorkerThread(Generic[T]):
 
     def start(self, rounds: Rounds[T]) -> asyncio.Future[None]:
         """See :class:`Worker`."""
-        return self._loop.run_in_executor(self._executor, self._run, rounds)
+        # From Python 3.14 the executor's future is done at once if the thread has already ended.
+        return self._loop.create_task(_later(self.call(partial(self._run, rounds))))
 
     def close(self) -> None:
         """See :class:`Worker`."""
@@ -90,3 +92,7 @@ class WorkerThread(Generic[T]):
                 wait_s = rounds.send(item)
         except StopIteration:
             return
+
+
+async def _later(ended: asyncio.Future[None]) -> None:
+    await ended
