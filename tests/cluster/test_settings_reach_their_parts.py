@@ -22,6 +22,8 @@ from ottla.config.broker_setting import Section
 from ottla.config.settings import SETTINGS
 from ottla.config.sources import environment_variable
 from ottla.model.ids import BrokerEpoch
+from ottla.model.metadata_levels import ARCHIVE
+from ottla.model.replacing import replace
 from tests.cluster.object_graph import NOTHING, leaves
 from tests.cluster.world import SlowDisk
 from tests.grpc_api.running_broker import RunningBroker
@@ -32,6 +34,7 @@ LOOKED_UP = {
     "sasl.oauthbearer.expected.audience": "test_tokens",
     "sasl.oauthbearer.sub.claim.name": "test_tokens",
     "sasl.oauthbearer.clock.skew.seconds": "test_tokens",
+    "archive.embedded": "test_archives",
     "authorizer.enable": "test_access_control",
     "authorizer.metrics.names.enable": "test_metrics",
     "super.users": "test_access_control",
@@ -49,6 +52,7 @@ LOOKED_UP = {
     "grpc.advertised": "test_grpc_listeners",
     "grpc.inter.broker.listener": "test_securing_a_cluster",
     "grpc.listen": "test_broker",
+    "grpc.replication.listen": "test_replication_port",
     "grpc.security.protocol.map": "test_securing_a_cluster",
     "http.api.allowed.origins": "test_http_api",
     "http.api.enable": "test_limits",
@@ -84,6 +88,7 @@ INERT = {key for key, setting in SETTINGS.items() if setting.section is Section.
 
 VALUES = {
     "advertised.listeners": "PLAINTEXT://elsewhere:9092",
+    "archive.location": "/elsewhere",
     "controller.quorum.bootstrap.servers": "elsewhere:7092",
     "controller.quorum.voters": "0@127.0.0.1:7092,1@127.0.0.1:7093,2@127.0.0.1:7094",
     "grpc.advertised": "elsewhere:7092",
@@ -96,6 +101,7 @@ VALUES = {
 """Where nothing simple will do."""
 
 BASE = {
+    "archive.location": "/archive",
     "default.replication.factor": "3",
     "listeners": "PLAINTEXT://127.0.0.1:0",
     "log.dir": "/data",
@@ -142,7 +148,11 @@ async def put_together(**settings: str) -> dict[str, object]:
         server = await broker._bind_kafka()
         server.serve(broker._kafka_apis(parts, served), served.quotas)
         parts.control.membership._broker_epoch = BrokerEpoch(1)  # as if it had registered
+        archiving = replace(parts.control.metadata.image, metadata_level=ARCHIVE)
         asked_later = (
+            parts.settings_of({}, archiving),
+            parts.settings_of({"remote.storage.enable": "true"}, archiving),
+            parts.settings_of({"remote.storage.enable": "false"}, archiving),
             parts.settings_of({}, parts.control.metadata.image),
             parts.settings_of({"cleanup.policy": "compact"}, parts.control.metadata.image),
             parts.compactor._config(),
