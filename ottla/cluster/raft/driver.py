@@ -60,7 +60,6 @@ ROOM_INTERVAL_MS: Final = 500
 """How often a journal that has no room on the disk is written to again."""
 
 WAITS_FOR_ROOM: Final = Event("quorum.journal_disk_full", Severity.ERROR)
-VOTE_WITHHELD: Final = Event("quorum.vote_withheld", Severity.ERROR)
 
 T = TypeVar("T")
 
@@ -160,7 +159,6 @@ class RaftDriver:
         # On the Raft thread only:
         self._notes = _Notes()
         self._waits_for_room = False
-        self._withholds_vote = False
         self._image: ClusterImage | None = None
         self._role: RoleChanged | None = None
 
@@ -344,16 +342,6 @@ class RaftDriver:
 
     def _observe(self, engine: QuorumNode) -> None:
         """Note a change of role or image, and send all notes to the event loop at once."""
-        if engine.withholds_vote and not self._withholds_vote:
-            self._withholds_vote = True
-            emit(
-                VOTE_WITHHELD,
-                reason="no controller can be elected: this voter has never received metadata, so "
-                "it cannot verify that the candidate has all committed changes",
-                advice="start the voters that are down; if they are permanently lost, restart this "
-                "broker with controller.quorum.copies.enable=true, which loses the changes that "
-                "only they had",
-            )
         role = RoleChanged(engine.role, engine.term, engine.leader)
         if role != self._role:
             self._role = role

@@ -96,10 +96,6 @@ class Consensus(Protocol):
         """The leader that this node follows; ``None`` during an election."""
 
     @property
-    def withholds_vote(self) -> bool:
-        """Whether an election has stalled because this voter's log was empty."""
-
-    @property
     def applied_index(self) -> MetadataOffset:
         """The last entry handed to the state machine."""
 

@@ -1,17 +1,13 @@
 """Raft elections: votes, pre-votes and leader stickiness.
 
 pysyncobj runs the candidate's side: when its timer expires, it increments the term and votes for
-itself. We add four rules:
+itself. We add three rules:
 
 * **Votes are attributed.** A majority is a set of voters, not a number of messages.
 * **Pre-vote** (dissertation, 9.6). Before it increments its term, a node asks whether it would win.
   So a node that was isolated, or whose log is behind, does not disrupt the others when it returns.
 * **Stickiness** (dissertation, 4.2.3). A voter ignores candidates if it has heard from a leader
   within the minimum election timeout. So does a leader that has heard from a majority in that time.
-* **An empty log votes only for an empty log.** A voter without entries may have lost its data
-  directory, and a candidate that was down when it first registered cannot detect that
-  (:mod:`ottla.cluster.raft.handshake`). Together they could lack committed entries. So it helps to
-  found a cluster, but otherwise waits for entries from a leader that was elected without it.
 
 A candidate counts only the votes of its own set of voters. Any node responds to any candidate,
 because its own set may be out of date: it may not know yet that either of them is a voter.
@@ -37,18 +33,14 @@ so that a candidate with an old term catches up and retries.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final
 
 from msgspec import Struct, field
 
 from ottla.controller.raft.consensus import Role
-from ottla.controller.raft.journal import FIRST_BASE, Journal
+from ottla.controller.raft.journal import Journal
 from ottla.controller.raft.messages import Message, Resigned, VoteRequest, VoteResponse
 from ottla.controller.raft.state import RaftState
 from ottla.model.ids import BrokerId
-
-WITHHOLDING_PATIENCE_MS: Final = 3_000
-"""A candidate that still asks an empty log after this long cannot win without its vote."""
 
 Send = Callable[[BrokerId, Message], None]
 """Say something to a peer; it leaves after the journal has been synced, or is lost."""
@@ -70,16 +62,9 @@ class Elections:
     """The voter's rules, and the pre-vote of the candidate."""
 
     def __init__(
-        self,
-        raft: RaftState,
-        journal: Journal,
-        *,
-        leader_lease_ms: int,
-        send: Send,
-        votes_when_empty: bool,
+        self, raft: RaftState, journal: Journal, *, leader_lease_ms: int, send: Send
     ) -> None:
         """Make the rules for one node; ``leader_lease_ms`` is the shortest election timeout."""
-        self._votes_when_empty = votes_when_empty
         self._raft = raft
         self._journal = journal
         self._leader_lease_ms = leader_lease_ms
@@ -88,9 +73,6 @@ class Elections:
         self._trial: Ballot | None = None
         self._trial_won = False
         self._ballot = Ballot(0)
-        self._withholding_since_ms: int | None = None
-        self.withholds_vote = False
-        """Whether our empty log has rejected candidates for longer than an election takes."""
 
     # --- The candidate ---
 
@@ -174,13 +156,7 @@ class Elections:
         raft = self._raft
         if self._leader_is_alive():
             return
-        if self._may_have_forgotten(candidate, request):
-            granted = False
-            if self._withholding_since_ms is None:
-                self._withholding_since_ms = raft.now_ms()
-            withheld_ms = raft.now_ms() - self._withholding_since_ms
-            self.withholds_vote = withheld_ms >= WITHHOLDING_PATIENCE_MS
-        elif request.pre_vote:
+        if request.pre_vote:
             granted = request.campaign_term > raft.term and self._log_is_current(request)
             if granted and not self._trial_won:
                 raft.hold_election_back()
@@ -208,14 +184,6 @@ class Elections:
             raft.vote_for(candidate)
             raft.restart_election_timer()
         return may_vote
-
-    def _may_have_forgotten(self, candidate: BrokerId, request: VoteRequest) -> bool:
-        """Whether our log is empty, and we did not found the cluster with this candidate."""
-        return (
-            self._journal.last_index == FIRST_BASE.index < request.last_log_index
-            and self._journal.voted_for != candidate
-            and not self._votes_when_empty
-        )
 
     def _log_is_current(self, request: VoteRequest) -> bool:
         """Whether the candidate's log is at least as far as ours (paper, 5.4.1)."""

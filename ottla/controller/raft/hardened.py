@@ -94,7 +94,6 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
         draw: Callable[[], float],
         send: Send,
         fatal: Fatal,
-        votes_when_empty: bool = False,
     ) -> None:
         """Make a node whose log is ``journal`` and whose application has ``applied_index``.
 
@@ -111,9 +110,7 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
         self._clock = clock
         self._draw = draw
         lease_ms = settings.election_timeout_min_ms
-        self.elections = Elections(
-            self, journal, leader_lease_ms=lease_ms, send=send, votes_when_empty=votes_when_empty
-        )
+        self.elections = Elections(self, journal, leader_lease_ms=lease_ms, send=send)
         self.leading = Leading(self, journal, snapshots, settings=settings, send=send)
         self.voter_rules = VoterChangeRules(self, journal, self.leading)
         self.following = Following(

@@ -32,7 +32,6 @@ class Engine:
         self.image = EMPTY
         self.entries: list[bytes] = []
         self.waiting: list[Answered] = []
-        self.withholds_vote = False
         self.commits = True
         self.failing = False
         self.breaks_when_closed = False
@@ -130,16 +129,6 @@ async def node() -> AsyncIterator[Node]:
     await made.start()
     yield made
     await made.end()
-
-
-async def test_withheld_vote_is_logged_once_with_its_remedy(node: Node, caplog) -> None:
-    node.engine.withholds_vote = True
-
-    for _ in range(3):
-        await node.driver.propose(b"x", timeout_ms=10_000)
-
-    (logged,) = (each for each in caplog.records if each.msg == "quorum.vote_withheld")
-    assert "controller.quorum.copies.enable=true" in logged.ottla_fields["advice"]
 
 
 async def test_applied_proposal_returns_the_answer_of_the_state_machine(node: Node) -> None:

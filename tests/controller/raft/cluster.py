@@ -155,7 +155,7 @@ class Cluster:
 
     # --- Nodes ---
 
-    def start(self, node: int, **options: bool) -> RaftEngine:
+    def start(self, node: int) -> RaftEngine:
         machine = Machine(lambda index, entry: self.book.applies(node, index, entry))
 
         def role_changed(change: RoleChanged) -> None:
@@ -174,7 +174,6 @@ class Cluster:
             run_in_background=self.jobs[node].append if self.snapshots_wait else run_at_once,
             role_changed=role_changed,
             settings=self.settings,
-            **options,
         )
         self.engines[node], self.machines[node] = engine, machine
         return engine

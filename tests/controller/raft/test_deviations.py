@@ -480,7 +480,7 @@ def test_d20_commit_index_beyond_the_journal_does_not_count() -> None:
     cluster.disks[1].make_directory(DIRECTORY)
     cluster.disks[1].replace(JOURNAL, FILE_HEADER + group)
     for node in cluster.ids:
-        cluster.start(node, votes_when_empty=True)
+        cluster.start(node)
     cluster.connect(1, 2, 3)
     cluster.engines[1]._node.expire_election_timer()
     cluster.tick(1)

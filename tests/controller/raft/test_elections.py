@@ -15,7 +15,6 @@ from ottla.controller.raft.messages import (
     VoteResponse,
 )
 from ottla.model.ids import BrokerId
-from ottla.simulation.disk import SimulatedDisk
 from tests.controller.raft.cluster import Cluster
 
 
@@ -519,72 +518,3 @@ def test_role_changes_are_reported_once_each() -> None:
         engine.tick()
 
     assert told == [(Role.LEADER, 1)]
-
-
-def with_lost_disk():
-    """One voter is down, one is behind, and the third has lost the entry that it acknowledged."""
-    cluster = Cluster(3)
-    leader, behind, replaced = cluster.voters
-    cluster.elect(leader)
-    cluster.crash(behind)
-    cluster.commit(leader, "acknowledged")
-    cluster.crash(leader)
-    cluster.crash(replaced)
-    cluster.disks[replaced] = SimulatedDisk(seed=9)
-    cluster.start(replaced)
-    cluster.restart(behind)
-    cluster.run(5_000)
-    return cluster, leader
-
-
-def test_voter_with_a_new_disk_does_not_elect_one_that_lacks_committed_entries():
-    cluster, down = with_lost_disk()
-    assert Role.LEADER not in {engine.role for engine in cluster.engines.values()}
-
-    cluster.restart(down)
-
-    machines = cluster.machines.values()
-    cluster.run_until(lambda: all("acknowledged" in each.texts() for each in machines))
-
-
-@pytest.mark.parametrize("is_founder_down", [True, False])
-def test_late_voter_reports_its_withheld_vote_only_if_that_stalls_the_election(is_founder_down):
-    cluster = Cluster(3, started=False)
-    cluster.start(1)
-    cluster.restart(2)
-    cluster.elect(1)
-    cluster.commit(1, "founded")
-    cluster.crash(1)
-    cluster.restart(3)
-    cluster.run(1_500)
-    if not is_founder_down:
-        cluster.restart(1)
-
-    cluster.run(5_000)
-
-    withholding = [node for node, engine in cluster.engines.items() if engine.withholds_vote]
-    assert withholding == [3] * is_founder_down
-
-
-def test_operator_can_let_a_voter_with_an_empty_log_vote():
-    cluster = Cluster(3, started=False)
-    cluster.start(1, votes_when_empty=True)
-    cluster.restart(2)
-    request = VoteRequest(campaign_term=5, last_log_index=9, last_log_term=4, pre_vote=False)
-
-    receive(cluster, 2, 1, request)
-
-    assert any(getattr(each, "granted", False) for each in answers(cluster, 1, 2))
-
-
-def test_founder_is_elected_again_by_its_voter_before_that_has_an_entry():
-    cluster = Cluster(3, started=False)
-    cluster.start(1)
-    cluster.restart(2)
-
-    for term, index in ((1, 1), (2, 2)):
-        request = VoteRequest(
-            campaign_term=term, last_log_index=index, last_log_term=term - 1, pre_vote=False
-        )
-        receive(cluster, 2, 1, request)
-        assert any(getattr(each, "granted", False) for each in answers(cluster, 1, 2))
