@@ -161,8 +161,8 @@ def test_finishing_the_upgrade_unblocks_schemas(release, user, tmp_path):  # noq
 def test_finishing_the_upgrade_unblocks_changes_of_the_voters(release, user, tmp_path):  # noqa: F811
     with cluster_of(Version.of(release), release, 2, tmp_path) as cluster:
         founder, observer = cluster.brokers
-        upgrade(observer)
         upgrade(founder)
+        upgrade(observer)  # last, because a restarted controller can fence it for a moment
         user.connect_to(cluster.bootstrap)
         blocked = user.run("cluster", "voters", "set", 1, status=1)
 
