@@ -13,9 +13,6 @@ class Deadline:
         self._loop = asyncio.get_running_loop()
         self._at_s = self._loop.time() + timeout_ms / 1000
 
-    def __repr__(self) -> str:
-        return f"<Deadline in {self.left_ms} ms>"
-
     @property
     def left_ms(self) -> int:
         """How long is left; 0 once it has passed."""

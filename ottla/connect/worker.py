@@ -180,9 +180,6 @@ class WorkerProcess:
         )
         self._log.start()
 
-    def __repr__(self) -> str:
-        return f"<WorkerProcess {self.pid}, status {self._process.returncode}>"
-
     @property
     def pid(self) -> int:
         """Of Java, which takes the place of the shell."""

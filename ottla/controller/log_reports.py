@@ -114,9 +114,6 @@ class LogReports:
         """Know nothing."""
         self._reports: dict[tuple[TopicId, int], dict[BrokerId, tuple[BrokerEpoch, LogReport]]] = {}
 
-    def __repr__(self) -> str:
-        return f"<LogReports of {len(self._reports)} partitions>"
-
     def take(self, request: ReportLogs) -> None:
         """Remember a broker's reports; the latest of each partition counts."""
         for log in request.logs:

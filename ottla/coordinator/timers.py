@@ -31,9 +31,6 @@ class Timers(Generic[Key]):
         self._heap: list[tuple[int, int, Key]] = []
         self._order = count()
 
-    def __repr__(self) -> str:
-        return f"<Timers {len(self._deadlines)}, next at {self.deadline_ms()}>"
-
     def __contains__(self, key: Key) -> bool:
         return key in self._deadlines
 

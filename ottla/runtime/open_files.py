@@ -186,9 +186,6 @@ class OpenFiles:
         self._with_descriptor: OrderedDict[OpenFile, None] = OrderedDict()
         self._by_directory: dict[Path, set[OpenFile]] = {}
 
-    def __repr__(self) -> str:
-        return f"<OpenFiles {self.descriptors} of {self._descriptors_max}: {self._file_system!r}>"
-
     @property
     def descriptors(self) -> int:
         """How many are taken."""

@@ -95,9 +95,6 @@ class Purgatory(Generic[K]):
         self._timer: asyncio.TimerHandle | None = None
         self._timer_at_ms = 0
 
-    def __repr__(self) -> str:
-        return f"<Purgatory of {self._waiting} waiters at {len(self._queues)} keys>"
-
     def __len__(self) -> int:
         return self._waiting
 

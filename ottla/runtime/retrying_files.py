@@ -37,9 +37,6 @@ class RetryingFile:
         self._file = file
         self._wait = wait
 
-    def __repr__(self) -> str:
-        return f"RetryingFile({self._file!r})"
-
     @property
     def path(self) -> Path:
         return self._file.path

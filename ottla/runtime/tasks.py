@@ -36,9 +36,6 @@ class TaskSupervisor:
         self._fatal = fatal
         self._tasks: dict[asyncio.Task[None], bool] = {}  # whether it may return
 
-    def __repr__(self) -> str:
-        return f"<TaskSupervisor of {', '.join(self.names) or 'nothing'}>"
-
     @property
     def names(self) -> tuple[str, ...]:
         """What is running, in alphabetical order."""

@@ -67,9 +67,6 @@ class Authority:
         self._key = key
         self._now = now
 
-    def __repr__(self) -> str:
-        return f"<Authority {self._certificate.subject.rfc4514_string()}>"
-
     @classmethod
     def create(cls, name: str, *, days: int, now: Now = _machine_now) -> Authority:
         """Make a new authority; its certificate ends after ``days``."""

@@ -64,9 +64,6 @@ class SimulatedLoop(asyncio.BaseEventLoop):
         self._tasks: dict[asyncio.Task[Any], None] = {}
         self._closed = False
 
-    def __repr__(self) -> str:
-        return f"<SimulatedLoop of {self._process.name}, {len(self._tasks)} tasks>"
-
     @property
     def name(self) -> str:
         """Whose loop it is."""

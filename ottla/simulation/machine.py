@@ -131,9 +131,6 @@ class Machine:
         self.notice_truncation: Callable[[], None] | None = None
         """Called when it has truncated a log, likewise."""
 
-    def __repr__(self) -> str:
-        return f"<{type(self).__name__} {self.id}>"
-
     def note(self, what: str) -> None:
         """Put down what its broker does."""
         self.world.note(f"broker {self.id}", what)

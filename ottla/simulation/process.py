@@ -58,10 +58,6 @@ class Process:
         self.paused = False
         self._held: list[tuple[str, Action]] = []
 
-    def __repr__(self) -> str:
-        state = "paused" if self.paused else "alive" if self.alive else "dead"
-        return f"<Process {self.name} {state}>"
-
     def after(self, delay_ms: float, label: str, action: Action) -> None:
         """Do something ``delay_ms`` of its own clock from now, unless it is dead then."""
         world_ms = ceil(delay_ms / self.clock.rate - ROUNDING_MS)

@@ -78,9 +78,6 @@ class World:
         self._scheduled = 0
         self._numbers = count(1)
 
-    def __repr__(self) -> str:
-        return f"<World {self.seed} at {self.now_ms} ms, {self.events} events, {self.digest:08x}>"
-
     def after(self, delay_ms: int, label: str, action: Action) -> None:
         """Let ``action`` happen ``delay_ms`` from now; ``label`` says what kind of event it is."""
         assert delay_ms >= 0, delay_ms

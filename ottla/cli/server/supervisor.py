@@ -100,10 +100,6 @@ class Supervisor:
         self._stopping = asyncio.Event()
         self._failed = False
 
-    def __repr__(self) -> str:
-        state = "stopping" if self._stopping.is_set() else "running"
-        return f"<Supervisor {state}, {len(self._runs)} of {len(self._children)}>"
-
     @property
     def pids(self) -> dict[str, int]:
         """Process ids of the children that run, by name."""

@@ -148,11 +148,6 @@ class GroupSession:
 
     # --- What the consumer calls ----------------------------------------------------------------
 
-    @property
-    def member_id(self) -> str:
-        """Made up when the consumer started, and again when the coordinator has forgotten it."""
-        return self._member.member_id
-
     async def start(self) -> None:
         """Join.
 

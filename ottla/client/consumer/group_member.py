@@ -174,9 +174,3 @@ class GroupMember:
         """
         assert not self.is_joined
         self.member_id = member_id
-
-    def __repr__(self) -> str:
-        return (
-            f"<GroupMember {self.member_id} of {self.group_id} epoch {self.epoch} "
-            f"owns {len(self.owned)} of {len(self.target)} partitions>"
-        )

@@ -171,9 +171,6 @@ class ControllerClient:
         self._role = RoleChanged(Role.FOLLOWER, 0, None)
         self._moved = asyncio.Event()
 
-    def __repr__(self) -> str:
-        return f"<ControllerClient of broker {self._broker_id}: controller {self._role.leader}>"
-
     @property
     def controller_id(self) -> BrokerId | None:
         """The leader of the metadata quorum as this broker knows it; ``None``: there is none."""

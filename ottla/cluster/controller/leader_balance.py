@@ -62,10 +62,6 @@ class LeaderBalance:
         controller.subscribe(self._active_changed)
         metadata.subscribe(self._image_applied)
 
-    def __repr__(self) -> str:
-        state = "active" if self._is_active else "not active"
-        return f"<LeaderBalance {state}, settling for {self._settling_ms} ms>"
-
     async def run(self) -> None:
         """Balance until cancelled."""
         while True:

@@ -42,9 +42,6 @@ class Lease:
         self._until_ms: int | None = None
         self._fenced_at: MetadataOffset = NO_METADATA
 
-    def __repr__(self) -> str:
-        return f"<Lease {'held' if self.is_held else 'not held'}>"
-
     @property
     def is_held(self) -> bool:
         """Whether no other broker can lead, because of silence, what this one leads."""

@@ -68,9 +68,6 @@ class ReplicaMoves:
         controller.subscribe(self._active_changed)
         metadata.subscribe(self._image_applied)
 
-    def __repr__(self) -> str:
-        return f"<ReplicaMoves with {len(self._image.move_goals)} goals>"
-
     async def run(self) -> None:
         """Move replicas until cancelled."""
         while True:

@@ -48,9 +48,6 @@ class WaitingRequests:
         self._bytes = 0
         self._last_token = 0
 
-    def __repr__(self) -> str:
-        return f"<WaitingRequests {self._requests} of {self._bytes} bytes>"
-
     def __len__(self) -> int:
         return self._requests
 

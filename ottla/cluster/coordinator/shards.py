@@ -58,10 +58,6 @@ class CoordinatorShards(Generic[Shard]):
         self._changed = asyncio.Event()
         metadata.subscribe(self._image_published)
 
-    def __repr__(self) -> str:
-        leading = sum(shard.is_leading for shard in self._shards.values())
-        return f"<{type(self).__name__} {len(self._shards)} of which {leading} have been read>"
-
     @property
     def shards(self) -> Mapping[int, Shard]:
         """By partition number; not to be changed."""

@@ -134,9 +134,6 @@ class SharePartition:
         """Whether the last read waits for the archive; nobody gets the turn meanwhile."""
         self._watch = _LogWatch(context.reads, hosted, self._log_changed)
 
-    def __repr__(self) -> str:
-        return f"<SharePartition {self.topic_partition} of {self.group.group_id!r}>"
-
     # --- Sessions ---
 
     @property

@@ -138,13 +138,6 @@ class ReplicaManager:
         self._carrying_out = False
         self._arrived = asyncio.Event()
 
-    def __repr__(self) -> str:
-        led = sum(partition.is_leader for partition in self._partitions.values())
-        return (
-            f"<ReplicaManager of broker {self._broker_id}: {len(self._partitions)} partitions, "
-            f"{led} led, {len(self._offline)} offline>"
-        )
-
     # --- Properties ---
 
     @property

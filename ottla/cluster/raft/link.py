@@ -153,9 +153,6 @@ class QuorumLink:
             asyncio.get_running_loop().create_future()
         )
 
-    def __repr__(self) -> str:
-        return f"<QuorumLink {self.number} with broker {self.peer.node_id}>"
-
     def send(self, message: Message) -> None:
         """Queue a message, or end the link if too many wait."""
         if self._ended.done():

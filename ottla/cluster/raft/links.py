@@ -163,9 +163,6 @@ class QuorumLinks:
         self._announced = voters.known
         self._last_report: VoterSet | None = None
 
-    def __repr__(self) -> str:
-        return f"<QuorumLinks of {self._node_id} with {sorted(self._links)}>"
-
     # --- What others ask ---
 
     @property

@@ -97,9 +97,6 @@ class BrokerChannels:
         self.replication_port: Callable[[Address], int | None] | None = None
         """With TLS: returns the port that the broker at an address has for its followers."""
 
-    def __repr__(self) -> str:
-        return f"<BrokerChannels to {len(self._channels)} addresses>"
-
     def to(self, address: Address) -> grpc.aio.Channel:
         """Return the channel to ``address``; it connects by itself."""
         credentials = None if self._credentials is None else self._credentials()

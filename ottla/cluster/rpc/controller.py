@@ -37,9 +37,6 @@ class GrpcRemoteControllers:
         """Use these channels; their owner closes them."""
         self._channels = channels
 
-    def __repr__(self) -> str:
-        return f"<GrpcRemoteControllers on {self._channels!r}>"
-
     async def connect(self, address: Address) -> None:
         """See :class:`~ottla.cluster.controller.client.RemoteControllers`."""
         channel = await self._channels.current(address)
@@ -90,9 +87,6 @@ class GrpcSession:
     ) -> None:
         self._address = address
         self._call = call
-
-    def __repr__(self) -> str:
-        return f"<GrpcSession with {self._address}>"
 
     async def beat(self, heartbeat: Heartbeat) -> SessionAnswer:
         """See :class:`~ottla.cluster.controller.heartbeats.Session`."""

@@ -91,9 +91,6 @@ class _MarkersOfBroker:
         self._remote = remote
         self._broker_id = broker_id
 
-    def __repr__(self) -> str:
-        return f"<markers written by broker {self._broker_id}>"
-
     async def write_markers(self, markers: Sequence[TransactionMarker]) -> list[list[Outcome]]:
         return await self._remote.write_markers(self._broker_id, markers)
 

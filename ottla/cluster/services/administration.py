@@ -91,9 +91,6 @@ class QuorumState:
         self._role = RoleChanged(Role.FOLLOWER, 0, None)
         self._positions: Sequence[MetadataPosition] = ()
 
-    def __repr__(self) -> str:
-        return f"<QuorumState of {self._broker_id}: {self._role}>"
-
     def role_changed(self, change: RoleChanged) -> None:
         """Take the node's role in the quorum; see ``RaftObserver``."""
         self._role = change

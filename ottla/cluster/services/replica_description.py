@@ -64,10 +64,6 @@ class ReplicaDescription:
             0 if topic.name in INTERNAL_TOPICS else self._replicas.max_message_bytes(topic, image)
         )
 
-    def offline_partitions(self) -> Collection[TopicPartition]:
-        """Return the partitions that should be here and whose log cannot be used."""
-        return self._replicas.offline.keys()
-
     @property
     def directory_failure(self) -> StorageError | None:
         """Why the directory takes no records; ``None`` while all is well."""

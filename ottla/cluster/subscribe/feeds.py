@@ -121,10 +121,6 @@ class Feeds:
         if not feed.users:
             del self._feeds[feed.id]
 
-    def stop(self) -> None:
-        """Stop the cache's timer."""
-        self._expiry.stop()
-
     def request(self, feed: Feed, offset: int, waiter: Waiter) -> None:
         """Start or join a read; the waiter gets its result unless it is withdrawn."""
         if offset not in feed.reads:

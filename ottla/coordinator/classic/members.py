@@ -37,9 +37,6 @@ class ClassicMembers:
         self._knowing: Counter[str] = Counter()
         self._waiting: dict[Token, str] = {}
 
-    def __repr__(self) -> str:
-        return f"<ClassicMembers {len(self)}, {self.joining} joining, {len(self.pending)} pending>"
-
     def __len__(self) -> int:
         return len(self._by_id)
 

@@ -85,9 +85,6 @@ class PartitionState:
         self._highest_slot = _SNAPSHOT_SLOT
         """The log has no record in a higher slot."""
 
-    def __repr__(self) -> str:
-        return f"<PartitionState from {self._start_offset}, {len(self._ranges)} ranges>"
-
     @property
     def has_started(self) -> bool:
         """Whether there is a start offset."""

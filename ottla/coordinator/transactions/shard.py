@@ -111,9 +111,6 @@ class TransactionShard:
         self._resumes_prepared: dict[Token, int] = {}
         self._resumes_ended: dict[Token, str] = {}
 
-    def __repr__(self) -> str:
-        return f"<TransactionShard {len(self._known)} ids, {len(self._prepared)} prepared>"
-
     # --- The log ---
 
     def replay(self, key: bytes, value: bytes | None) -> None:

@@ -77,9 +77,6 @@ class Listener:
         self.address = config.listen
         """After :meth:`bind`, it has the actual port."""
 
-    def __repr__(self) -> str:
-        return f"<Listener {self.config.name} {self.address}>"
-
     async def bind(self) -> None:
         """Bind the address; clients cannot connect yet.
 

@@ -98,9 +98,6 @@ class KafkaServer:
             for listener in listeners
         ]
 
-    def __repr__(self) -> str:
-        return f"<KafkaServer {self._listeners} {len(self._connections)} connections>"
-
     @property
     def addresses(self) -> dict[str, Address]:
         """The bound address of each listener, by its name."""

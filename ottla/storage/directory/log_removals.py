@@ -32,9 +32,6 @@ class LogRemovals:
         self._heap: list[tuple[int, int, Removal]] = []
         self._added = 0
 
-    def __len__(self) -> int:
-        return len(self._heap)
-
     def add(self, removal: Removal) -> None:
         """Let a removal wait for its time."""
         self._added += 1

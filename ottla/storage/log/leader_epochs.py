@@ -52,10 +52,6 @@ class LeaderEpochs:
         for epoch, start_offset in entries:
             self.assign(epoch, start_offset)
 
-    def __repr__(self) -> str:
-        inside = ", ".join(f"{entry.epoch} from {entry.start_offset}" for entry in self._starts)
-        return f"LeaderEpochs({inside})"
-
     @property
     def entries(self) -> Sequence[EpochStart]:
         """A copy of all entries, oldest first."""

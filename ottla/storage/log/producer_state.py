@@ -161,9 +161,6 @@ class ProducerStates:
         self._open: SortedDict[Offset, ProducerId] = SortedDict()  # by first offset
         self._completed: SortedDict[Offset, Offset] = SortedDict()  # first offset: marker's
 
-    def __repr__(self) -> str:
-        return f"ProducerStates({len(self)} producers, {len(self._open)} open transactions)"
-
     def __len__(self) -> int:
         return len(self._producers)
 

@@ -55,9 +55,6 @@ class SegmentFile:
         self.has_empty_batches = False
         """Whether the tail may have batches without records."""
 
-    def __repr__(self) -> str:
-        return f"SegmentFile({self._file!r}, {self.size} bytes)"
-
     # --- The tail ---
 
     def read_tail(self, offset: int, end_offset: int, max_bytes: int) -> HeldBatches | None:

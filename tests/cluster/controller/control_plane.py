@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Collection
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from uuid import UUID
 
@@ -255,9 +255,6 @@ class Hosted:
 
     def why_offline(self, topic_partition: TopicPartition) -> StorageError | None:
         return self.offline.get(topic_partition)
-
-    def offline_partitions(self) -> Collection[TopicPartition]:
-        return self.offline.keys()
 
     def transferred(self) -> tuple[int, int]:
         return 0, 0
