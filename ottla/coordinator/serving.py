@@ -170,7 +170,8 @@ class GroupServing:
     def _leave(self, token: Token, request: LeaveGroup, now_ms: int, effects: Effects) -> None:
         group = self._groups.get(request.group_id)
         if group is None or isinstance(group, ShareGroup):
-            unknown = [_unknown(request, member.member_id) for member in request.members]
+            names = (each.member_id or each.group_instance_id or "" for each in request.members)
+            unknown = [_unknown(request, name) for name in names]
             effects.answer(token, unknown, after_commit=False)
         elif isinstance(group, ConsumerGroup):
             effects.answer(token, group.leave(request.members, now_ms, effects))

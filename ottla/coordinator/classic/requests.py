@@ -81,11 +81,15 @@ def _leave(group: ClassicGroup, leaving: LeavingMember, now_ms: int, effects: Ef
     if leaving.member_id in group.members.pending:
         group.expect_no_longer(leaving.member_id, now_ms, effects)
         return
-    member = None
     if not leaving.member_id and leaving.group_instance_id is not None:
         # An administrator takes out a static member, whatever its id is.
         member = group.members.of_instance(leaving.group_instance_id)
-    if member is None:
+        if member is None:
+            raise UnknownMemberIdError(
+                f"Group {group.group_id!r} has no member with the group instance id "
+                f"{leaving.group_instance_id!r}. Describe the group to see its members."
+            )
+    else:
         member = group.members.identified(leaving.member_id, leaving.group_instance_id)
     group.drop(member, group.unknown(member.member_id), effects)
 
