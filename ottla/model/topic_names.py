@@ -30,6 +30,11 @@ def check_topic_name(name: str) -> None:
     """Raise :exc:`InvalidTopicError` with the reason unless ``name`` may name a topic."""
     if not name:
         raise InvalidTopicError("the topic name is empty; specify a name")
+    if not isinstance(name, str):
+        raise TypeError(
+            f"a topic name is a string, not {type(name).__name__}; pass several topics as "
+            "separate arguments"
+        )
     if name in {".", ".."}:
         raise InvalidTopicError(
             f"a topic cannot be named {name!r}: that name is reserved for directories"

@@ -6,6 +6,7 @@ import asyncio
 
 import pytest
 
+from ottla.client import Consumer
 from ottla.client.admin.admin import Admin
 from ottla.client.errors import ClientClosedError, RebalanceListenerError
 from ottla.model.errors import InvalidRequestError
@@ -147,3 +148,8 @@ def test_blocking_consumer_commits_only_the_records_that_it_returned():
             assert (consumer.getmany(), committed_by(served)) == ({}, {WEB_0: 1})
             consumer.subscribe("web")
             assert consumer.getone().offset == 1
+
+
+def test_list_of_topics_is_rejected_with_the_remedy():
+    with pytest.raises(TypeError, match="not list; pass several topics as separate arguments"):
+        Consumer(group_id="mine").subscribe(["web", "logs"])
