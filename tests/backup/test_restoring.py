@@ -17,10 +17,10 @@ from ottla.backup.metadata import (
     restored_metadata,
 )
 from ottla.backup.restore_archive import ArchiveWriter, archived_topics
-from ottla.backup.restore_cluster import restore_cluster
+from ottla.backup.restore_cluster import SYNC_INTERVAL_BYTES, restore_cluster
 from ottla.backup.restore_topic import restore_topic
 from ottla.model.archive import Archive
-from ottla.model.errors import RequestTimedOutError
+from ottla.model.errors import RequestTimedOutError, StorageError
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS
@@ -585,3 +585,34 @@ async def test_failed_restore_keeps_a_topic_that_clients_may_use(reason):
         await restore_copy(cluster)
 
     assert "copy" in cluster.image.topics
+
+
+async def large_backup():
+    """The restore syncs this log in the background."""
+    cluster, value = Scripted(), bytes(SYNC_INTERVAL_BYTES // 8)
+    cluster.write(*(split_batches(batch(value))[0] for _ in range(10)))
+    await cluster.back_up()
+    return cluster
+
+
+@pytest.mark.slow
+@in_virtual_time
+async def test_log_that_is_synced_during_the_restore_is_whole_after_a_power_loss():
+    disk = restore_onto(await large_backup(), SimulatedDisk(seed=0))
+
+    disk.crash()
+
+    (batches,) = segments_of(disk).values()
+    assert [each.header.base_offset for each in batches] == list(range(10))
+
+
+@pytest.mark.slow
+@in_virtual_time
+async def test_failure_of_a_background_sync_fails_the_restore():
+    cluster, disk = await large_backup(), SimulatedDisk(seed=0)
+    disk.fail("sync", errno.EIO, name_suffix=f"web-0/{0:020}.log")
+
+    with pytest.raises(StorageError, match="Input/output"):
+        restore_onto(cluster, disk)
+
+    assert "web-0" not in disk.list(DATA)

@@ -200,3 +200,20 @@ def test_column_or_json_field_gives_the_timestamp(cell, spelling):
 def test_unusable_timestamp_is_rejected(cell):
     with pytest.raises(BadLineError, match="invalid timestamp in the field 'at'"):
         records_of(f"id,at\n1,{cell}\n", timestamp_field="at")
+
+
+LOCAL_TIME = {"type": "long", "logicalType": "local-timestamp-millis"}
+
+
+def test_local_time_is_not_shifted_by_the_time_zone():
+    spelling = times("%d.%m.%Y %H:%M", zone=timezone(timedelta(hours=2)))
+
+    assert cell_as(LOCAL_TIME, "31.01.2026 12:00", spelling) == '"2026-01-31T12:00:00"'
+
+
+@pytest.mark.parametrize(
+    ("cell", "reason"), [("2026-01-31T12:00:00Z", "has a time zone"), ("noon", "--time-format")]
+)
+def test_cell_that_is_not_a_local_time_is_rejected(cell, reason):
+    with pytest.raises(BadLineError, match=reason):
+        cell_as(LOCAL_TIME, cell, PLAIN)

@@ -6,6 +6,7 @@ import json
 import os
 import subprocess
 import sys
+from contextlib import redirect_stdout
 from pathlib import Path
 
 import click
@@ -20,6 +21,7 @@ from ottla.cli.output import ByteCount, print_facts, print_table
 from ottla.config.settings import SETTINGS, UNIT_ROWS
 from ottla.config.topic_settings import TOPIC_SETTINGS
 from ottla.model.wording import as_size
+from tests.cli.test_cluster_status import Terminal
 
 CaptureFixture = pytest.CaptureFixture[str]
 
@@ -449,3 +451,13 @@ def test_grpc_says_nothing_beside_the_command_unless_asked_to() -> None:
     ]
 
     assert said == ["NONE", "DEBUG"]
+
+
+def test_settings_on_a_terminal_are_wrapped_paragraphs() -> None:
+    with redirect_stdout(Terminal()) as terminal:
+        run(["settings", "--topics", "cleanup.policy"])
+
+    heading, *text = terminal.getvalue().splitlines()
+    assert heading == "cleanup.policy  (topic, default delete)"
+    assert "Valid values:" in " ".join(" ".join(text).split())
+    assert max(map(len, text)) <= 100

@@ -11,10 +11,12 @@ from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.records.consume_run import Reading, _Reader
 from ottla.cli.records.format import values_writer
+from ottla.cli.records.printed import PrintedRecords
+from ottla.client import Consumer
 from ottla.client.producer.producer import Producer
 from ottla.record.filters import RecordFilter
 from tests.client.conftest import cluster, trio  # noqa: F401  # fixtures
-from tests.client.consumer.test_consumer import WEB_0
+from tests.client.consumer.test_consumer import WEB_0, take
 from tests.client.consumer.test_groups import committed
 from tests.client.waiting import until
 
@@ -108,3 +110,18 @@ async def test_records_in_a_pipe_whose_reader_exited_are_not_committed(cluster, 
     with pytest.raises(BrokenPipeError):
         await task
     assert await committed(cluster) == {WEB_0: 0}
+
+
+async def test_partition_that_another_member_took_over_no_longer_limits_commits(cluster):
+    await fill(cluster)
+    async with Consumer(
+        "web", bootstrap_servers=cluster.bootstrap, auto_offset_reset="earliest"
+    ) as consumer:
+        records = await take(consumer, 3)
+    printed = PrintedRecords(is_reader_gone=lambda: False)
+    printed.many({WEB_0: records})
+    assert printed.unsettled() == {WEB_0: 0}
+
+    printed.gone([WEB_0])
+
+    assert (printed.unsettled(), printed.has_fetched(WEB_0)) == ({}, False)

@@ -355,3 +355,10 @@ def test_partitioner_is_recognised_by_where_keys_are():
     samples = ({}, murmur2, crc32, dict.fromkeys(keys, 0))
 
     assert [partitioner_of(each, 6) for each in samples] == ["murmur2", "murmur2", "crc32", None]
+
+
+async def test_table_with_one_column_needs_no_delimiter(read):
+    assert rows(await read("name\nAda\nGrace Hopper\n")) == [
+        {"name": "Ada"},
+        {"name": "Grace Hopper"},
+    ]

@@ -9,6 +9,7 @@ import pytest
 from ottla.cli.arguments import Beginning
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
+from ottla.cli.main import run
 from ottla.cli.records.consume_run import Reading, run_reading
 from ottla.cli.records.format import values_writer
 from ottla.cli.transaction import run as work
@@ -114,3 +115,15 @@ def test_consume_leaves_out_what_is_not_committed(connection, producer, capfdbin
 def test_unknown_id_is_an_error(connection):
     with pytest.raises(CommandError, match="nobody"):
         work.describe(connection, ["nobody"], as_json=False)
+
+
+def test_list_and_describe_print_json(served, producer, capsys):
+    def printed(*arguments):
+        assert run(["--bootstrap", served.bootstrap, "transaction", *arguments, "--json"]) == 0
+        (document,) = json.loads(capsys.readouterr().out)
+        return document
+
+    listed, whole = printed("list"), printed("describe", "bank")
+
+    assert (listed["transactional_id"], listed["state"]) == ("bank", whole["state"])
+    assert ([each["topic"] for each in whole["partitions"]], whole["hanging"]) == (["web"], False)

@@ -320,3 +320,13 @@ async def test_records_deleted_behind_the_reader_are_no_loss(trio: FakeCluster) 
         await fill(trio, 3, start=10)
 
         assert offsets(await take(consumer, 3)) == [10, 11, 12]
+
+
+async def test_shorter_log_of_an_old_broker_is_a_typed_error(trio: FakeCluster) -> None:
+    trio.topics["web"][0].tells_epoch_ends = False
+    async with reading(trio, auto_offset_reset="none") as consumer:
+        await at_ten(trio, consumer)
+        await lose_and_replace(trio, keep=6, replace=0)
+
+        with pytest.raises(LogTruncatedError, match="truncated below offset 10"):
+            await take(consumer, 1)

@@ -214,3 +214,14 @@ def test_only_groups_without_progress_and_settings_expire(shell):
     shell.wait(8 * DAY_MS)
 
     assert [one.group_id for one in shell.shard.list_groups(ListGroups())] == ["g", "configured"]
+
+
+def test_members_are_loaded_from_a_rewritten_log(shell):
+    epoch = shell.join("a").member_epoch
+    shell.join("b")
+
+    shell.log = [(each.key, each.value, 0) for each in shell.shard.live_records()]
+    shell.reload()
+
+    assert shell.members() == ["a", "b"]
+    assert shell.heartbeat("a", epoch).member_epoch >= epoch

@@ -244,3 +244,12 @@ def test_urgent_methods_exist(service, methods):
     described = descriptor_pool.Default().FindServiceByName(service)
 
     assert set(methods) <= set(described.methods_by_name)
+
+
+async def test_reflection_finds_files_by_name(channel) -> None:
+    stub = reflection_pb2_grpc.ServerReflectionStub(channel)
+    request = reflection_pb2.ServerReflectionRequest(file_by_filename="ottla/v1/log.proto")
+
+    answer = await stub.ServerReflectionInfo(iter([request])).read()
+
+    assert b"ProduceRequest" in answer.file_descriptor_response.file_descriptor_proto[0]

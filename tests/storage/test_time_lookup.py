@@ -7,6 +7,8 @@ from random import Random
 import pytest
 
 from ottla.model.ids import Offset
+from ottla.model.replacing import replace
+from ottla.record.batch import HEADER_BYTES, with_header
 from ottla.record.compression import Codec
 from tests.seeds import seeds
 from tests.storage.world import NOW_MS, World, batch, batch_at, marker
@@ -209,3 +211,12 @@ def test_mark_that_ends_a_transaction_is_no_record() -> None:
     world.append(marker(producer=7, aborted=False))
 
     assert written_from(world, 1) is None
+
+
+def test_offset_that_compaction_removed_at_the_end_of_a_batch_leads_to_the_next_batch() -> None:
+    world = World()
+    first = batch_at([(b"x", 10_000), (b"x", 20_000)])
+    world.append(with_header(replace(first.header, last_offset_delta=3), first.view[HEADER_BYTES:]))
+    world.append(batch_at([(b"x", 50_000)]))
+
+    assert [written_from(world, offset) for offset in (1, 2)] == [(1, 20_000), (4, 50_000)]

@@ -270,3 +270,20 @@ def _read_until_it_fails(served: ServedCluster) -> None:
     ) as consumer:
         for record in consumer:
             _fail_at(record, 3)
+
+
+def test_listener_needs_only_the_callbacks_that_it_uses():
+    class Revoked(RebalanceListener):
+        partitions = ()
+
+        def on_partitions_revoked(self, partitions):
+            self.partitions = set(partitions)
+
+    listener = Revoked()
+    with ServedCluster() as served, reader(served) as consumer:
+        _fill(served, 1)
+        consumer.subscribe("web", listener=listener)
+        with consumer.process_span(consumer.getone()):
+            assert consumer.highwater(WEB_0) == 1
+
+    assert WEB_0 in listener.partitions

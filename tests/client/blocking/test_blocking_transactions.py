@@ -67,3 +67,24 @@ def test_offsets_are_committed_with_the_transaction(served: ServedCluster) -> No
 
         assert consumer.committed([WEB])[WEB].offset == 1
         assert consumer.seek_to_committed() == {WEB: 1}
+
+
+def test_pause_keeps_an_open_transaction(served):
+    with Producer(served.bootstrap, transactional_id="bank") as producer:
+        producer.begin_transaction()
+        producer.send_and_wait("web", b"before")
+        producer.pause()
+        producer.send("web", b"after")
+        producer.commit_transaction()
+
+    assert committed(served) == [b"before", b"after"]
+
+
+def test_producer_that_pauses_between_transactions_commits_both(served):
+    with Producer(served.bootstrap, transactional_id="bank") as producer:
+        for value in (b"first", b"second"):
+            with producer.transaction():
+                assert producer.send_and_wait("web", value, partition=0).topic_partition == WEB
+            producer.pause()
+
+    assert committed(served) == [b"first", b"second"]

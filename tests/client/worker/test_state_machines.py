@@ -169,3 +169,11 @@ def test_only_accepted_records_may_be_stored_later(outcome, may_linger):
     locks.write_into(request)
 
     assert request.may_linger == may_linger
+
+
+def test_records_of_a_partition_that_has_moved_are_returned_without_a_delivery():
+    locks, ranges = Locks(), [AcquiredRange(first_offset=1, end_offset=3, delivery_count=1)]
+
+    locks.give_back(PartitionAcquired(topic="jobs", batches=BATCH, acquired=ranges))
+
+    assert (sent(locks), locks.count) == ([(1, 3, Acknowledgement.RETURN)], 0)

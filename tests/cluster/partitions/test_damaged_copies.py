@@ -232,3 +232,27 @@ async def test_suspect_log_is_trusted_again_once_it_is_in_sync_without_a_write(p
     assert await is_marked()
     await pair.change(in_sync_replicas=(ME, OTHER))
     assert not await is_marked()
+
+
+async def elect_damaged_replica_on_a_disk_that_fails_with(pair, error_number):
+    damage(pair.two)
+    pair.two.disk.fail("read", error_number, name_suffix=f"orders-0/{0:020}.log")
+    await pair.change(leader=OTHER, in_sync_replicas=(OTHER,), unclean_epoch=1)
+
+
+async def test_elected_damaged_replica_leads_when_a_transient_error_has_passed(pair):
+    await elect_damaged_replica_on_a_disk_that_fails_with(pair, errno.EMFILE)
+    assert [str(partition) for partition in pair.two.replicas.offline] == ["orders-0"]
+
+    pair.two.replicas.resume()
+
+    await until(lambda: not pair.two.replicas.offline and pair.two.replicas.partitions)
+    await until(lambda: pair.two.partition("orders").is_leader)
+    assert pair.two.log_end("orders") == 1
+
+
+async def test_elected_damaged_replica_stays_offline_if_its_disk_fails(pair):
+    await elect_damaged_replica_on_a_disk_that_fails_with(pair, errno.EIO)
+
+    (reason,) = pair.two.replicas.offline.values()
+    assert "opening orders-0" in str(reason)

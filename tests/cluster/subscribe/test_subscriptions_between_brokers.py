@@ -277,3 +277,30 @@ def test_a_queue_does_not_deliver_records_whose_locks_ended_with_their_leader(cl
     cluster.wait(50)
 
     assert next_offset() == 0
+
+
+def test_a_group_whose_offset_was_deleted_continues_at_the_earliest_record(cluster):
+    publish(cluster, b"read", [0])
+    first = Subscriber(cluster, 1, GROUP)
+    cluster.until(lambda: first.records, 2_000)
+    do(cluster, 1, lambda _: first.subscription.finish())
+    for value in (b"deleted", b"kept"):
+        publish(cluster, value, [0])
+    partition = TopicPartition("web", 0)
+    leader = cluster.image.partition(partition).leader
+    do(cluster, leader, lambda each: each.offsets.delete_records([(partition, 2)]))
+
+    second = Subscriber(cluster, 1, GROUP)
+    cluster.wait(1_000)
+
+    assert (second.records, second.errors) == ([(0, b"kept")], [])
+
+
+def test_a_subscription_without_a_group_can_be_finished(cluster):
+    subscriber = Subscriber(cluster, 1, ALL, acknowledges=False)
+
+    assert do(cluster, 1, lambda _: subscriber.subscription.finish()) is None
+    publish(cluster, b"late")
+    cluster.wait(500)
+
+    assert subscriber.records == []

@@ -6,6 +6,7 @@ import pytest
 
 from ottla.config.settings import SETTINGS
 from ottla.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS
+from ottla.kafka.admin.describe_configs import DESCRIBED_RESOURCES_MAX
 from ottla.wire.messages import alter_configs, incremental_alter_configs
 from ottla.wire.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
 from ottla.wire.messages.describe_configs import (
@@ -373,3 +374,17 @@ async def test_first_version_asks_for_client_metrics_of_which_there_are_none(
     )
 
     assert (response.error_code, response.config_resources) == (0, [])
+
+
+@pytest.mark.slow
+async def test_resources_beyond_the_limit_of_a_request_are_rejected(kafka_server):
+    resources = [
+        DescribeConfigsResource(resource_type=TOPIC, resource_name=f"missing-{number}")
+        for number in range(DESCRIBED_RESOURCES_MAX + 1)
+    ]
+
+    response = await kafka_server.ask(
+        DescribeConfigsRequest(resources=resources), DescribeConfigsResponse
+    )
+
+    assert [each.error_code for each in response.results[-2:]] == [UNKNOWN, INVALID_REQUEST]

@@ -20,7 +20,7 @@ from ottla.wire.messages.fetch import (
     ReplicaState,
 )
 from tests.cluster.replication.following import THIRD, Leading
-from tests.cluster.world import ME, OTHER, batch, until
+from tests.cluster.world import DIRECTORY, ME, OTHER, BusyReaders, batch, until
 from tests.kafka.data.server import DataServer, begun, context, in_rack
 
 NONE, OUT_OF_RANGE, UNKNOWN_TOPIC, NOT_LEADER, INVALID_REQUEST = 0, 1, 3, 6, 42
@@ -450,3 +450,16 @@ async def test_a_follower_serves_readers_from_version_11_on(
     await kafka_server.follow()
 
     assert (await kafka_server.fetched(version=version)).error_code == code
+
+
+async def test_fetch_by_id_of_a_topic_that_is_deleted_during_the_read_fails(kafka_server):
+    await filled(kafka_server)
+    kafka_server.world.make_cold(DIRECTORY / "web-0" / f"{0:020}.log")
+    busy = BusyReaders(kafka_server.world.readers)
+    waiting = asyncio.ensure_future(kafka_server.fetched())
+    await begun(waiting)
+
+    await kafka_server.world.delete_topic("web")
+    busy.end()
+
+    assert (await waiting).error_code == UNKNOWN_TOPIC_ID

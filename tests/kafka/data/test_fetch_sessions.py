@@ -352,3 +352,18 @@ async def test_a_forgotten_partition_is_read_no_more(kafka_server: DataServer) -
     )
 
     assert response.responses == []
+
+
+@pytest.mark.parametrize("version", [12, 13], ids=["by name", "by id"])
+async def test_topic_that_a_session_has_forgotten_can_be_added_again(kafka_server, version):
+    await kafka_server.world.create_topic("logs")
+    await kafka_server.produced(name="logs")
+    web, logs = ((name, FetchPartition(partition_max_bytes=1_000)) for name in ("web", "logs"))
+    session_id = (await kafka_server.fetch(web, logs, session_epoch=0, version=version)).session_id
+    session = {"session_id": session_id, "version": version}
+
+    without = await kafka_server.fetch(forgotten=[("logs", 0)], session_epoch=1, **session)
+    again = await kafka_server.fetch(logs, session_epoch=2, **session)
+
+    assert (without.error_code, without.responses) == (0, [])
+    assert [bool(part.records) for each in again.responses for part in each.partitions] == [True]

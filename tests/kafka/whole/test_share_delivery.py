@@ -373,3 +373,19 @@ async def test_a_stream_with_an_invalid_first_message_fails(broker, first):
     with pytest.raises(grpc.aio.AioRpcError) as raised:
         await call.read()
     assert raised.value.code() is grpc.StatusCode.INVALID_ARGUMENT
+
+
+async def test_forgotten_partition_delivers_nothing_until_it_is_added_again(broker):
+    queue = await Queue(broker).create(b"a")
+    member = await queue.member()
+    await member.fetch()
+    await member.acknowledge((0, 0, [ACCEPT]))
+    await queue.send(batch(b"b"))
+    forgotten = share_fetch.ForgottenTopic(topic_id=queue.topic_id, partitions=[0])
+
+    response = await member._ask(
+        share_fetch.ShareFetchRequest, 2, forgotten_topics_data=[forgotten], max_records=500
+    )
+
+    assert (response.error_code, response.responses) == (0, [])
+    assert acquired(await member.fetch()) == [(1, 1, 1)]

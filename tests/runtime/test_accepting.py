@@ -1,0 +1,62 @@
+"""A port closes connections beyond its limit, and survives a lack of descriptors."""
+
+import asyncio
+import resource
+import socket
+from contextlib import contextmanager
+
+import pytest
+
+from ottla.runtime.accepting import Acceptor
+from tests.client.waiting import until
+from tests.events import events  # noqa: F401
+
+
+async def greet(connection):
+    connection.send(b"hello")
+    await asyncio.Event().wait()
+
+
+@pytest.fixture
+async def port():
+    acceptor = Acceptor(greet, connections_max=1)
+    yield await acceptor.start("127.0.0.1", 0)
+    await acceptor.stop()
+
+
+@contextmanager
+def without_descriptors():
+    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (0, limits[1]))
+    try:
+        yield
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+
+
+def connect(port):
+    """Return a connection that the server has not accepted yet."""
+    client = socket.create_connection(("127.0.0.1", port))
+    client.settimeout(0)
+    return client
+
+
+async def received(client):
+    async with asyncio.timeout(10):
+        return await asyncio.get_running_loop().sock_recv(client, 100)
+
+
+async def test_connection_beyond_the_limit_is_closed_and_logged(port, events):  # noqa: F811
+    with connect(port) as first, connect(port) as second:
+        assert (await received(first), await received(second)) == (b"hello", b"")
+
+    (event,) = events("network.connection_not_accepted")
+    assert "limit of 1 open connections" in event["reason"]
+
+
+async def test_connection_is_accepted_when_descriptors_are_available_again(port, events):  # noqa: F811
+    with connect(port) as client:
+        with without_descriptors():
+            await until(lambda: events("network.connection_not_accepted"))
+
+        assert await received(client) == b"hello"
