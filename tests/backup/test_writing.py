@@ -102,3 +102,13 @@ def test_repetition_reports_its_interval_and_starts_each_series_of_failures_afre
     assert repeated.starts_s == [0, 1, 3, 63, 64]
     assert (repeated.metric("interval_seconds"), repeated.metric("is_pruning_failing")) == (60, 0)
     assert Repeated([down] * 9).run(5).metric("last_success_timestamp_seconds") == 0
+
+
+def test_attempt_that_ends_before_its_manifest_leaves_no_files_in_a_bucket():
+    bucket = Bucket()
+    with closing(bucket.attempt()) as attempt:
+        attempt.begin("shop")
+        name = f"data/{written(attempt).name}"
+        assert name in bucket.objects
+
+    assert name not in bucket.objects

@@ -80,7 +80,7 @@ PACKAGES = {
     ),
     "backup": Package(
         ["ottla/backup/*.py", "ottla/cluster/services/backups.py"],
-        ["tests/backup/test_*.py"],
+        ["tests/backup/test_*.py", "tests/cluster/archive/test_reading.py"],
         with_slow_tests=True,
     ),
     "archive": Package(

@@ -254,3 +254,15 @@ def test_removed_journal_stays_removed_after_a_power_failure():
         disk.crash()
 
         assert found(disk) == ([], None)
+
+
+def test_journal_wants_no_file_once_a_release_has_freed_one():
+    journal = journal_on(new_disk(), (SIZE,) * 3)
+    for _ in range(2):
+        assert journal.grow()
+        assert journal.write(bytes(LARGEST))
+    assert journal.wants_file
+
+    journal.release(1)
+
+    assert not journal.wants_file

@@ -1,7 +1,7 @@
 """Rarer classes and unions arrive, or are rejected with a reason."""
 
 import math
-from dataclasses import make_dataclass
+from dataclasses import dataclass, make_dataclass
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from typing import Annotated, Any, Literal, TypeVar
@@ -152,3 +152,40 @@ def test_equal_protobuf_keys_have_equal_bytes(holder):
     numbers = range(40)
 
     assert len({write(holder(x=dict.fromkeys(each, 1))) for each in (numbers, numbers[::-1])}) == 1
+
+
+def test_null_is_rejected_for_a_type_without_it():
+    with rejects("`null`"):
+        read(["null", "long"], None, int)
+
+
+def test_optional_value_is_converted():
+    assert_same(read(["null", "long"], 1, float | None), 1.0)
+
+
+@pytest.mark.parametrize(
+    ("schema", "value", "kind"), [(logical("string", "uuid"), ID, int), ("long", 1, UUID)]
+)
+def test_uuid_is_no_number(schema, value, kind):
+    with rejects("Expected `"):
+        read(schema, value, kind)
+
+
+def test_uuid_is_read_as_text_by_a_reader_that_ignores_its_logical_type():
+    assert_same(read(logical("string", "uuid"), ID, str), str(ID))
+
+
+class Tree(pydantic.BaseModel):
+    at: Any = None
+    below: list["Tree"] = []
+
+
+@dataclass
+class Chain:
+    link: A | Tree | None = None
+    following: "Chain | None" = None
+
+
+@pytest.mark.parametrize("value", [Tree(below=[Tree(at=1)]), Chain(following=Chain(A(2)))])
+def test_class_that_contains_itself_is_read_from_json(value):
+    assert json_reader(type(value))(write_json(value)) == value

@@ -1,5 +1,6 @@
 """A leader uploads committed, closed segments, expires them, and retries without losing any."""
 
+import asyncio
 from contextlib import aclosing
 from types import SimpleNamespace
 
@@ -9,6 +10,7 @@ from ottla.cluster.archive.archiver import CHANGES_AT_ONCE, Archiver, ArchiveSiz
 from ottla.cluster.archive.cutting import upload
 from ottla.cluster.archive.worker import JobEnded, ended_by
 from ottla.cluster.partitions.maintenance import RETENTION_AFTER_UPLOAD_MS, Intervals, Maintenance
+from ottla.cluster.partitions.truncation import LogTruncator
 from ottla.controller.requests import AdvanceArchiveStart
 from ottla.model.errors import InvalidRequestError, OttlaError, UnknownTopicIdError
 from ottla.model.ids import TopicPartition
@@ -18,7 +20,7 @@ from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.storage.chunks import manifest
 from tests.cluster.archive.keeping import Keeping
 from tests.cluster.delivery.sharing import settle
-from tests.cluster.world import ME, OTHER, START_MS, World, batch, broker
+from tests.cluster.world import ME, OTHER, START_MS, NoPartitionFetcher, World, batch, broker
 
 WEB = TopicPartition("web", 0)
 CHECK_MS = 100
@@ -480,3 +482,23 @@ async def test_controller_rejects_what_it_cannot_place_and_records_no_change_twi
     await world.publish(brokers={ME: broker(ME, fenced=True)})
     with pytest.raises(InvalidRequestError, match="no broker is serving"):
         await world.claims.renew()
+
+
+async def test_leader_with_another_history_than_the_archive_keeps_its_later_records_aside(
+    world, events, monkeypatch
+):
+    await world.archive(2)
+    await world.write()
+    truncator = LogTruncator(
+        logs=world.logs, flusher=world.flusher, clock=world.clock, log_thread=world.log_thread
+    )
+    monkeypatch.setattr(NoPartitionFetcher, "truncate", truncator.truncate)
+    truncating = asyncio.create_task(truncator.run())
+    end_offset, archive = world.log_end(), world.image.partition(WEB).archive
+    other = replace(archive, epochs=tuple(each._replace(epoch=1) for each in archive.epochs))
+
+    await world.change_partition("web", 0, archive=other, leader_epoch=2, unclean_epoch=2)
+    truncating.cancel()
+
+    (kept,) = events("replica.records_kept")
+    assert (kept["first_offset"], kept["end_offset"], world.log_end()) == (2, end_offset, 2)

@@ -146,3 +146,15 @@ async def test_waiting_members_share_new_and_returned_records_rounded_up(sharing
     holder.begin(0, 5, RETURN)
 
     assert [await each for each in waiting] == [[(0, 3, 1)], [(3, 5, 1)]]
+
+
+async def test_description_fails_with_the_error_of_its_search_for_offsets(sharing, monkeypatch):
+    await holding(sharing)
+    error = NotLeaderOrFollowerError()
+
+    async def list_offsets(*_):
+        return [error]
+
+    monkeypatch.setattr(type(sharing.offsets), "list_offsets", list_offsets)
+
+    assert await sharing.described() is error

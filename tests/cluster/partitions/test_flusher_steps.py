@@ -370,6 +370,23 @@ async def test_failed_release_stops_the_journal_until_the_next_and_fails_logs_on
     assert (idle.told, states) == (told, [True, False])
 
 
+@in_virtual_time
+async def test_failed_entry_stops_the_journal_until_the_next_release():
+    site = Site()
+    hosted, states = await site.journaled(), []
+    site.disk.fail("overwrite", errno.ENOSPC)
+    hosted.write()
+    await let_pass(1)
+
+    for _ in range(2):
+        hosted.write()
+        await let_pass(1)
+        states.append(hosted.is_synced)
+        await site.flusher.checkpoint()
+
+    assert states == [True, False]
+
+
 # --- The end ---
 
 
