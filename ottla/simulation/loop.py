@@ -73,8 +73,7 @@ class SimulatedLoop(asyncio.BaseEventLoop):
 
     def turn(self, action: Callable[[], None]) -> None:
         """Do ``action``, and everything that can be done now because of it."""
-        outer = asyncio._get_running_loop()  # noqa: SLF001 -- made for those who implement loops
-        asyncio._set_running_loop(self)  # noqa: SLF001
+        outer = self._enter()
         self._turns += 1
         try:
             action()
@@ -82,7 +81,19 @@ class SimulatedLoop(asyncio.BaseEventLoop):
                 self._run_ready()
         finally:
             self._turns -= 1
-            asyncio._set_running_loop(outer)  # noqa: SLF001
+            _resume(*outer)
+
+    def _enter(self) -> tuple[asyncio.AbstractEventLoop | None, asyncio.Task[Any] | None]:
+        """Become the running loop; return the loop and the task that this interrupts.
+
+        From Python 3.14 a thread has one current task, not one per loop.
+        """
+        outer = asyncio._get_running_loop()  # noqa: SLF001 -- made for those who implement loops
+        task = None if outer is None or outer is self else asyncio.current_task(outer)
+        if outer is not None and task is not None:
+            asyncio._leave_task(outer, task)  # noqa: SLF001
+        asyncio._set_running_loop(self)  # noqa: SLF001
+        return outer, task
 
     def _run_ready(self) -> None:
         ready = self._ready
@@ -99,8 +110,7 @@ class SimulatedLoop(asyncio.BaseEventLoop):
         if self._closed:
             return
         self._closed = True
-        outer = asyncio._get_running_loop()  # noqa: SLF001
-        asyncio._set_running_loop(self)  # noqa: SLF001
+        outer = self._enter()
         self._ready.clear()
         try:
             for _ in range(CANCELLATIONS_MAX if self._tasks else 0):
@@ -115,7 +125,7 @@ class SimulatedLoop(asyncio.BaseEventLoop):
                 with suppress(BaseException):
                     task.get_coro().close()
             self._tasks.clear()
-            asyncio._set_running_loop(outer)  # noqa: SLF001
+            _resume(*outer)
 
     def is_closed(self) -> bool:
         return self._closed
@@ -214,6 +224,12 @@ class SimulatedLoop(asyncio.BaseEventLoop):
         """Report an exception that no task retrieved, unless the process has ended."""
         if not self._closed:
             _LOGGER.error("%s", context.get("message"), exc_info=context.get("exception"))
+
+
+def _resume(loop: asyncio.AbstractEventLoop | None, task: asyncio.Task[Any] | None) -> None:
+    asyncio._set_running_loop(loop)  # noqa: SLF001
+    if loop is not None and task is not None:
+        asyncio._enter_task(loop, task)  # noqa: SLF001
 
 
 def _nothing() -> None:
