@@ -1,15 +1,14 @@
 """A port closes connections beyond its limit, and survives a lack of descriptors."""
 
 import asyncio
-import resource
 import socket
-from contextlib import contextmanager
 
 import pytest
 
 from ottla.runtime.accepting import Acceptor
 from tests.client.waiting import until
 from tests.events import events  # noqa: F401
+from tests.runtime.descriptors import without_descriptors
 
 
 async def greet(connection):
@@ -22,16 +21,6 @@ async def port():
     acceptor = Acceptor(greet, connections_max=1)
     yield await acceptor.start("127.0.0.1", 0)
     await acceptor.stop()
-
-
-@contextmanager
-def without_descriptors():
-    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (0, limits[1]))
-    try:
-        yield
-    finally:
-        resource.setrlimit(resource.RLIMIT_NOFILE, limits)
 
 
 def connect(port):

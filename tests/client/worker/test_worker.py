@@ -4,6 +4,7 @@ import asyncio
 import logging
 import signal
 import threading
+from contextlib import suppress
 
 import pytest
 
@@ -12,6 +13,7 @@ from ottla.client.clock import loop_time_ms
 from ottla.client.settings import WorkerSettings
 from ottla.client.worker.consumer import BUSY_LINGER_MS, ShareConsumer
 from ottla.client.worker.delivery import ACCEPTED
+from ottla.client.worker.time_limit import ABANDONED_JOBS_MAX
 from ottla.model.errors import TopicAuthorizationError, UnknownTopicOrPartitionError
 from ottla.v1.share_groups_pb2 import Acknowledgement
 from tests.client.served import ServedCluster
@@ -307,3 +309,22 @@ def test_blocking_run_returns_when_a_job_stops_the_worker(in_main_thread):
 def test_blocking_worker_rejects_a_coroutine_function():
     with pytest.raises(TypeError, match="async def"):
         blocking.Worker("web", Gate())
+
+
+@pytest.mark.slow
+async def test_worker_stops_with_an_error_when_too_many_jobs_ignore_their_time_limit(cluster):
+    released = asyncio.Event()
+
+    async def ignore(_):
+        while not released.is_set():
+            with suppress(asyncio.CancelledError):
+                await released.wait()
+
+    await send(cluster, [b"1"] * (2 * ABANDONED_JOBS_MAX + 1))
+    stuck = worker(cluster, ignore, time_limit_ms=10, slots=ABANDONED_JOBS_MAX)
+
+    try:
+        with pytest.raises(ClientClosedError, match="cannot be stopped"):
+            await asyncio.wait_for(stuck.run(), 60)
+    finally:
+        released.set()

@@ -3,11 +3,12 @@
 import pytest
 
 from ottla.cluster.api.services import PartitionToAppend
-from ottla.model.errors import OutOfOrderSequenceError
+from ottla.model.errors import MessageTooLargeError, OutOfOrderSequenceError
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import SCHEDULED_RECORDS
-from ottla.record.batch import split_batches
+from ottla.record.batch import HEADER_BYTES, split_batches, with_header
 from ottla.record.builder import BatchBuilder
+from ottla.record.compression import Codec
 from ottla.record.records import iterate_records
 from ottla.simulation.checker import read_whole_log
 from tests.simulation.small_cluster import running_cluster
@@ -119,3 +120,17 @@ def test_an_unavailable_target_delays_no_other_and_gets_its_records_later(cluste
     other.start()
     cluster.wait(5_000)
     assert sorted(delivered(cluster, unavailable)) == sorted(values)
+
+
+def test_batch_that_cannot_be_decompressed_within_the_limit_is_rejected(cluster):
+    builder = BatchBuilder(Codec.GZIP)
+    builder.append(key=None, value=bytes(1_000), timestamp_ms=1)
+    (whole,) = split_batches(builder.build())
+
+    results = cluster.produce(
+        LOG, bytes(with_header(whole.header, whole.view[HEADER_BYTES:-12]).view)
+    )
+    cluster.until(lambda: results, 5_000)
+
+    assert isinstance(results[0], MessageTooLargeError)
+    assert leader_of(cluster).process.partition(LOG).log.log_end_offset == 0

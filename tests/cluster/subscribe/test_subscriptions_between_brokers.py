@@ -11,6 +11,7 @@ from ottla.controller.requests import CreatePartitions, NewPartitions
 from ottla.model import errors
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
+from ottla.record.batch import split_batches, with_header
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec
 from tests.simulation.small_cluster import running_cluster
@@ -304,3 +305,46 @@ def test_a_subscription_without_a_group_can_be_finished(cluster):
     cluster.wait(500)
 
     assert subscriber.records == []
+
+
+def publish_undecodable(cluster):
+    """Partition 0 gets a batch whose checksum is right, but whose records are not gzip."""
+    builder = BatchBuilder(Codec.GZIP)
+    builder.append(key=None, value=bytes(1_000), timestamp_ms=1)
+    (whole,) = split_batches(builder.build())
+    process = cluster.machines[cluster.image.partition(TopicPartition("web", 0)).leader].process
+    broken = [with_header(whole.header, b"not gzip")]
+    process.run("test", lambda: process.partition(TopicPartition("web", 0)).append(broken, acks=-1))
+    cluster.wait(200)
+
+
+def test_an_undecodable_batch_ends_a_subscription_after_the_records_before_it(cluster):
+    publish(cluster, b"before", [0])
+    publish_undecodable(cluster)
+
+    subscriber = Subscriber(cluster, 1, ALL, acknowledges=False)
+    cluster.until(lambda: subscriber.errors, 5_000)
+
+    assert subscriber.records == [(0, b"before")]
+    assert "web-0 cannot be delivered from offset 1" in str(subscriber.errors[0])
+
+
+def test_a_queue_delivers_the_records_around_an_undecodable_batch(cluster):
+    publish(cluster, b"before", [0])
+    publish_undecodable(cluster)
+    publish(cluster, b"after", [0])
+
+    subscriber = Subscriber(cluster, 1, QUEUE)
+    cluster.wait(20_000)
+
+    assert (subscriber.records, subscriber.errors) == ([(0, b"before"), (0, b"after")], [])
+
+
+def test_a_queue_delivers_the_records_after_an_undecodable_first_batch(cluster):
+    publish_undecodable(cluster)
+    publish(cluster, b"after", [0])
+
+    subscriber = Subscriber(cluster, 1, QUEUE)
+    cluster.wait(20_000)
+
+    assert (subscriber.records, subscriber.errors) == ([(0, b"after")], [])

@@ -36,6 +36,7 @@ from tests.kafka.network.servers import (
     Server,
     plain_listener,
 )
+from tests.runtime.descriptors import without_descriptors
 
 
 async def refused(address: Address) -> bool:
@@ -462,3 +463,19 @@ async def test_loopback_address_is_logged_after_the_client_has_left(
         await until(lambda: kafka_server.counted.connections == {"PLAINTEXT": 0})
 
     assert "kafka.unreachable_address" in caplog.text
+
+
+@pytest.mark.slow
+async def test_connection_is_served_when_descriptors_are_available_again(make, caplog):
+    server = await make()
+    waiting = socket.create_connection(
+        ("127.0.0.1", server.kafka_server.addresses["PLAINTEXT"].port)
+    )
+    with without_descriptors():
+        await until(lambda: "kafka.accepting_failed" in caplog.messages)
+    client = Client(*await asyncio.open_connection(sock=waiting))
+    server.clients.append(client)
+
+    client.beat(7)
+
+    assert await client.beaten() == 7
