@@ -14,6 +14,7 @@ This module uses the standard library only and runs on any Python from 3.11 on::
 
 from __future__ import annotations
 
+import fcntl
 import hashlib
 import json
 import os
@@ -503,12 +504,18 @@ def ensure(name: str) -> Path:
     component = COMPONENTS[name]
     for needed in component.needs:
         ensure(needed)
-    if component.is_installed():
-        return component.directory
+    component.directory.parent.mkdir(parents=True, exist_ok=True)
+    with component.directory.with_name(f".{name}.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # tests in several processes may need it at once
+        if not component.is_installed():
+            _install(name, component)
+    return component.directory
+
+
+def _install(name: str, component: Component) -> None:
     say(f"{name} {component.version}: installing into {component.directory}")
     started_s = time.monotonic()
     shutil.rmtree(component.directory, ignore_errors=True)
-    component.directory.parent.mkdir(parents=True, exist_ok=True)
     try:
         component.recipe(component.directory)
     except BaseException:
@@ -516,7 +523,6 @@ def ensure(name: str) -> Path:
         raise
     (component.directory / ".stamp").write_text(component.stamp())
     say(f"{name} {component.version}: ready after {time.monotonic() - started_s:.0f} s")
-    return component.directory
 
 
 def main(arguments: Sequence[str]) -> int:
