@@ -20,10 +20,14 @@ SETTINGS = {
 }
 
 
-def cluster_of(job: Job, **options) -> ClusterProcesses:
+def cluster_of(job: Job, settings=(), **options) -> ClusterProcesses:
     ports = {number: {"http.listen": f"127.0.0.1:{port}"} for number, port in enumerate(job.ports)}
     return ClusterProcesses(
-        size=len(ports), settings=SETTINGS, settings_of=ports, launcher=launch, **options
+        size=len(ports),
+        settings=SETTINGS | dict(settings),
+        settings_of=ports,
+        launcher=launch,
+        **options,
     )
 
 

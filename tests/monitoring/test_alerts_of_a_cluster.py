@@ -1,5 +1,6 @@
 """Alerts about replicas and the quorum are silent until brokers are hurt, and then fire."""
 
+import shutil
 import time
 from contextlib import suppress
 
@@ -9,6 +10,7 @@ import pytest
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Producer
 from ottla.model.errors import ElectionNotNeededError
+from ottla.record.batch import split_batches
 from tests.integration.test_restored_copies import (
     WEB,
     cut_last_batches,
@@ -103,9 +105,12 @@ class TestTwoReplicas:
 
     def test_leader_that_lost_records_makes_its_follower_keep_them(self, job, cluster):
         produce(cluster, 10)
+        segment = cluster.directory_of(3) / "web-0" / f"{0:020d}.log"
+        wait_until(lambda: len(split_batches(segment.read_bytes())) >= 10)
         with job.causing("OttlaRecordsKept"):
             cluster.kill()
-            cut_last_batches(cluster.directory_of(3) / "web-0" / f"{0:020d}.log", 5)
+            cut_last_batches(segment, 5)
+            shutil.rmtree(cluster.directory_of(3) / "journal")  # or it would bring them back
             for broker in cluster.brokers[1:]:
                 broker.launch()
             for broker in cluster.brokers[1:]:

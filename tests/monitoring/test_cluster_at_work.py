@@ -9,6 +9,7 @@ import confluent_kafka
 import pytest
 
 from ottla.cli.tools.certs_create import make_certificates
+from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Producer, Worker
 from ottla.model.errors import GroupIdNotFoundError
 from tests.monitoring.brokers import cluster_of, fall_behind
@@ -32,7 +33,8 @@ def job(jobs):
 def cluster(job, tmp_path_factory):
     certificates = tmp_path_factory.mktemp("certificates")
     make_certificates(certificates, brokers=4, hosts=(), clients=("client",), days=365)
-    with cluster_of(job, certificates=certificates) as started:
+    settings = {"archive.location": str(tmp_path_factory.mktemp("archive"))}
+    with cluster_of(job, settings, certificates=certificates) as started:
         yield started
 
 
@@ -55,6 +57,9 @@ def clients(cluster, job):
         closing(confluent_kafka.Consumer({**kafka, "group.id": "joining"})) as member,
         Worker("jobs", lambda _: None, bootstrap_servers=cluster.bootstrap, **tls) as worker,
     ):
+        archived = {"remote.storage.enable": "true", "local.retention.ms": "100"}
+        admin.create_topics([NewTopic("archived", 1, configs=archived)])
+        producer.send_and_wait("archived", b"x")
         producer.send_and_wait("web", b"x")
         member.subscribe(["web"])
         transactional.init_transactions(30)
