@@ -63,8 +63,6 @@ class _Lane(Struct, eq=False):
     parked: DueQueue = field(default_factory=DueQueue)
     in_flight: dict[Delivery, None] = field(default_factory=dict)
     retry_at_ms: int = 0
-    batch_bytes_max: int = BATCH_BYTES_MAX
-    """Lowered when a batch is rejected: the leader's own settings may be stricter."""
 
     @property
     def is_full(self) -> bool:
@@ -81,6 +79,9 @@ class _Topic(Struct, eq=False):
     name: bytes
     waiting: DueQueue = field(default_factory=DueQueue)
     lanes: dict[int, _Lane] = field(default_factory=dict)
+    batch_bytes_max: int = BATCH_BYTES_MAX
+    """Lowered when a batch is rejected, until all lanes are idle: a leader's own settings may be
+    stricter. It is not per lane, because records without a key are retried in another one."""
     pending: int = 0
     queued: int = 0
     """Entries in its queues, including stale ones."""
@@ -226,6 +227,8 @@ class Timetable:
                     for number, lane in topic.lanes.items()
                     if lane.in_flight or lane.parked.first() or now_ms < lane.retry_at_ms
                 }
+                if not topic.lanes:
+                    topic.batch_bytes_max = BATCH_BYTES_MAX
         ready = [
             (topic, queue)
             for topic, queue, first, retry_at_ms in self._queues()
@@ -316,7 +319,8 @@ class Timetable:
             if added is not None:
                 delivery.records.append(due)
                 return None
-        builder = BatchBuilder(size_bytes_max=min(target.batch_bytes_max, lane.batch_bytes_max))
+        size_bytes_max = min(target.batch_bytes_max, due.topic.batch_bytes_max)
+        builder = BatchBuilder(size_bytes_max=size_bytes_max)
         builder.append(key=key, value=value, headers=headers, timestamp_ms=round_.wall_ms)
         name = TopicPartition(target.name, number)
         delivery = round_.filling[number] = Delivery(name, target.topic_id, builder, lane, [due])
@@ -337,7 +341,8 @@ class Timetable:
         if error.retriable:
             lane.retry_at_ms = now_ms + RETRY_MS
         elif len(delivery.records) > 1:
-            lane.batch_bytes_max = delivery.builder.size_bytes // 2
+            topic = delivery.records[0].topic
+            topic.batch_bytes_max = min(topic.batch_bytes_max, delivery.builder.size_bytes // 2)
         for due in delivery.records:
             if error.retriable or len(delivery.records) > 1:
                 self._push(due.topic, lane.parked, due.entry)

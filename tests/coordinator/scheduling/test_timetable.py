@@ -188,6 +188,25 @@ def test_a_batch_that_the_leader_rejects_is_split_and_retried_at_once():
     assert [values([each]) for each in leader.deliveries(1)] == [[b"a"], [b"b"], [b"c"]]
 
 
+def test_a_rejected_batch_without_keys_is_split_although_it_goes_to_another_partition():
+    leader = Leader()
+    for name in (b"a", b"b", b"c"):
+        leader.schedule(name, 1)
+    (delivery,) = leader.deliveries(1)
+    leader.fail(delivery, 1, MessageTooLargeError)
+    assert [values([each]) for each in leader.deliveries(1)] == [[b"a"], [b"b"], [b"c"]]
+
+
+def test_batches_are_large_again_after_the_split_ones_were_delivered():
+    leader = Leader()
+    for name, due_ms in ((b"a", 1), (b"b", 1), (b"c", 2), (b"d", 2)):
+        leader.schedule(name, due_ms, partition=0)
+    leader.fail(*leader.deliveries(1), 1, MessageTooLargeError)
+    for delivery in leader.deliveries(1):
+        leader.timetable.delivered(delivery)
+    assert [values([each]) for each in leader.deliveries(2)] == [[b"c", b"d"]]
+
+
 def test_a_rejected_record_is_postponed_without_delaying_the_next():
     leader = Leader()
     leader.schedule(b"large", 1, value=bytes(2_000), partition=0)
