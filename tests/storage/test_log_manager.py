@@ -140,6 +140,25 @@ def test_high_watermark_is_known_after_a_restart(disk: SimulatedDisk) -> None:
     assert started(disk).known_high_watermark(WEB) == 17
 
 
+def test_high_watermark_of_truncated_records_is_not_known_after_a_crash(disk):
+    manager = started(disk)
+    append(manager.create(WEB, TOPIC, CONFIG, wall_ms=WALL_MS), 30)
+    manager.checkpoint({WEB: Offset(17)})
+    manager.before_truncation(WEB, Offset(5))
+    manager.abandon()
+
+    assert started(disk).known_high_watermark(WEB) == 5
+
+
+def test_checkpoint_has_no_high_watermark_beyond_the_end_of_the_log(disk):
+    manager = started(disk)
+    append(manager.create(WEB, TOPIC, CONFIG, wall_ms=WALL_MS), 5)
+    manager.checkpoint({WEB: Offset(17)})
+    manager.abandon()
+
+    assert started(disk).known_high_watermark(WEB) == 5
+
+
 def test_unknown_high_watermark_is_kept_as_it_was(disk: SimulatedDisk) -> None:
     manager = started(disk)
     append(manager.create(WEB, TOPIC, CONFIG, wall_ms=WALL_MS), 30)

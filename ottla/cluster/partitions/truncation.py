@@ -113,6 +113,7 @@ class LogTruncator:
                         "these records, which may have been acknowledged"
                     ),
                 )
+            self._logs.before_truncation(planned.log.topic_partition, planned.offset)
             if planned.restarts:
                 removed = planned.log.start_at(
                     planned.offset, now_ms=now_ms, producers=planned.producers

@@ -133,6 +133,11 @@ class OffsetCheckpoint:
             del rest[topic_partition]
             self.write(rest)
 
+    def lower(self, topic_partition: TopicPartition, offset: Offset) -> None:
+        """Reduce a partition's offset, durably, if it is higher; raises as :meth:`write`."""
+        if self._offsets.get(topic_partition, 0) > offset:
+            self.write({**self._offsets, topic_partition: offset})
+
 
 def decode_offsets(content: bytes) -> dict[TopicPartition, Offset]:
     """Read a file of offsets; :exc:`ValueError` with the reason, if it is damaged."""
@@ -444,6 +449,12 @@ class DirectoryCheckpoints:
         self.forget(topic_partition)
         for file in self._files:
             file.forget(topic_partition)
+
+    def lower_high_watermark(self, topic_partition: TopicPartition, offset: Offset) -> None:
+        """Reduce a high watermark, durably, if it is higher; raises :exc:`OSError`."""
+        self._files[-1].lower(topic_partition, offset)
+        if (found := self.found(topic_partition)).high_watermark > offset:
+            self._found[topic_partition] = found._replace(high_watermark=offset)
 
     def write(
         self, present: Mapping[TopicPartition, PartitionOffsets], *, kept: Iterable[TopicPartition]
