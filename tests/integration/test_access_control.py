@@ -25,7 +25,7 @@ from ottla.client.blocking import Producer as GrpcProducer
 from ottla.model.errors import AuthenticationError, TopicAuthorizationError
 from ottla.testing.broker_process import BrokerProcess, free_port
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(120)]
 
 WAIT_S = 30.0
 PLAIN, SCRAM_256, SCRAM_512 = "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"

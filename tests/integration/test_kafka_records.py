@@ -41,7 +41,7 @@ with warnings.catch_warnings():
     warnings.simplefilter("ignore")  # of the way it reads its own files
     import kafka
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(60)]
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(60)]
 
 NONE, OFFSET_OUT_OF_RANGE, SESSION_NOT_FOUND = 0, 1, 70
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")

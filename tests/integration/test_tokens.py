@@ -13,7 +13,7 @@ from ottla.testing.broker_process import BrokerProcess, free_port
 from ottla.v1.access_pb2 import ListUsersRequest, ListUsersResponse
 from tests.integration.token_provider import AUDIENCE, ISSUER, Provider
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(120)]
 
 
 @pytest.fixture(scope="module")

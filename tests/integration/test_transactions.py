@@ -13,7 +13,7 @@ from ottla.client.blocking import Admin as BlockingAdmin
 from ottla.client.blocking import Producer as BlockingProducer
 from ottla.testing.broker_process import BrokerProcess
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(180)]
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(180)]
 
 WAIT_S = 30.0
 

@@ -98,6 +98,7 @@ def text_of_rows(rows):
 
 
 @pytest.mark.parametrize("case", [avro_case, protobuf_case])
+@pytest.mark.slow
 def test_columns_equal_what_the_consumer_decodes_of_generated_schemas(topics, case):
     for seed in range(10):
         kind, (text, _), bodies = case(random.Random(seed))
@@ -113,6 +114,7 @@ def test_columns_equal_what_the_consumer_decodes_of_generated_schemas(topics, ca
 
 
 @pytest.mark.parametrize("case", [avro_case, protobuf_case])
+@pytest.mark.slow
 def test_native_decoders_equal_the_codecs_on_generated_versions(case):
     native = 0
     for seed in range(120):

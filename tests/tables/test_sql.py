@@ -106,6 +106,7 @@ def condition(chance, depth=0):
 @pytest.mark.parametrize(
     "seed", [0, 1, *(pytest.param(n, marks=pytest.mark.slow) for n in range(2, 14))]
 )
+@pytest.mark.slow
 def test_generated_queries_give_the_rows_of_a_copy_of_what_the_consumer_reads(topics, seed):
     chance, is_latest = random.Random(seed), bool(seed % 2)
     topic = fill(topics, chance, EAGERLY_COMPACTED if is_latest else {})
