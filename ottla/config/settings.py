@@ -121,10 +121,10 @@ _OWN_ROWS: Final = (
         section=Section.NODE,
         kind=Flag(),
         default="false",
-        documentation="Lets voters whose data directories were copied or restored, or that "
-        "have never received metadata, vote immediately. Use it only when so many voters are "
-        "permanently lost that the rest cannot elect a controller: metadata changes that only the "
-        "lost voters had are lost, too. Remove the setting afterwards.",
+        documentation="Lets voters whose data directories were copied or restored vote "
+        "immediately. Use it only when so many voters are permanently lost that the rest cannot "
+        "elect a controller: metadata changes that only the lost voters had are lost, too. Remove "
+        "the setting afterwards.",
     ),
     BrokerSetting(
         key="listen.host",
