@@ -1,7 +1,7 @@
 """Records in the metadata log how far ``DeleteRecords`` has deleted.
 
 The replicas store their log start offsets themselves, but may lose them or return with old files.
-Whoever leads then deletes the records again, up to the partition's ``deleted_before``. An election
+Each leader then deletes the records again, up to the partition's ``deleted_before``. An election
 lowers that offset to the new leader's end, and an unclean one resets it, because the offsets may be
 assigned to other records. For the same reason, a deletion counts only in its own leader epoch.
 """

@@ -145,8 +145,8 @@ class PartitionImage:
     """Replicas that were in sync or eligible when a leader was elected without their logs. They may
     have committed records that it lacks, and keep what they truncate, until they are in sync."""
     deleted_before: int = 0
-    """Records below were deleted, but a replica may have missed or lost that. Whoever leads deletes
-    them first."""
+    """The lowest log start offset that a leader may have. A replica can miss or lose a
+    ``DeleteRecords``, so each new leader deletes the records before this offset."""
     archive: Archive | None = None
     """Changes without the partition epoch; ``None`` if the partition was never archived."""
 
