@@ -91,10 +91,34 @@ def test_a_store_that_cannot_be_written_is_rejected_and_not_remembered(tmp_path)
     assert not (tmp_path / "data").exists()
 
 
-def test_a_new_location_is_rejected_until_it_has_the_clusters_archive(tmp_path):
+def store_cluster_id(data):
     meta = MetaProperties(cluster_id="shop", node_id=0, directory_id=uuid4())
-    (tmp_path / "broker-0").mkdir()
-    (tmp_path / "broker-0" / META_PROPERTIES_FILE).write_bytes(meta.encode())
+    (data / "broker-0").mkdir()
+    (data / "broker-0" / META_PROPERTIES_FILE).write_bytes(meta.encode())
+
+
+@pytest.mark.parametrize(
+    "remedy",
+    [
+        lambda data: (data / "large" / "shop-1").mkdir(),
+        lambda data: (data / "archive-location").unlink(),
+    ],
+    ids=["copied", "abandoned"],
+)
+def test_a_new_location_is_rejected_while_the_old_one_cannot_be_read(tmp_path, remedy):
+    store_cluster_id(tmp_path)
+    (tmp_path / "archive-location").write_text("./loop\n")
+    (tmp_path / "loop").symlink_to("loop")
+
+    with pytest.raises(CommandError, match=r"may be in .*loop, which cannot be read"):
+        planned(tmp_path, str(tmp_path / "large"))
+    remedy(tmp_path)
+
+    assert planned(tmp_path, str(tmp_path / "large")).brokers
+
+
+def test_a_new_location_is_rejected_until_it_has_the_clusters_archive(tmp_path):
+    store_cluster_id(tmp_path)
     (tmp_path / "archive" / "shop-1").mkdir(parents=True)
 
     with pytest.raises(CommandError, match="large lacks it; copy shop-1/ there first"):

@@ -12,7 +12,6 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-from contextlib import suppress
 from pathlib import Path
 from typing import Final
 from uuid import uuid4
@@ -133,25 +132,31 @@ def problem_of(location: str, previous: str, log_dir: str) -> str:
         store.check()
         store.put(name, b"")
         store.delete([name])
-        archives = _archives_in(previous, Path(log_dir))
-        if archives and set(archives).isdisjoint(store.children()):
-            return (
-                f"this cluster's archive is in {previous}, and {store.location} lacks it; copy "
-                f"{archives[0]} there first, or omit --archive"
-            )
-    except OttlaError as error:
+        meta = read_meta_properties(PosixFileSystem(), Path(log_dir))
+        if meta is None or not meta.cluster_id or _archives_in(location, meta.cluster_id):
+            return ""
+    except (OttlaError, OSError) as error:
         return str(error)
+    try:
+        archives = _archives_in(previous, meta.cluster_id)
+    except OttlaError as error:
+        return (
+            f"this cluster's archive may be in {previous}, which cannot be read ({error}); to "
+            f"abandon it, remove the file {LOCATION_FILE} from the data directory"
+        )
+    if archives:
+        return (
+            f"this cluster's archive is in {previous}, and {store.location} lacks it; copy "
+            f"{archives[0]} there first, or omit --archive"
+        )
     return ""
 
 
-def _archives_in(location: str, log_dir: Path) -> list[str]:
-    """Return the cluster's directories in a store; none if the store is gone, as after a move."""
-    with suppress(OttlaError, OSError):
-        if (meta := read_meta_properties(PosixFileSystem(), log_dir)) and meta.cluster_id:
-            store = open_blocking_store(location, read_only=True)
-            store.check()
-            return [name for name in store.children() if name.startswith(f"{meta.cluster_id}-")]
-    return []
+def _archives_in(location: str, cluster_id: str) -> list[str]:
+    """Return the cluster's directories in a store. A directory that does not exist has none."""
+    store = open_blocking_store(location, read_only=True)
+    store.check()
+    return [name for name in store.children() if name.startswith(f"{cluster_id}-")]
 
 
 def archive_line(config: BrokerConfig) -> str:
