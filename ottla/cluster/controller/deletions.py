@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import Final
 
 from ottla.cluster.controller.client import ControllerClient
@@ -11,9 +10,12 @@ from ottla.cluster.metadata_cache import MetadataCache
 from ottla.controller.requests import Deletion, RecordDeletions
 from ottla.model.errors import OttlaError
 from ottla.model.metadata_levels import RECORDED_DELETIONS
+from ottla.runtime.logging import Event, Severity, emit
 
 RECORD_TIMEOUT_MS: Final = 2_000
 """How long a deletion waits for the controller. A majority elects a new one well within it."""
+
+NOT_RECORDED: Final = Event("controller.deletion_not_recorded", Severity.WARNING)
 
 
 async def record_deletions(
@@ -29,5 +31,7 @@ async def record_deletions(
     """
     if metadata.image.metadata_level >= RECORDED_DELETIONS:
         request = RecordDeletions(deletions=tuple(deletions))
-        with suppress(OttlaError):
+        try:
             await controller.serve(request, timeout_ms=min(timeout_ms, RECORD_TIMEOUT_MS))
+        except OttlaError as error:
+            emit(NOT_RECORDED, partitions=len(deletions), reason=str(error))
