@@ -32,7 +32,7 @@ from ottla.controller.raft.snapshots import Snapshot, SnapshotId
 from ottla.controller.recent_responses import RecentResponses
 from ottla.controller.snapshot import encode_snapshot
 from ottla.controller.state import MetadataState
-from ottla.model.errors import DiskFullError
+from ottla.model.errors import DiskFullError, OutOfDescriptorsError, StorageError
 from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import MIB
@@ -50,6 +50,8 @@ from ottla.storage.log_config import LogConfig
 
 SYNC_INTERVAL_BYTES: Final = 32 * MIB
 """A log is synced in the background after so many bytes, so that the disk works meanwhile."""
+
+_DISK_REMEDY: Final = "check the disk and its free space, then run the restore again"
 
 
 def restore_cluster(
@@ -82,25 +84,41 @@ def restore_cluster(
             marks.enter_context(_marked(directory, file_system))
         if archive is not None:
             state = replace(state, image=archive.write(state.image, advance))
-        try:
-            with ExitStack() as opened:
-                managers = {
-                    broker_id: opened.enter_context(
-                        _new_directory(directory, broker_id, state, layout, file_system)
-                    )
-                    for broker_id, directory in directories.items()
-                }
-                threads = opened.enter_context(selection.store.threads(2, "ottla-restore"))
-                opened.enter_context(selection.store.interruptible())
-                writer = _LogWriter(selection, state.image, managers, threads, now_ms, advance)
-                for topic in selection.topics:
-                    writer.write_topic(topic)
-        except DiskFullError as error:
-            raise BackupError(
-                f"the disk that holds {named(list(directories.values()))} is full; free some space "
-                "and retry"
-            ) from error
+        with _using_storage(list(directories.values())), ExitStack() as opened:
+            managers = {
+                broker_id: opened.enter_context(
+                    _new_directory(directory, broker_id, state, layout, file_system)
+                )
+                for broker_id, directory in directories.items()
+            }
+            threads = opened.enter_context(selection.store.threads(2, "ottla-restore"))
+            opened.enter_context(selection.store.interruptible())
+            writer = _LogWriter(selection, state.image, managers, threads, now_ms, advance)
+            for topic in selection.topics:
+                writer.write_topic(topic)
     return state.image.cluster_id
+
+
+@contextmanager
+def _using_storage(directories: Sequence[Path]) -> Iterator[None]:
+    """Replace the remedies in the storage layer's I/O errors, which are for a running broker."""
+    try:
+        yield
+    except DiskFullError as error:
+        raise BackupError(
+            f"the disk that holds {named(directories)} is full; free some space and retry"
+        ) from error
+    except OutOfDescriptorsError as error:
+        raise BackupError(
+            f"cannot write to {named(directories)}: too many open files; raise the limit "
+            "(`ulimit -n`, or the machine's `fs.file-max`), then run the restore again"
+        ) from error
+    except StorageError as error:
+        # Some of these errors have their OSError only in their message.
+        failure, found, _ = str(error).rpartition("; check ")
+        if not found:  # not an I/O error, such as the limit of partitions
+            raise
+        raise BackupError(f"{failure}; {_DISK_REMEDY}") from error
 
 
 def _check_unused(directory: Path, file_system: FileSystem) -> None:
@@ -184,7 +202,8 @@ def _write_metadata_log(directory: Path, state: MetadataState, file_system: File
     """Write an empty journal, and a snapshot that is ahead of it, as if just received."""
 
     def fail(reason: str) -> NoReturn:
-        raise BackupError(f"{reason}; check the disk and retry")
+        failure, _, _remedy_for_a_broker = reason.rpartition("; ")
+        raise BackupError(f"{failure}; {_DISK_REMEDY}")
 
     make_directory_durably(directory / SNAPSHOT_DIRECTORY, file_system)
     Journal.open(

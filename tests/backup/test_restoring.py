@@ -20,7 +20,7 @@ from ottla.backup.restore_archive import ArchiveWriter, archived_topics
 from ottla.backup.restore_cluster import SYNC_INTERVAL_BYTES, restore_cluster
 from ottla.backup.restore_topic import restore_topic
 from ottla.model.archive import Archive
-from ottla.model.errors import RequestTimedOutError, StorageError
+from ottla.model.errors import RequestTimedOutError
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS
@@ -612,7 +612,7 @@ async def test_failure_of_a_background_sync_fails_the_restore():
     cluster, disk = await large_backup(), SimulatedDisk(seed=0)
     disk.fail("sync", errno.EIO, name_suffix=f"web-0/{0:020}.log")
 
-    with pytest.raises(StorageError, match="Input/output"):
+    with pytest.raises(BackupError, match="Input/output"):
         restore_onto(cluster, disk)
 
     assert "web-0" not in disk.list(DATA)
