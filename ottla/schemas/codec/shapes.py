@@ -7,6 +7,7 @@ or pydantic. pydantic is recognised by its attributes, so only applications that
 from __future__ import annotations
 
 import dataclasses
+import inspect
 import re
 import sys
 from collections import abc
@@ -23,8 +24,10 @@ from typing import (
     Annotated,
     Any,
     Final,
+    Generic,
     Literal,
     NotRequired,
+    Protocol,
     Required,
     TypeAlias,
     TypeVar,
@@ -52,6 +55,8 @@ _CONTAINERS: Final[Mapping[object, type]] = {
     tuple: tuple,
 }
 _OF_PYDANTIC: Final = {"AwareDatetime": datetime, "NaiveDatetime": datetime, "EmailStr": str}
+_DECLARING: Final = (Generic, Protocol)
+"""The bases that declare type variables, and take no arguments for them."""
 _CHANGING_CONFIG: Final = ("str_", "use_enum_values", "allow_inf_nan", "validate_default")
 
 
@@ -190,8 +195,7 @@ def members_of(shape: Shape) -> list[Shape]:
 def declares(shape: Shape, value: object) -> bool:
     """Return whether a shape that is not a union names the very type of ``value``."""
     if isinstance(shape, Choice) and shape.cls is None:
-        plain = value.value if isinstance(value, Enum) else value
-        return any(type(each) is type(value) and each == plain for each in shape.values.values())
+        return any(type(each) is type(value) and each == value for each in shape.values.values())
     return type(value) is shape.cls
 
 
@@ -428,7 +432,8 @@ class _Describer:
             name for each in hooks.field_serializers.values() for name in each.info.fields
         }
         options: dict[str, bool] = {}
-        for name, info in (getattr(cls, "__pydantic_fields__", None) or cls.model_fields).items():
+        fields = getattr(cls, "__pydantic_fields__", None)
+        for name, info in (cls.model_fields if fields is None else fields).items():
             serializers = self._serializers
             kind = Annotated[info.annotation, *info.metadata] if info.metadata else info.annotation
             factory = info.default_factory or NODEFAULT
@@ -540,21 +545,34 @@ def _aliases(info: Any) -> list[str]:
 
 def _hints(kind: Any) -> dict[str, Any]:
     """Return the annotations of a class, with the arguments of generic classes filled in."""
-    arguments: dict[object, object] = {}
+    cls, arguments = get_origin(kind) or kind, _arguments_by_class(kind)
+    # The last owner counts. A TypedDict has no MRO, and repeats the annotations of its bases.
+    classes = arguments if hasattr(cls, "__total__") else reversed(cls.__mro__)
+    owners = {name: each for each in classes for name in inspect.get_annotations(each)}
+    hints = get_type_hints(cls, localns=_own_name(cls), include_extras=True)
+    return {name: _filled(hint, arguments.get(owners[name], {})) for name, hint in hints.items()}
+
+
+def _arguments_by_class(kind: Any) -> dict[type, dict[object, object]]:
+    """Return the type arguments of a class and then of its bases, which may reuse a variable."""
+    arguments: dict[type, dict[object, object]] = {}
     generics = [kind]
     for generic in generics:
-        origin = get_origin(generic) or generic
-        given = [arguments.get(each, each) for each in get_args(generic)]
-        arguments |= zip(getattr(origin, "__parameters__", ()), given, strict=False)
-        generics += getattr(origin, "__orig_bases__", ())
-    cls = get_origin(kind) or kind
-    hints = get_type_hints(cls, localns=_own_name(cls), include_extras=True)
-    for name, hint in hints.items():
-        if isinstance(hint, TypeVar):
-            hints[name] = arguments.get(hint, hint)
-        elif get_origin(hint) and (variables := getattr(hint, "__parameters__", ())):
-            hints[name] = hint[tuple(arguments.get(each, each) for each in variables)]
-    return hints
+        if isinstance(cls := get_origin(generic) or generic, type):
+            own = dict(zip(getattr(cls, "__parameters__", ()), get_args(generic), strict=False))
+            arguments[cls] = arguments.get(cls) or own
+            bases = vars(cls).get("__orig_bases__", cls.__bases__)
+            generics += (_filled(each, own) for each in bases if get_origin(each) not in _DECLARING)
+    return arguments
+
+
+def _filled(hint: Any, arguments: dict[object, object]) -> Any:
+    if isinstance(hint, TypeVar):
+        return arguments.get(hint, hint)
+    variables = getattr(hint, "__parameters__", ()) if get_origin(hint) else ()
+    if arguments.keys().isdisjoint(variables):
+        return hint
+    return hint[tuple(arguments.get(each, each) for each in variables)]
 
 
 def _own_name(cls: type) -> dict[str, object]:
