@@ -18,7 +18,7 @@ import pyarrow.compute as pc
 from msgspec import Struct
 
 from ottla.schemas.codec.avro_decoder import AvroDecoder
-from ottla.schemas.codec.avro_types import Layout
+from ottla.schemas.codec.avro_types import Layout, reread
 from ottla.schemas.codec.binding import plain_writer
 from ottla.schemas.codec.schema_types import (
     Array,
@@ -246,7 +246,7 @@ def _default(field: Field) -> object:
     if field.number is None:
         if field.raw_default is None:
             return None
-        encoded = plain_writer(kind, Layout(kind).write, is_json=True)(field.default)
+        encoded = plain_writer(kind, Layout(kind).write, reread, is_json=True)(field.default)
         return AvroDecoder(kind).decode(encoded)
     if isinstance(kind, Single):
         return kind.python()

@@ -16,7 +16,7 @@ from typing import Any, Final
 from ottla.record import varint
 from ottla.schemas.codec import shapes
 from ottla.schemas.codec.avro_decoder import AvroDecoder
-from ottla.schemas.codec.avro_types import Layout, Parsed, type_of
+from ottla.schemas.codec.avro_types import Layout, Parsed, reread, type_of
 from ottla.schemas.codec.base import DEPTH_MAX, Codec, Read, SchemaMismatchError, Write
 from ottla.schemas.codec.binding import class_writer, plain_writer
 from ottla.schemas.codec.json_schema import json_of, parse_json
@@ -64,7 +64,7 @@ class AvroCodec:
     def writer(self, cls: Any, *, is_key: bool = False) -> Write:
         reader = partial(self.reader, cls)
         serialize = self._layout.write if self._is_direct else self._write
-        return class_writer(cls, self.root, serialize, reader, is_key=is_key)
+        return class_writer(cls, self.root, serialize, reread, reader, is_key=is_key)
 
     def reader(self, kind: object, versions: Sequence[Codec] | None = ()) -> Read:
         others = [each.root for each in versions or () if isinstance(each, AvroCodec)]
@@ -89,7 +89,7 @@ class AvroCodec:
 
     @cached_property
     def _plain_writer(self) -> Write:
-        return plain_writer(self.root, self._write, is_json=True)
+        return plain_writer(self.root, self._write, reread, is_json=True)
 
     @cached_property
     def _is_harmless(self) -> bool:

@@ -96,6 +96,12 @@ class Layout:
         return record if self._is_record else record["value"]
 
 
+def reread(kind: Type) -> Convert:
+    """See :data:`~ottla.schemas.codec.schema_types.Reread`."""
+    layout = Layout(kind)
+    return lambda raw: layout.read(layout.write(raw))
+
+
 def type_of(schema: Parsed, named: dict[str, Type]) -> Type:
     """Return the description of a schema. ``named`` collects its records, enums and fixed types."""
     match schema.type:
@@ -253,7 +259,7 @@ def _raw_default(kind: Type, default: object) -> Callable[[], object]:
     @cache
     def encoded() -> tuple[Layout, bytes]:
         layout = Layout(kind)
-        return layout, plain_writer(kind, layout.write, is_json=True)(default)
+        return layout, plain_writer(kind, layout.write, reread, is_json=True)(default)
 
     return lambda: Layout.read(*encoded())
 

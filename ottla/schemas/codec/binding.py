@@ -10,15 +10,17 @@ from ottla.schemas.codec import shapes
 from ottla.schemas.codec.base import DEPTH_MAX, DecodingLimitError, SchemaMismatchError, Write
 from ottla.schemas.codec.comparing import Comparison
 from ottla.schemas.codec.plain_storing import PlainStores, failed_branches
-from ottla.schemas.codec.schema_types import Type
+from ottla.schemas.codec.schema_types import Reread, Type
 from ottla.schemas.codec.shapes import Convert
 from ottla.schemas.codec.storing import Stores, instance_store
 
 
-def plain_writer(target: Type, serialize: Write, *, is_json: bool, is_key: bool = False) -> Write:
+def plain_writer(
+    target: Type, serialize: Write, reread: Reread, *, is_json: bool, is_key: bool = False
+) -> Write:
     """Return the function that encodes dictionaries, lists and scalars."""
     stores = partial(
-        PlainStores, partial(instance_store, is_key=is_key), is_key=is_key, is_json=is_json
+        PlainStores, partial(instance_store, reread, is_key=is_key), is_key=is_key, is_json=is_json
     )
     quick = _writer(stores(is_quick=True).of(target), serialize)
     thorough = _writer(stores().of(target), serialize)
@@ -38,6 +40,7 @@ def class_writer(
     cls: type,
     target: Type,
     serialize: Write,
+    reread: Reread,
     reader: Callable[[], Callable[[bytes], object]],
     *,
     is_key: bool,
@@ -46,11 +49,13 @@ def class_writer(
     shape = shapes.shape_of(cls)
     is_plain = not isinstance(shape, shapes.Class | shapes.Wrapper | shapes.Choice)
     if is_plain:
-        return plain_writer(target, serialize, is_json=False, is_key=is_key)
-    stores = Stores(is_key=is_key)
+        return plain_writer(target, serialize, reread, is_json=False, is_key=is_key)
+    stores = Stores(reread, is_key=is_key)
     write = _writer(stores.build(shape, target), serialize)
     lenient = cache(
-        lambda: _writer(Stores(is_key=is_key, is_lenient=True).build(shape, target), serialize)
+        lambda: _writer(
+            Stores(reread, is_key=is_key, is_lenient=True).build(shape, target), serialize
+        )
     )
     cached_reader = cache(reader)
 

@@ -101,7 +101,8 @@ class ProtobufCodec:
         named = (path for path, each in self._messages.items() if each.name == cls.__name__)
         path = self._chosen or next(named, (0,))
         serialize, reader = self._serializer(path, is_key=is_key), partial(self.reader, cls)
-        return class_writer(cls, self._type_at(path), serialize, reader, is_key=is_key)
+        target, reread = self._type_at(path), self._types.reread
+        return class_writer(cls, target, serialize, reread, reader, is_key=is_key)
 
     def reader(self, kind: object, versions: Sequence[Codec] | None = ()) -> Read:
         shape, readers = shapes.shape_of(kind), dict[Sequence[int], Read]()
@@ -157,7 +158,9 @@ class ProtobufCodec:
     @cached_property
     def _plain_writer(self) -> Write:
         path = self._chosen or (0,)
-        return plain_writer(self._type_at(path), self._serializer(path), is_json=True)
+        return plain_writer(
+            self._type_at(path), self._serializer(path), self._types.reread, is_json=True
+        )
 
     def _message_writer(self, descriptor: Descriptor, *, is_key: bool) -> Write:
         """Return the writer of a generated class, whose file may be another version."""
@@ -166,7 +169,7 @@ class ProtobufCodec:
             prefix = encode_message_path(path)
             return lambda each: prefix + each.SerializeToString(deterministic=is_key)
         serialize = self._serializer(path, is_key=is_key)
-        write = plain_writer(self._type_at(path), serialize, is_json=True)
+        write = plain_writer(self._type_at(path), serialize, self._types.reread, is_json=True)
         return lambda each: write(json_format.MessageToDict(each))
 
     def _serializer(self, path: Path, *, is_key: bool = False) -> Write:

@@ -123,10 +123,31 @@ class ProtobufTypes:
     def of_message(self, message: Descriptor) -> Type:
         """Return the type of a message."""
         if message not in self._known:
-            self._known[message] = self._special(message) or Record(
+            kind = self._special(message) or Record(
                 message.full_name, lambda: [self._field(each) for each in message.fields]
             )
+            self._known.setdefault(message, kind)  # all threads must get the same one
         return self._known[message]
+
+    def reread(self, kind: Type) -> Convert:
+        """See :data:`~ottla.schemas.codec.schema_types.Reread`."""
+        if isinstance(kind, Array):
+            item = self.reread(kind.item)
+            return lambda raw: list(map(item, raw))
+        # A map's messages are built already, and an optional field converts its value alone.
+        # The copy allows other threads to add types.
+        message = next((key for key, each in self._known.copy().items() if each is kind), None)
+        if message is None or isinstance(kind, Symbols):
+            return unchanged
+        build = builder(message)
+
+        def built(raw: object) -> object:
+            try:
+                return build(raw)
+            except LIBRARY_ERRORS as error:
+                raise SchemaMismatchError(str(error)[:REASON_CHARACTERS_MAX]) from None
+
+        return built
 
     def _special(self, message: Descriptor) -> Single | None:
         name, file = message.full_name, message.file.name

@@ -129,6 +129,9 @@ class Record:
 
 Type: TypeAlias = Single | Symbols | Array | Map | Union | Record
 
+Reread: TypeAlias = Callable[[Type], Convert]
+"""Returns the function that turns a raw value as it is written into the one that is read."""
+
 
 def branches_of(kind: Type) -> list[Type]:
     """Return the branches of a union, or the type itself."""

@@ -19,6 +19,8 @@ import msgspec
 
 from ottla.schemas.codec import shapes
 from ottla.schemas.codec.base import SchemaMismatchError, failing, listed, unexpected
+from ottla.schemas.codec.comparing import Comparison
+from ottla.schemas.codec.loading import loader
 from ottla.schemas.codec.matching import Fit, fit, is_named, numbered
 from ottla.schemas.codec.plain_storing import (
     PlainStores,
@@ -32,6 +34,7 @@ from ottla.schemas.codec.schema_types import (
     Array,
     Map,
     Record,
+    Reread,
     Single,
     Symbols,
     Type,
@@ -49,13 +52,14 @@ class Stores:
     """Builds the conversion of one type. ``is_key`` sorts sets and maps, so that equal keys match.
 
     The conversion rejects a value whose class is not the declared one, unless ``is_lenient``.
+    ``reread`` is that of :func:`instance_store`.
     """
 
-    def __init__(self, *, is_key: bool = False, is_lenient: bool = False) -> None:
+    def __init__(self, reread: Reread, *, is_key: bool = False, is_lenient: bool = False) -> None:
         self.needs_proof = is_lenient
         self._is_key = is_key
         self._is_lenient = is_lenient
-        self._plain = PlainStores(partial(instance_store, is_key=is_key), is_key=is_key)
+        self._plain = PlainStores(partial(instance_store, reread, is_key=is_key), is_key=is_key)
         self._records: dict[tuple[Shape, Record], Convert] = {}
         self._pending: list[Callable[[], None]] = []
 
@@ -291,12 +295,26 @@ class Stores:
         return store
 
 
-def instance_store(cls: type, target: Type, *, is_key: bool) -> Convert | None:
-    """Return the conversion of a class that occurs among plain values, if it has fields."""
+def instance_store(reread: Reread, cls: type, target: Type, *, is_key: bool) -> Convert | None:
+    """Return the conversion of a class that occurs among plain values, if it has fields.
+
+    No type leads to such an instance, so it is read back on its own where it needs proof.
+    """
     shape = shapes.shape_of(cls)
     if not isinstance(shape, shapes.Class | shapes.Wrapper):
         return None
-    return Stores(is_key=is_key).build(shape, target)
+    stores = Stores(reread, is_key=is_key)
+    store = stores.build(shape, target)
+    if not stores.needs_proof:
+        return store
+    as_read, load = reread(target), loader(shape, target, ())
+
+    def proved(value: object) -> object:
+        raw = store(value)
+        Comparison().check(shape, value, load(as_read(raw)))
+        return raw
+
+    return proved
 
 
 def _is_native(member: shapes.Member, target: Type) -> bool:
