@@ -381,7 +381,7 @@ def _invalid(descriptor: Descriptor) -> SchemaMismatchError:
     return SchemaMismatchError(f"the data is not a valid {descriptor.full_name}")
 
 
-def _has_same_fields(first: Descriptor, second: Descriptor, seen: set[str]) -> bool:
+def _has_same_fields(first: Descriptor, second: Descriptor, seen: set[tuple[str, str]]) -> bool:
     """Return whether two versions of a message have the same encoding and meaning."""
 
     def outline(field: Descriptor) -> object:
@@ -389,9 +389,9 @@ def _has_same_fields(first: Descriptor, second: Descriptor, seen: set[str]) -> b
         oneof = field.containing_oneof and field.containing_oneof.name
         return field.name, field.number, field.type, is_repeated(field), oneof, symbols
 
-    if first.full_name in seen:
+    if (pair := (first.full_name, second.full_name)) in seen:
         return True
-    seen.add(first.full_name)
+    seen.add(pair)
     return list(map(outline, first.fields)) == list(map(outline, second.fields)) and all(
         _has_same_fields(one.message_type, other.message_type, seen)
         for one, other in zip(first.fields, second.fields, strict=True)
