@@ -81,11 +81,13 @@ class Comparison:
         inner = shapes.contents_of(shape) or [_ANYTHING]
         if isinstance(sent, Mapping) and isinstance(read, Mapping) and len(sent) == len(read):
             keys = {key: key for key in read}
+            # NaN and an hour that occurs twice equal no key that is read, so these pair by order.
+            unmatched = (key for key in read if key not in sent)
             for key, item in sent.items():
                 if (found := keys.get(key, _MISSING)) is _MISSING:
-                    self.check(inner[0], key, next(each for each in read if each not in sent))
-                    continue
-                self._inside(str(key), inner[0], key, found)
+                    self.check(inner[0], key, found := next(unmatched))
+                else:
+                    self._inside(str(key), inner[0], key, found)
                 self._inside(str(key), inner[-1], item, read[found])
         elif isinstance(sent, list | tuple) and isinstance(read, list | tuple):
             if len(sent) != len(read):
