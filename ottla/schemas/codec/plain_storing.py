@@ -182,9 +182,7 @@ class PlainStores:
             stores |= {each.name: (each.name, *self._field(each)) for each in fields}
             stores.pop("", None)
             defaults = {
-                each.name: default_store(each, self)
-                for each in fields
-                if each.number is None or each.default is NODEFAULT
+                each.name: default_store(each, self) for each in fields if each.number is None
             }
             return stores, defaults, check_oneofs(target)
 

@@ -163,7 +163,6 @@ class Stores:
     def _branch(self, member: Shape, members: list[Shape], target: Type) -> Convert:
         """Return the conversion of one member of a union."""
         if isinstance(member, shapes.Anything | shapes.Wrapper):
-            self.needs_proof |= len(members) > 1 and isinstance(member, shapes.Wrapper)
             return self._of(member, target)
         branches = branches_of(target)
         rivals = [each for each in members if each is not member and type(each) is shapes.Class]
@@ -252,7 +251,7 @@ class Stores:
                 native, store = with_shortcut(store, field.type) if is_quick else (None, store)
                 steps.append((field.name, get, native, store))
         for name, field in missing.items():
-            if field.number is None or field.default is msgspec.NODEFAULT:
+            if field.number is None:
                 steps.append((name, unchanged, None, default_store(field, self._plain)))
         return steps
 
