@@ -41,38 +41,38 @@ TEXT = ResolvedSchema(Schema(SchemaType.AVRO, '"string"'))
 
 
 @pytest.mark.parametrize(
-    ("codec", "body", "cost"),
+    ("build", "body", "cost"),
     [
-        (avro(record(ab="int", c="null")), b"\2", 2 * VALUE + 3),
-        (avro(array("int")), b"\4\2\2\0", 2 * VALUE),
-        (avro(mapping("int")), b"\2\2a\2\0", VALUE),
-        (avro(enum("ABC")), b"\0", 3),
-        (avro([record("Aa"), record("Bb")]), b"\0", VALUE + 2),
-        (avro(["string", "bytes"]), b"\2\0", VALUE + len("bytes")),
-        (avro(PRICE), b"\2\1", len("0.01")),
-        (json_schema({}), b"[1,{}]", 3 * VALUE),
-        (protobuf("int32 x"), b"\0\x08\1", MESSAGE + VALUE),
-        (protobuf("fixed32 x"), b"\0\x0dabcd", MESSAGE + VALUE),
-        (protobuf("string x"), b"\0\n\2ab", MESSAGE + VALUE),
-        (protobuf("E x"), b"\0\x08\1", MESSAGE + VALUE + len("B")),
-        (protobuf("repeated int32 x"), b"\0\n\2\1\1", MESSAGE + 3 * VALUE),
-        (protobuf("R x"), b"\0\n\0", 2 * MESSAGE + VALUE),
-        (protobuf("R x"), b"\0\x0dabcd", MESSAGE + VALUE),
-        (protobuf("int32 x"), b"\0\x7a\2ab", MESSAGE + VALUE),
-        (protobuf("int32 x"), b"\0\x7b\x7c\x08\1", MESSAGE + 3 * VALUE),
-        (protobuf("map bool R x"), b"\0\n\0", 2 * MESSAGE + 3 * VALUE + len("keyvalue")),
-        (protobuf("map bool bool x"), b"\0\n\0", MESSAGE + 4 * VALUE + len("keyvalue")),
-        (protobuf("int32 x", syntax="proto2", extends=True), b"\0R\0", 2 * MESSAGE + VALUE),
-        (protobuf("int32 x", syntax="proto2", extends=True), b"\0Z\0", MESSAGE + VALUE),
+        (lambda: avro(record(ab="int", c="null")), b"\2", 2 * VALUE + 3),
+        (lambda: avro(array("int")), b"\4\2\2\0", 2 * VALUE),
+        (lambda: avro(mapping("int")), b"\2\2a\2\0", VALUE),
+        (lambda: avro(enum("ABC")), b"\0", 3),
+        (lambda: avro([record("Aa"), record("Bb")]), b"\0", VALUE + 2),
+        (lambda: avro(["string", "bytes"]), b"\2\0", VALUE + len("bytes")),
+        (lambda: avro(PRICE), b"\2\1", len("0.01")),
+        (lambda: json_schema({}), b"[1,{}]", 3 * VALUE),
+        (lambda: protobuf("int32 x"), b"\0\x08\1", MESSAGE + VALUE),
+        (lambda: protobuf("fixed32 x"), b"\0\x0dabcd", MESSAGE + VALUE),
+        (lambda: protobuf("string x"), b"\0\n\2ab", MESSAGE + VALUE),
+        (lambda: protobuf("E x"), b"\0\x08\1", MESSAGE + VALUE + len("B")),
+        (lambda: protobuf("repeated int32 x"), b"\0\n\2\1\1", MESSAGE + 3 * VALUE),
+        (lambda: protobuf("R x"), b"\0\n\0", 2 * MESSAGE + VALUE),
+        (lambda: protobuf("R x"), b"\0\x0dabcd", MESSAGE + VALUE),
+        (lambda: protobuf("int32 x"), b"\0\x7a\2ab", MESSAGE + VALUE),
+        (lambda: protobuf("int32 x"), b"\0\x7b\x7c\x08\1", MESSAGE + 3 * VALUE),
+        (lambda: protobuf("map bool R x"), b"\0\n\0", 2 * MESSAGE + 3 * VALUE + len("keyvalue")),
+        (lambda: protobuf("map bool bool x"), b"\0\n\0", MESSAGE + 4 * VALUE + len("keyvalue")),
+        (lambda: protobuf("int32 x", syntax="proto2", extends=True), b"\0R\0", 2 * MESSAGE + VALUE),
+        (lambda: protobuf("int32 x", syntax="proto2", extends=True), b"\0Z\0", MESSAGE + VALUE),
         (
-            protobuf(".Any x"),
+            lambda: protobuf(".Any x"),
             b"\0\n\7\n\1R\x12\2\x10\1",
             2 * MESSAGE + 7 * VALUE + len("type_urlvalue") + 2,
         ),
     ],
 )
-def test_decoding_pays_for_the_data_and_for_each_value_and_name(codec, body, cost):
-    limit = len(body) + cost
+def test_decoding_pays_for_the_data_and_for_each_value_and_name(build, body, cost):
+    codec, limit = build(), len(body) + cost
 
     assert codec.to_json(body, limit)
     with rejects(f"the limit of {limit - 1} bytes", DecodingLimitError):
