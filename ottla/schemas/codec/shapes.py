@@ -11,7 +11,7 @@ import inspect
 import re
 import sys
 from collections import abc
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
@@ -547,7 +547,7 @@ def _hints(kind: Any) -> dict[str, Any]:
     """Return the annotations of a class, with the arguments of generic classes filled in."""
     cls, arguments = get_origin(kind) or kind, _arguments_by_class(kind)
     # The last owner counts. A TypedDict has no MRO, and repeats the annotations of its bases.
-    classes = arguments if hasattr(cls, "__total__") else reversed(cls.__mro__)
+    classes: Iterable[type] = arguments if hasattr(cls, "__total__") else reversed(cls.__mro__)
     owners = {name: each for each in classes for name in inspect.get_annotations(each)}
     hints = get_type_hints(cls, localns=_own_name(cls), include_extras=True)
     return {name: _filled(hint, arguments.get(owners[name], {})) for name, hint in hints.items()}

@@ -6,6 +6,7 @@ from typing import Annotated, Any, Literal
 from uuid import UUID
 
 import msgspec
+import pydantic
 import pytest
 
 from ottla.schemas.codec.base import DecodingLimitError, SchemaMismatchError
@@ -28,6 +29,7 @@ from tests.schemas.codec.small_schemas import (
     fixed,
     logical,
     mapping,
+    model,
     of,
     protobuf,
     protobuf_file,
@@ -229,6 +231,14 @@ def test_reading_json_visits_no_class_without_defaults(kind):
     read = json_reader(kind)
 
     assert calls(read, b'{"x":[{"x":1},{"x":1}]}') == calls(read, b'{"x":[]}')
+
+
+def test_json_that_fits_one_class_of_a_union_is_not_written_again_to_rank_it():
+    written = []
+    cls = model(Annotated[str, pydantic.PlainSerializer(written.append)])
+
+    assert json_reader(A | cls)(b'{"x":"a"}') == cls(x="a")
+    assert not written
 
 
 def test_each_branch_that_fails_is_counted_once_for_each_value():

@@ -1,5 +1,6 @@
 """Generated classes, extensions and unusual descriptors keep their values in Protobuf."""
 
+import base64
 import math
 from types import SimpleNamespace
 
@@ -9,9 +10,11 @@ from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from google.protobuf.descriptor_pool import DescriptorPool
 
 from ottla.schemas.codec.base import SchemaMismatchError
+from ottla.schemas.codec.formats import codec_for
 from ottla.schemas.codec.framing import encode_message_path, split_message_path
 from ottla.schemas.codec.protobuf import ProtobufCodec
 from ottla.schemas.codec.protobuf_types import is_repeated
+from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
 from tests.schemas.codec.small_schemas import protobuf, protobuf_file, rejects
 from tests.schemas.codec.test_bounds import nested
 from tests.schemas.codec.test_plain_values import generated
@@ -59,8 +62,8 @@ def test_error_names_a_field_of_an_extendable_message():
 
 
 def test_reason_of_the_library_is_one_line_without_a_final_period():
-    with pytest.raises(SchemaMismatchError, match=r"\Afield x: [^\n]*timestamp[^\n]*(?<!\.)\Z"):
-        protobuf(".Timestamp x").encode({"x": "soon"})
+    with pytest.raises(SchemaMismatchError, match=r"\Afield x: [^\n]*count[^\n]*(?<!\.)\Z"):
+        protobuf(".Any x", S="bool count").encode({"x": {"@type": "t/S", "count": 5}})
 
 
 def codec_of(file_name, **message):
@@ -84,6 +87,14 @@ def test_message_with_a_well_known_name_and_other_fields_is_shown_by_its_fields(
     )
 
     assert codec.decode(b"\0\n\1a\x10\2") == {"type_url": "a", "count": 2}
+
+
+def test_schema_that_is_registered_as_a_descriptor_has_a_codec():
+    message = {"name": "R", "field": fields(x=Field.TYPE_INT32)}
+    file = FileDescriptorProto(name="a.proto", message_type=[message])
+    schema = Schema(SchemaType.PROTOBUF, base64.b64encode(file.SerializeToString()).decode())
+
+    assert codec_for(ResolvedSchema(schema)).encode({"x": 1}) == b"\0\x08\1"
 
 
 def test_message_set_is_rejected():

@@ -288,7 +288,7 @@ def test_field_of_a_model_is_required_unless_it_has_a_default(default, is_requir
 def test_struct_in_a_model_is_not_converted_by_pydantic():
     inner = member_of(model(Doubling, __config__={"arbitrary_types_allowed": True})).shape
 
-    assert not inner.members[0].shape.in_pydantic
+    assert [each.in_pydantic for _, each in shapes.parts_of(inner)] == [False, False]
 
 
 @pytest.mark.parametrize("is_array", [True, False])

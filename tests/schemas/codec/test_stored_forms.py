@@ -46,6 +46,12 @@ def test_value_is_the_one_that_fastavro_reads(schema, value):
     assert fastavro.schemaless_reader(io.BytesIO(body), schema) == codec.decode(body) == value
 
 
+def test_schema_of_bytes_is_written_and_read_without_a_length():
+    codec = avro("bytes")
+
+    assert codec.writer(bytes)(b"abc") == codec.reader(bytes)(b"abc") == b"abc"
+
+
 def test_infinite_float_beside_a_double_is_decoded_as_a_number():
     assert avro(["float", "double"]).decode(b"\0\0\0\x80\x7f") == math.inf
 
