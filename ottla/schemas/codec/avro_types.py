@@ -22,6 +22,7 @@ from ottla.schemas.codec.avro_logical_types import CONVERSION_ERRORS, LogicalTyp
 from ottla.schemas.codec.base import SchemaMismatchError, unexpected
 from ottla.schemas.codec.binding import plain_writer
 from ottla.schemas.codec.schema_types import (
+    MAP_BRANCH,
     Array,
     Branch,
     Field,
@@ -274,7 +275,8 @@ def _from_default(schema: Parsed, default: object) -> object:
         case "array", list():
             return [_from_default(schema.items, item) for item in default]
         case "map", dict():
-            return {key: _from_default(schema.values, item) for key, item in default.items()}
+            values = {key: _from_default(schema.values, item) for key, item in default.items()}
+            return Branch.named(MAP_BRANCH, values)
         case "record" | "error", dict():
             fields = (field for field in schema.fields if field.name in default)
             values = {each.name: _from_default(each.type, default[each.name]) for each in fields}

@@ -26,6 +26,7 @@ from ottla.schemas.codec.base import (
 )
 from ottla.schemas.codec.schema_types import (
     BRANCH_KEY,
+    MAP_BRANCH,
     Array,
     Branch,
     Field,
@@ -281,6 +282,8 @@ class _Branches:
         branches = self._union.branches
         records = {index: each for index, each in enumerate(branches) if isinstance(each, Record)}
         name = value.name if isinstance(value, Branch) else value.get(BRANCH_KEY)
+        if isinstance(value, Branch) and name == MAP_BRANCH:
+            return [[(i, value) for i, each in enumerate(branches) if isinstance(each, Map)]]
         if named := [
             i for i, each in records.items() if name in (each.name, short_name(each.name))
         ]:

@@ -15,6 +15,9 @@ from msgspec import NODEFAULT, Struct
 
 from ottla.schemas.codec.shapes import Convert, unchanged
 
+MAP_BRANCH: Final = "-map"
+"""The name of a :class:`Branch` that is its union's map. No record can have it."""
+
 BRANCH_KEY: Final = "-type"
 """Names the record of a dictionary that fits several records of a union, as in fastavro."""
 

@@ -131,6 +131,16 @@ def test_omitted_fields_get_their_defaults_or_null():
     assert codec(schema).decode(codec(schema).encode({})) == {"tag": b"\xff", "note": None}
 
 
+@pytest.mark.parametrize(
+    ("rival", "default"), [("bytes", {"bytes": "YQ=="}), (record("Other", a="string"), {"a": "b"})]
+)
+def test_default_of_a_union_that_begins_with_a_map_is_that_map(rival, default):
+    schema = record("R", tags=[{"type": "map", "values": "string"}, rival])
+    schema["fields"][0]["default"] = default
+
+    assert codec(schema).encode({}) == b"\0" + codec(schema["fields"][0]["type"][0]).encode(default)
+
+
 def test_referenced_type_is_used():
     item = Schema(SchemaType.AVRO, json.dumps(record("Item", n="int")))
     root = Schema(SchemaType.AVRO, json.dumps(array("Item")), (Reference("Item", "item", 1),))
