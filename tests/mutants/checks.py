@@ -62,6 +62,14 @@ def test_failing_and_looping_mutants_are_noticed_and_the_others_survive(tmp_path
     assert (tmp_path / "toy.py").read_text() == SOURCE
 
 
+def test_mutant_takes_effect_in_a_closure_that_was_made_at_import(tmp_path):
+    source = "def make():\n    return lambda: True\n\nchecked = make()\n"
+
+    done = run_tool(tmp_path, source, "import toy\ndef test_toy():\n    assert toy.checked()\n")
+
+    assert "seed 1: 1 of 1 mutants noticed" in done.stdout
+
+
 def test_test_that_fails_without_a_mutant_fails_the_run(tmp_path):
     done = run_tool(tmp_path, SOURCE, TESTS + "    assert False\n")
 

@@ -110,8 +110,19 @@ class Forks:
         ][-1]
         functions = self._functions[filename, old.co_firstlineno, old.co_name]
         assert functions, f"{old.co_name} of {filename} is not imported"
-        for function in functions:
-            function.__code__ = new
+        self._replace(old, new)
+
+    def _replace(self, old, new):
+        """Also in the closures that were made before, such as at import."""
+        for function in self._functions[old.co_filename, old.co_firstlineno, old.co_name]:
+            if function.__code__.co_code == old.co_code and old.co_freevars == new.co_freevars:
+                function.__code__ = new
+        before, after = (
+            [each for each in code.co_consts if isinstance(each, CodeType)] for code in (old, new)
+        )
+        if len(before) == len(after):
+            for pair in zip(before, after, strict=True):
+                self._replace(*pair)
 
     def _run_tests(self, items, limits, measured, writer):
         tracer = None
