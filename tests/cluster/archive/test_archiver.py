@@ -28,11 +28,28 @@ SIZE = len(batch())
 OFF = {"remote_storage_enable": "false"}
 
 
+class TruncatingFetcher(NoPartitionFetcher):
+    """Copies nothing, but truncates logs."""
+
+    def __init__(self, truncator):
+        self._truncator = truncator
+
+    def truncate(self, planned):
+        self._truncator.truncate(planned)
+
+
 class Archiving(Keeping, World):
     """Is also the archiver's upload process. Each batch is a segment, and a chunk."""
 
+    def make_fetcher(self):
+        self.truncator = LogTruncator(
+            logs=self.logs, flusher=self.flusher, clock=self.clock, log_thread=self.log_thread
+        )
+        return TruncatingFetcher(self.truncator)
+
     async def start(self):
         await super().start()
+        self._tasks.append(asyncio.create_task(self.truncator.run()))
         self.keep_archive()
         self.maintenance = Maintenance(
             replicas=self.replicas,
@@ -485,20 +502,14 @@ async def test_controller_rejects_what_it_cannot_place_and_records_no_change_twi
 
 
 async def test_leader_with_another_history_than_the_archive_keeps_its_later_records_aside(
-    world, events, monkeypatch
+    world, events
 ):
     await world.archive(2)
     await world.write()
-    truncator = LogTruncator(
-        logs=world.logs, flusher=world.flusher, clock=world.clock, log_thread=world.log_thread
-    )
-    monkeypatch.setattr(NoPartitionFetcher, "truncate", truncator.truncate)
-    truncating = asyncio.create_task(truncator.run())
     end_offset, archive = world.log_end(), world.image.partition(WEB).archive
     other = replace(archive, epochs=tuple(each._replace(epoch=1) for each in archive.epochs))
 
     await world.change_partition("web", 0, archive=other, leader_epoch=2, unclean_epoch=2)
-    truncating.cancel()
 
     (kept,) = events("replica.records_kept")
     assert (kept["first_offset"], kept["end_offset"], world.log_end()) == (2, end_offset, 2)
