@@ -185,3 +185,19 @@ def test_topic_can_be_compacted_only_when_its_archived_records_are_gone(metadata
     assert metadata.error_of(**settings) == ""
     with pytest.raises(InvalidRequestError, match="is compacted"):
         metadata.change(2, 20)
+
+
+def test_compacted_topic_can_still_drop_the_expired_chunks_from_its_manifest(metadata):
+    metadata.change(1, 10)
+    metadata.advance(10)
+    assert metadata.error_of(remote_storage_enable="false", cleanup_policy="compact") == ""
+
+    metadata.change(2, 10)
+
+    assert metadata.partition("web").archive.version == 2
+
+
+def test_settings_are_accepted_as_earlier_versions_did_until_the_upgrade_is_finished():
+    metadata = Metadata(brokers=1, defaults=WITH_STORE, of_first_version=True)
+
+    assert metadata.create("keys", configs=ARCHIVED | COMPACTED).error is None

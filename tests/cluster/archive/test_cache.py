@@ -49,9 +49,9 @@ class Site:
 
     topic_id, topic_partition = UUID(int=1), TopicPartition("web", 0)
 
-    def __init__(self, chunks_max=1_000):
+    def __init__(self, chunks_max=1_000, *, memory_bytes=0, threads=None):
         self.bucket, self.disk, self.clock = SimulatedStore(), SimulatedDisk(seed=0), ManualClock()
-        self.threads, self.directory = Threads(), DataDirectory(DIRECTORY)
+        self.threads, self.directory = threads or Threads(), DataDirectory(DIRECTORY)
         self.downloads, self.entries, self.woken = [], [], 0
         self.downloaded_bytes = self.failures = self.local_start_offset = 0
         self.archive = Archive(start_offset=0, end_offset=0)
@@ -67,7 +67,7 @@ class Site:
             clock=self.clock,
             instruments=self,
             bytes_max=chunks_max * SIZE,
-            in_memory_bytes_max=0,
+            in_memory_bytes_max=memory_bytes,
         )
         self.reader = ArchiveReader(self.cache)
         self.running = asyncio.create_task(self.reader.run())
@@ -148,8 +148,8 @@ class Site:
         return len(self.disk.list(CACHE)) if self.disk.exists(CACHE) else 0
 
 
-def singles(count, chunks_max=1_000):
-    return Site(chunks_max).add(*([time_ms] for time_ms in range(count)))
+def singles(count, chunks_max=1_000, **options):
+    return Site(chunks_max, **options).add(*([time_ms] for time_ms in range(count)))
 
 
 @in_virtual_time
