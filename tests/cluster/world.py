@@ -188,15 +188,15 @@ class World:
 
     def __init__(self, *, disk: SlowDisk | None = None, broker_id: BrokerId = ME) -> None:
         self.broker_id = broker_id
-        self.clock = ManualClock()
+        self.clock = self.make_clock()
         self.disk = disk or SlowDisk(seed=0)
         self.counted = Counted()
         self.gate = Gate()
         self.directory = DataDirectory(DIRECTORY)
         self.waiters = Waiters.none_yet(self.clock)
-        self.flusher = Flusher(instruments=self.counted)
-        self.log_thread = ThreadPoolExecutor(1)
-        self.readers = ThreadPoolExecutor(1)
+        self.flusher = self.make_flusher()
+        self.log_thread = self.make_thread()
+        self.readers = self.make_thread()
         self.logs = LogManager.claim(
             DIRECTORY,
             file_system=self.disk,
@@ -265,6 +265,15 @@ class World:
             readers=self.readers,
             remove_later=self.maintenance.remove_later,
         )
+
+    def make_clock(self):
+        return ManualClock()
+
+    def make_flusher(self):
+        return Flusher(instruments=self.counted)
+
+    def make_thread(self):
+        return ThreadPoolExecutor(1)
 
     def make_fetcher(self) -> PartitionFetcher:
         """Make what copies the partitions that other brokers lead."""

@@ -79,9 +79,18 @@ class Sharing(World):
 
     async def start(self):
         await super().start()
-        self.store, self.has_lease = Coordinator(), True
-        self.cache = WindowCache(1 << 22)
-        context = DeliveryContext(
+        self.has_lease, self.cache = True, WindowCache(1 << 22)
+        context = self.make_context()
+        self.store = context.store
+        self.delivery = BrokerDeliveryService(context, self.gate)
+        self.maintenance.retention_guard = QueueRetention(self.delivery)
+        self._running = asyncio.create_task(self.delivery.run())
+        await self.create_topic("jobs", partitions=2)
+        await self.change_partition("jobs", 0, replicas=(ME, OTHER))
+        await self.configure()
+
+    def make_context(self):
+        return DeliveryContext(
             settings=ShareSettings(sessions_max=5),
             metadata=self.metadata,
             partitions=self.replicas,
@@ -91,16 +100,10 @@ class Sharing(World):
             offsets=self.offsets,
             windows=self.cache,
             threads=self.readers,
-            store=self.store,
+            store=Coordinator(),
             forwarder=Forwarder(self),
             clock=self.clock,
         )
-        self.delivery = BrokerDeliveryService(context, self.gate)
-        self.maintenance.retention_guard = QueueRetention(self.delivery)
-        self._running = asyncio.create_task(self.delivery.run())
-        await self.create_topic("jobs", partitions=2)
-        await self.change_partition("jobs", 0, replicas=(ME, OTHER))
-        await self.configure()
 
     async def stop(self):
         self._running.cancel()
@@ -119,6 +122,12 @@ class Sharing(World):
 
     async def move_leader(self, leader):
         await self.change_partition("jobs", 0, leader=leader, in_sync_replicas=(leader,))
+
+    async def lose_high_watermark(self):
+        """Begin a leader epoch with a job that the in-sync follower has not confirmed."""
+        await self.change_partition(*JOBS, in_sync_replicas=(ME, OTHER))
+        await self.appended(name="jobs", acks=1)
+        await self.change_partition(*JOBS, leader_epoch=1)
 
     def member(self, *partitions, group_id=GROUP, name="member"):
         return Member(self.delivery.open_session(group_id, name), partitions or (JOBS,))

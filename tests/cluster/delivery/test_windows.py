@@ -1,8 +1,11 @@
 """A window knows the offsets that have records, and sends little more than was acquired."""
 
+import asyncio
+
 import pytest
 
 from ottla.cluster.delivery.windows import (
+    TRIMMED_BATCH_BYTES_MIN,
     WINDOWS_PER_PARTITION_MAX,
     Window,
     WindowCache,
@@ -14,7 +17,8 @@ from ottla.record.compression import Codec
 from ottla.record.keys import record_ends
 from ottla.record.records import record_bytes
 from ottla.record.rewriting import gap, with_records
-from tests.cluster.delivery.sharing import records_in
+from ottla.runtime.decoding import INLINE_BYTES_MAX
+from tests.cluster.delivery.sharing import records_in, settle
 from tests.cluster.world import batch
 from tests.virtual_time import Threads, in_virtual_time
 
@@ -98,6 +102,32 @@ async def test_compacted_batch_is_trimmed_by_its_offsets():
 @in_virtual_time
 async def test_batch_is_sent_whole_if_trimming_is_of_no_use(whole):
     assert await sent(await window_of(whole), (0, 2)) == whole.view
+
+
+@pytest.mark.parametrize(("missing_bytes", "offsets"), [(0, [2]), (1, [2, 3])])
+@in_virtual_time
+async def test_batch_is_trimmed_from_the_smallest_size_on(missing_bytes, offsets):
+    overhead_bytes = len(batch(bytes(100), bytes(100))) - 200
+    size_bytes = TRIMMED_BATCH_BYTES_MIN - missing_bytes - overhead_bytes - 100
+    built = RecordBatch.at(batch(bytes(100), bytes(size_bytes)))
+    second = with_header(replace(built.header, base_offset=2), built.records)
+
+    trimmed = await sent(await window_of(at(0, 2), second), (2, 3))
+
+    assert [each.offset for each in records_in(trimmed)] == offsets
+
+
+@pytest.mark.parametrize("is_compacted", [False, True])
+@in_virtual_time
+async def test_large_window_needs_a_thread_only_for_compacted_batches(is_compacted):
+    whole, threads = at(0, 2, INLINE_BYTES_MAX), Threads()
+    window = Window((compacted(whole, 1) if is_compacted else whole).view, 0, 2)
+    threads.hold()
+
+    finding = asyncio.create_task(window.find_runs(threads))
+    await settle()
+
+    assert finding.done() is not is_compacted
 
 
 @in_virtual_time
