@@ -11,6 +11,7 @@ from ottla.model.errors import (
     FencedStateEpochError,
     InvalidRequestError,
     NotLeaderOrFollowerError,
+    OffsetNotAvailableError,
     RequestTimedOutError,
 )
 from ottla.model.share_delivery import AcknowledgeType
@@ -148,13 +149,9 @@ async def test_waiting_members_share_new_and_returned_records_rounded_up(sharing
     assert [await each for each in waiting] == [[(0, 3, 1)], [(3, 5, 1)]]
 
 
-async def test_description_fails_with_the_error_of_its_search_for_offsets(sharing, monkeypatch):
+async def test_description_fails_with_the_error_of_its_search_for_offsets(sharing):
     await holding(sharing)
-    error = NotLeaderOrFollowerError()
 
-    async def list_offsets(*_):
-        return [error]
+    await sharing.lose_high_watermark()
 
-    monkeypatch.setattr(type(sharing.offsets), "list_offsets", list_offsets)
-
-    assert await sharing.described() is error
+    assert isinstance(await sharing.described(), OffsetNotAvailableError)
