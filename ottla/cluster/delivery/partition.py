@@ -273,8 +273,8 @@ class SharePartition:
             return None
         window = Window(read.records, offset, read.next_offset)
         await window.find_runs(self._context.threads)
-        if committed == self._read_committed:
-            self.keep(window)
+        if committed == self._read_committed and self.ended_by is None:
+            self._context.windows.keep(window, self._windows)
         return window
 
     def wait_for_archive(self) -> None:
@@ -283,8 +283,8 @@ class SharePartition:
         self._timer.ring_by(self._context.clock.now_ms() + RETRY_MS)
 
     def keep(self, window: Window) -> None:
-        """Cache a window that was just used."""
-        if self.ended_by is None:
+        """Mark a cached window as just used. Any other may be of an earlier isolation level."""
+        if window in self._windows:
             self._context.windows.keep(window, self._windows)
 
     def drop_windows(self) -> None:
