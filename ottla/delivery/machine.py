@@ -260,8 +260,7 @@ class DeliveryMachine:
 
     def _halvings(self, span: Span) -> int:
         """Return how often the span is halved for its next delivery."""
-        limit = self.settings.delivery_count_limit
-        threshold = max(1, min((limit + 1) // 2, limit - 1))
+        threshold = (self.settings.delivery_count_limit + 1) // 2
         return max(0, span.delivery_count - threshold + 1)
 
     def _lock(self, span: Span, holder: Holder, now_ms: int) -> None:

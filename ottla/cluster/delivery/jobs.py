@@ -72,7 +72,6 @@ async def change_jobs(partition: SharePartition, action: JobAction, offsets: Seq
 
 async def _started(partition: SharePartition) -> DeliveryMachine:
     """Return the verified state, starting the group here if no member has done so."""
-    partition.used_at_ms = partition.group.context.clock.now_ms()
     operator = _Operator()
     partition.attach(operator)
     try:
