@@ -65,6 +65,17 @@ async def test_log_with_another_history_keeps_its_later_records_aside(pair):
     assert (await next_offset(pair.two), kept_offsets(pair.two.disk)) == (1, [1, 2])
 
 
+async def test_log_that_restarts_before_its_start_has_the_new_start_as_its_low_watermark(pair):
+    hosted = pair.two.partition("orders")
+    hosted.apply_journaled()
+    hosted.delete_records_before(2)
+    hosted.log_start_kept(2)
+
+    await elect_follower(pair, archived_to=1, last_epoch=1)
+
+    assert (hosted.local_start_offset, hosted.leader.low_watermark) == (1, 1)
+
+
 async def test_replica_leads_only_when_it_has_had_space_to_keep_its_records(pair):
     pair.two.disk.fail("make_directory", errno.ENOSPC, name_suffix="-truncated")
     await elect_follower(pair, archived_to=1, last_epoch=1)
