@@ -70,6 +70,15 @@ def test_mutant_takes_effect_in_a_closure_that_was_made_at_import(tmp_path):
     assert "seed 1: 1 of 1 mutants noticed" in done.stdout
 
 
+def test_mutant_takes_effect_in_a_function_whose_assertion_pytest_rewrote(tmp_path):
+    source = "def checked():\n    assert checked\n    return True\n"
+    tests = "import pytest\npytest.register_assert_rewrite('toy')\nimport toy\n"
+
+    done = run_tool(tmp_path, source, tests + "def test_toy():\n    assert toy.checked()\n")
+
+    assert "seed 1: 1 of 1 mutants noticed" in done.stdout
+
+
 def test_test_that_fails_without_a_mutant_fails_the_run(tmp_path):
     done = run_tool(tmp_path, SOURCE, TESTS + "    assert False\n")
 

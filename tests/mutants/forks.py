@@ -115,7 +115,9 @@ class Forks:
     def _replace(self, old, new):
         """Also in the closures that were made before, such as at import."""
         for function in self._functions[old.co_filename, old.co_firstlineno, old.co_name]:
-            if function.__code__.co_code == old.co_code and old.co_freevars == new.co_freevars:
+            # A line may have several lambdas. Other code differs where pytest rewrote an assert.
+            is_other = old.co_name == "<lambda>" and function.__code__.co_code != old.co_code
+            if not is_other and old.co_freevars == new.co_freevars:
                 function.__code__ = new
         before, after = (
             [each for each in code.co_consts if isinstance(each, CodeType)] for code in (old, new)
