@@ -8,6 +8,7 @@ from ottla.cluster.access.administration import AuthorizedClusterService, Author
 from ottla.cluster.access.coordination import AuthorizedGroupsService, AuthorizedTransactionsService
 from ottla.cluster.access.jobs import AuthorizedJobsService
 from ottla.cluster.access.markers import AbortOnlyMarkersService
+from ottla.cluster.access.records import AuthorizedProducerIdsService
 from ottla.cluster.access.service import BrokerAccessService
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.controller.requests import AclResult
@@ -22,6 +23,7 @@ from ottla.coordinator.share.requests import AlterShareOffsets, DescribeShareGro
 from ottla.model.acls import AclFilter, Operation
 from ottla.model.errors import (
     ClusterAuthorizationError,
+    GroupAuthorizationError,
     InvalidRequestError,
     NotCoordinatorError,
     SecurityDisabledError,
@@ -102,6 +104,16 @@ async def test_committed_offsets_are_fetched_only_for_the_topics_that_may_be_des
     assert (secret.topic_partition, outcome(secret.error), found) == (SECRET, FORBIDDEN, OPEN)
 
 
+@pytest.mark.parametrize(
+    ("right", "listed"), [("describe group a", ["a"]), ("describe cluster", ["a", "b"])]
+)
+async def test_list_has_the_groups_that_may_be_described(right, listed):
+    inner = Service(list_groups=lambda _: [SimpleNamespace(group_id=each) for each in "ab"])
+    service = AuthorizedGroupsService(inner, Cluster(right).authorizer, None)
+
+    assert [each.group_id for each in await service.list_groups(None)] == listed
+
+
 def group_that_reads(group_id, topic_ids):
     member = SimpleNamespace(
         assignment=topic_ids, target_assignment=(), subscribed_topic_names=["open", "secret"]
@@ -143,6 +155,20 @@ async def test_allowed_abort_reaches_the_coordinator():
     await AuthorizedTransactionsService(inner, Cluster("alter cluster").authorizer).abort("pay")
 
     assert inner.calls == [("abort", "pay")]
+
+
+async def test_idempotent_write_on_the_cluster_is_enough_for_a_producer_id():
+    inner, cluster = Service(init_producer_id=lambda _: (7, 0)), Cluster("idempotent_write cluster")
+    service = AuthorizedProducerIdsService(inner, cluster.authorizer)
+
+    assert await service.init_producer_id(None) == (7, 0)
+
+
+async def test_right_on_a_topic_does_not_show_the_jobs_of_the_group_with_its_name():
+    jobs = AuthorizedJobsService(Service(), Cluster("all topic open").authorizer)
+
+    with pytest.raises(GroupAuthorizationError):
+        await jobs.history("open", "open")
 
 
 async def test_changing_scheduled_records_needs_write_on_the_internal_topic():
