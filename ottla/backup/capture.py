@@ -4,7 +4,7 @@ A *round* takes a consistent cut (:mod:`ottla.backup.cut`), and copies its offse
 (:mod:`ottla.backup.copying`). The cluster may remove records of the cut before they are copied: by
 retention, compaction, a deletion or an unclean election. Their replacements lie beyond the cut, so
 another round follows, which copies only what has changed. Logs that are likely to lose records are
-copied first.
+copied first. The archive also removes records, but only aborted ones, which nothing replaces.
 """
 
 from __future__ import annotations
@@ -71,6 +71,8 @@ class Capture:
         """The latest copy of each log: from the previous backup, or from a round of this one."""
         self._changed: set[TopicPartition] = set()
         """Partitions whose copy in this round is not of its cut."""
+        self._incomplete: set[TopicPartition] = set()
+        """Partitions whose copy in this round may lack records that the cut had."""
         self._with_gaps: set[TopicPartition] = set()
         """Partitions with offsets that have no record. They are counted like compacted ones."""
 
@@ -98,6 +100,9 @@ class Capture:
             await self._round(cut, copier)
             metadata = await self._cutter.export()
             self._discard_other_histories(cut, metadata.image)
+            compacted = {p for p in self._incomplete if not _stayed_archived(p, cut, metadata)}
+            self._with_gaps |= compacted
+            self._changed |= compacted
             if not self._changed:
                 return cut
         raise BackupError(
@@ -107,7 +112,8 @@ class Capture:
         )
 
     async def _round(self, cut: ClusterCut, copier: PartitionCopier) -> None:
-        urgent, self._changed = self._changed | cut.counts.keys(), set()
+        urgent = self._changed | cut.counts.keys()
+        self._changed, self._incomplete = set(), set()
 
         async def copy(partition: TopicPartition) -> None:
             key = _key(cut, partition)
@@ -141,8 +147,7 @@ class Capture:
                 wanted = replace(wanted, offsets=range(start_offset, offsets.stop), counted=None)
             else:
                 if not is_complete:
-                    self._with_gaps.add(partition)
-                    self._changed.add(partition)
+                    self._incomplete.add(partition)
                 return
 
     def _discard_other_histories(self, cut: ClusterCut, now: ClusterImage) -> None:
@@ -190,6 +195,18 @@ async def _stored(metadata: Metadata, files: BackupFiles) -> StoredFile:
         return stored
 
     return await files.run(write)
+
+
+def _stayed_archived(partition: TopicPartition, cut: ClusterCut, now: Metadata) -> bool:
+    """Whether it has had archived records ever since the cut, which rules out compaction."""
+    was, current = cut.metadata.image.partition(partition), now.image.partition(partition)
+    if not (was and was.archive and current and current.archive):
+        return False
+    return (
+        current.archive.start_offset < was.archive.end_offset
+        and not current.archive.is_empty
+        and partition.topic not in {*cut.metadata.compacted, *now.compacted}
+    )
 
 
 def _key(cut: ClusterCut, partition: TopicPartition) -> tuple[UUID, int]:

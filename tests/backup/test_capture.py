@@ -7,6 +7,7 @@ from ottla.backup.cut import HOLD_MS
 from ottla.backup.errors import BackupError
 from ottla.backup.leaders import PARTITIONS_AT_ONCE, Leaders, for_each
 from ottla.client.metadata import UNKNOWN_TOPIC_WAIT_MS
+from ottla.model.archive import Archive
 from ottla.model.errors import (
     NotLeaderOrFollowerError,
     PolicyViolationError,
@@ -294,6 +295,41 @@ async def test_record_compacted_during_the_copy_is_replaced_by_its_successor(is_
 
     assert cluster.backed_up(await cluster.back_up()) == [2, 3]
     assert cluster.requests("fetch")[0].partitions[0].topic == ("web" if is_compacted else "a")
+
+
+def archive(cluster, start_offset, end_offset):
+    cluster.change(archive=Archive(start_offset=start_offset, end_offset=end_offset))
+
+
+@in_virtual_time
+async def test_records_that_the_archive_leaves_out_need_no_second_round():
+    cluster = with_records(1, data(2, producer=1), 3)
+    archive(cluster, 0, 1)
+    cluster.once("fetch", lambda: (compact(cluster, 1), archive(cluster, 0, 3)))
+
+    assert (cluster.backed_up(await cluster.back_up()), cluster.count("export")) == ([1, 3], 3)
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "compacted"),
+    [((0, 0), (0, 1), ""), ((0, 1), (0, 0), ""), ((0, 1), (1, 2), ""), ((0, 1), (0, 1), "web")],
+)
+@in_virtual_time
+async def test_gap_causes_another_round_unless_the_archive_rules_out_compaction(
+    before, after, compacted
+):
+    cluster = with_records(1, 2)
+    archive(cluster, *before)
+
+    def change():
+        compact(cluster, 1)
+        cluster.write(3)
+        archive(cluster, *after)
+        cluster.compacted = {compacted}
+
+    cluster.once("fetch", change)
+
+    assert cluster.backed_up(await cluster.back_up()) == [1, 3]
 
 
 @in_virtual_time
