@@ -120,6 +120,9 @@ def _claimed(
     is_original = not before.directory_ids or not serving.isdisjoint(before.directory_ids)
     if not serving:
         raise InvalidRequestError("no broker is serving yet")
+    # A copy has a majority of the voters. Fewer may be replaced brokers that have started first.
+    if not is_original and 2 * len(serving) <= len(image.voter_ids or image.voters):
+        raise InvalidRequestError("too few brokers are serving to tell the cluster from a copy")
     claims = (*before.claims, request.claim) if is_original or is_embedded else (request.claim,)
     directory_ids = tuple(broker.directory_id for broker in brokers)
     return replace(before, claims=claims[-CLAIMS_MAX:], directory_ids=directory_ids)

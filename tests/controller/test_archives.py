@@ -2,7 +2,12 @@
 
 import pytest
 
-from ottla.controller.requests import AdvanceArchiveStart, ChangeArchive, RenewArchiveClaim
+from ottla.controller.requests import (
+    AdvanceArchiveStart,
+    ChangeArchive,
+    ReadmitVoter,
+    RenewArchiveClaim,
+)
 from ottla.controller.state_machine import MetadataStateMachine
 from ottla.controller.topics import TopicDefaults
 from ottla.model.administration import ConfigChange
@@ -12,7 +17,7 @@ from ottla.model.errors import (
     InvalidRequestError,
     InvalidUpdateVersionError,
 )
-from tests.controller.metadata import Metadata
+from tests.controller.metadata import Metadata, registration
 
 ARCHIVED = {"remote.storage.enable": "true"}
 COMPACTED = {"cleanup.policy": "compact"}
@@ -115,6 +120,32 @@ def test_cluster_on_other_data_directories_gives_up_the_claims_of_its_source(met
     metadata.start(1, incarnation=2, directory=11)
 
     assert metadata.claim("second") == ("second",)
+
+
+def start_voter(metadata, broker, directory):
+    if is_known := broker in metadata.machine.image.brokers:
+        directory_id = registration(broker, directory=directory).directory_id
+        metadata.submit(ReadmitVoter(broker_id=broker, directory_id=directory_id))
+    metadata.register(broker, incarnation=1 + is_known, directory=directory, voter=True)
+    metadata.unfence(broker)
+
+
+@pytest.mark.parametrize(("directory", "claims"), [(2, ("first", "third")), (12, ("third",))])
+def test_one_new_directory_among_three_voters_does_not_decide_whether_it_is_a_copy(
+    directory, claims
+):
+    metadata = Metadata()
+    for broker in (1, 2, 3):
+        start_voter(metadata, broker, broker)
+    Archiving.claim(metadata, "first")
+    metadata.fence(1, 2, 3)
+    start_voter(metadata, 1, 11)
+
+    with pytest.raises(InvalidRequestError, match="too few brokers are serving"):
+        Archiving.claim(metadata, "second")
+    start_voter(metadata, 2, directory)
+
+    assert Archiving.claim(metadata, "third") == claims
 
 
 def test_copy_of_a_cluster_keeps_the_claims_that_were_copied_with_an_embedded_archive():
