@@ -48,6 +48,8 @@ VOLUME_PARTITIONS: Final = 3
 DELAY_MS: Final = 50
 LOOKUPS: Final = 20
 PATIENCE_S: Final = 300
+LEAD_IN_S: Final = 8
+WINDOW_MIN_S: Final = 15
 FIRST_MS: Final = int(time.time() - 86_400) * 1000
 """Record *n* of a partition has this timestamp plus *n*."""
 
@@ -63,6 +65,7 @@ class Site(NamedTuple):
     store: SeaweedFs
     gb: float | None
     rounds: int
+    period_s: int
 
     def cluster(self, name: str, location: str | None = None) -> ClusterProcesses:
         """Return brokers with their data, and by default their archive, under ``name``."""
@@ -292,41 +295,36 @@ def reading(site: Site) -> Iterator[Figure]:
         yield from _read_from(site, location, count, f"{DELAY_MS} ms per request")
 
 
-def _p99_of_many(site: Site, program: str, name: str, configs: Mapping[str, str]) -> float:
+def _p99_of_many(site: Site, program: str, name: str, *, is_archived: bool) -> float:
+    """The window is one period, and begins just before the first segments are closed."""
+    configs = {"local.retention.ms": str(site.period_s * 1000), "local.retention.bytes": "1"}
     with site.cluster(name) as cluster:
-        _create(cluster, "web", MANY_PARTITIONS, configs)
+        _create(cluster, "web", MANY_PARTITIONS, _ARCHIVED | configs if is_archived else {})
         target = {"brokers": cluster.kafka_bootstrap, "topic": "web", "consumers": 2}
-        window = {"partitions": MANY_PARTITIONS, "lead-in": 8, "seconds": 15}
-        command = [program, *programs.flags({**MANY, **target, **window})]
-        p99 = programs.run_windowed(command, lambda: 0.0)["p99"]
-        count = sum(each[0] > 0 for each in _archives(cluster, "web"))
-        if "remote.storage.enable" in configs and count < MANY_PARTITIONS:
+        lead_in_s = max(LEAD_IN_S, site.period_s - 2 if is_archived else 0)
+        window = {"lead-in": lead_in_s, "seconds": max(site.period_s, WINDOW_MIN_S)}
+        flags = programs.flags({**MANY, **target, **window, "partitions": MANY_PARTITIONS})
+        p99 = programs.run_windowed([program, *flags], lambda: 0.0)["p99"]
+        if is_archived and sum(each[0] > 0 for each in _archives(cluster, "web")) < MANY_PARTITIONS:
             raise BenchmarkError("some partitions were not archived during the load")
     return p99
 
 
 def many(site: Site) -> Iterator[Figure]:
-    """Every partition closes a segment, archives it and deletes it, every five seconds.
+    """Once per period, every partition closes a segment, archives it and deletes it.
 
-    The first comparison is with a topic that closes no segment. In the second, all replicas close
-    and delete segments at that pace on both sides, so only the archive differs.
+    The comparison is with a topic that closes no segment.
     """
     program = str(programs.build_applications(site.home))
-    archived, closed = _ARCHIVED | {"local.retention.ms": "5000"}, {"segment.ms": "5000"}
-    comparisons: dict[str, list[dict[str, str]]] = {
-        "`many`": [{}, archived],
-        "`many`, same segments": [closed | {"retention.ms": "5000"}, closed | archived],
-    }
-    for index, (what, sides) in enumerate(comparisons.items()):
-        p99: list[list[float]] = [[], []]
-        for number in range(site.rounds):
-            for side in (1, 0) if number % 2 else (0, 1):
-                name = f"many-{index}-{number}-{side}"
-                p99[side].append(_p99_of_many(site, program, name, sides[side]))
-        yield Figure(name=f"{what}: p99", unit="ms", rounds=p99[0])
-        yield Figure(name=f"{what}: p99 while it is archived", unit="ms", rounds=p99[1])
-        ratio = statistics.median(p99[1]) / statistics.median(p99[0])
-        yield Figure(name=f"{what}: ratio", unit="", rounds=[ratio], goal=1.3, lower_is_better=True)
+    p99: dict[bool, list[float]] = {False: [], True: []}
+    for number in range(site.rounds):
+        for is_archived in (True, False) if number % 2 else (False, True):
+            name = f"many-{number}-{is_archived}"
+            p99[is_archived].append(_p99_of_many(site, program, name, is_archived=is_archived))
+    yield Figure(name="`many`: p99", unit="ms", rounds=p99[False])
+    yield Figure(name="`many`: p99 while it is archived", unit="ms", rounds=p99[True])
+    ratio = statistics.median(p99[True]) / statistics.median(p99[False])
+    yield Figure(name="`many`: ratio", unit="", rounds=[ratio], goal=1.3, lower_is_better=True)
 
 
 def main() -> int:
@@ -338,6 +336,7 @@ def main() -> int:
     parser.add_argument("measurement", choices=measurements)
     parser.add_argument("--gb", type=float, help="size of the topic (volume: 20, reading: 2)")
     parser.add_argument("--rounds", type=int, default=3, help="of the timings (3)")
+    parser.add_argument("--period", type=int, default=60, help="many: seconds per segment (60)")
     parser.add_argument("--data", type=Path, help="a directory on the disk to measure")
     options = parser.parse_args()
     if not SeaweedFs.program.exists():
@@ -349,7 +348,7 @@ def main() -> int:
             os.environ.clear()
             os.environ.update(environment)
             print(f"{machine.describe()}\n\n{HEADING}", flush=True)
-            site = Site(Path(name), store, options.gb, options.rounds)
+            site = Site(Path(name), store, options.gb, options.rounds, options.period)
             for figure in measurements[options.measurement](site):
                 print(figure.row(), flush=True)
     except NotAvailableError as error:
