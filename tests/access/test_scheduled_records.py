@@ -162,6 +162,16 @@ async def test_no_rule_allows_reading_the_internal_topic(broker):
             await anext(aiter(consumer))
 
 
+async def test_consumer_without_the_right_to_read_fails_before_any_record_arrives(broker):
+    await broker.set_rules(rule("describe topic"))
+    address = str(broker.broker.grpc_address)
+    consumer = Consumer(TOPIC, bootstrap_servers=address, auto_offset_reset="latest", **LOGIN)
+
+    with pytest.raises(TopicAuthorizationError, match="may not read"):
+        async with consumer:
+            await anext(aiter(consumer))
+
+
 async def test_a_client_cannot_create_the_internal_topic(broker):
     with pytest.raises(InvalidTopicError, match="first use"):
         await broker.create_topic(SCHEDULED_RECORDS)

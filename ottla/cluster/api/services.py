@@ -178,6 +178,8 @@ class PartitionToFetch(Struct, frozen=True):
     """Of the last record before ``offset`` that the reader has, to be compared with the log."""
     topic_id: TopicId | None = None
     """The topic must be this one, and not another that has its name by now."""
+    refusal: OttlaError | None = None
+    """Why a stream may not read it. That is reported at once, also if it has no records."""
 
 
 class PartitionFetched(Struct, frozen=True):

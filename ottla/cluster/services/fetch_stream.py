@@ -239,6 +239,9 @@ class BrokerFetchStream:
 
     async def _read(self, cursor: Cursor, size_bytes: int) -> Fetched | None:
         """Read for a response of ``size_bytes``; ``None`` if the cursor was removed meanwhile."""
+        if (refusal := cursor.requested.refusal) is not None:
+            self._drop(cursor)
+            return FetchFailed(cursor.topic_partition, refusal)
         try:
             read = self._reader.read(
                 cursor.requested,
