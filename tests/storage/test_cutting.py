@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import errno
 from contextlib import suppress
 
 import pytest
@@ -431,15 +430,6 @@ def test_new_start_keeps_the_leaders_producers_through_a_stop_and_a_truncation(s
         sent = [batch(b"p", producer=7, sequence=sequence) for sequence in range(4)]
         assert [world.append(each).base_offset for each in sent] == [0, 1, 2, 3]
         assert offsets(world) == [3]
-
-
-def test_new_start_reports_producers_that_it_cannot_store(caplog) -> None:
-    world = World(SimulatedDisk(0))
-    world.disk.fail("append", errno.ENOSPC, name_suffix=".snapshot")
-
-    world.log.start_at(Offset(3), now_ms=NOW_MS, producers=producers_before(3))
-
-    assert (caplog.messages, world.log.log_end_offset) == (["replica.producers_not_stored"], 3)
 
 
 def test_epochs_of_before_a_new_start_do_not_come_back_after_a_crash() -> None:

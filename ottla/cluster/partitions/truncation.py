@@ -33,6 +33,7 @@ TRUNCATIONS_AT_ONCE_MAX: Final = 64
 """Logs truncated in one job on the log thread before the waiting partitions are notified."""
 
 RECORDS_KEPT: Final = Event("replica.records_kept", Severity.ERROR)
+PRODUCERS_NOT_STORED: Final = Event("replica.producers_not_stored", Severity.WARNING)
 
 
 class PlannedTruncation(Struct, frozen=True, kw_only=True):
@@ -118,6 +119,8 @@ class LogTruncator:
                 removed = planned.log.start_at(
                     planned.offset, now_ms=now_ms, producers=planned.producers
                 )
+                if planned.producers is not None and not planned.log.snapshots.has(planned.offset):
+                    emit(PRODUCERS_NOT_STORED, partition=planned.log.topic_partition)
             else:
                 removed = planned.log.truncate_to(planned.offset, now_ms=now_ms)
         except StorageError as error:

@@ -35,6 +35,10 @@ class ProducerSnapshots:
         self._file_system = file_system
         self._offsets = sorted(offsets)
 
+    def has(self, offset: int) -> bool:
+        """Whether a snapshot at ``offset`` was written."""
+        return offset in self._offsets
+
     def write(self, offset: int, producers: ProducerStates) -> Sequence[Path]:
         """Write what is known of the producers at ``offset``, in place of any other; not synced.
 

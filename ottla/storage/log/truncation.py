@@ -13,12 +13,11 @@ harmless if those records reappear.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
+from contextlib import suppress
 
 from ottla.model.errors import OffsetOutOfRangeError, StorageError
 from ottla.model.ids import Offset
 from ottla.model.producers import EncodedProducers
-from ottla.runtime.logging import Event, Severity, emit
 from ottla.storage.directory.partition_files import is_marked_deleted
 from ottla.storage.log.compaction_note import remove_compacted_to
 from ottla.storage.log.producer_replay import replay
@@ -28,8 +27,6 @@ from ottla.storage.log.swapping import settle
 from ottla.storage.log.truncation_note import TruncationMark
 from ottla.storage.segment.reader import trusting_index_first
 from ottla.storage.segment.segment import Segment
-
-PRODUCERS_NOT_STORED: Final = Event("replica.producers_not_stored", Severity.WARNING)
 
 
 def truncate_to(state: LogState, offset: int, *, now_ms: int) -> RemovedSegments:
@@ -154,12 +151,11 @@ def _begin_anew(
 
 def _begin_with(state: LogState, offset: int, producers: EncodedProducers) -> None:
     """Store the producers before the first segment exists, so that no crash leaves only that."""
-    try:
+    # A snapshot is no reason to fail: the replica may be starting anew to free a full disk.
+    with suppress(ValueError, OSError):
         state.producer_states.adopt(producers)
         for path in state.snapshots.write(offset, state.producer_states):
             state.durability.file_made(unsynced=path)
-    except (ValueError, OSError) as error:  # The replica may be starting anew to free a full disk.
-        emit(PRODUCERS_NOT_STORED, partition=state.topic_partition, reason=str(error))
     state.durability.sync_names(state.segments)
 
 

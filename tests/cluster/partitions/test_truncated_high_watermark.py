@@ -27,7 +27,7 @@ async def with_five_committed_records():
     return world
 
 
-async def truncate(world, offset, *, restarts):
+async def truncate(world, offset, *, restarts, producers=None):
     """Return the error, if there is one."""
     truncator = LogTruncator(
         logs=world.logs, flusher=world.flusher, clock=world.clock, log_thread=world.log_thread
@@ -35,7 +35,12 @@ async def truncate(world, offset, *, restarts):
     done, log = asyncio.get_running_loop().create_future(), world.partition().log
     truncator.truncate(
         PlannedTruncation(
-            log=log, offset=offset, restarts=restarts, keeps_records=False, done=done.set_result
+            log=log,
+            offset=offset,
+            restarts=restarts,
+            producers=producers,
+            keeps_records=False,
+            done=done.set_result,
         )
     )
     running = asyncio.create_task(truncator.run())
