@@ -271,7 +271,6 @@ def test_field_has_rules_if_reading_may_reject_or_change_its_value(cls, has_rule
         (model(Annotated[int, AS_TEXT]), False),
         (pydantic.AnyUrl, True),
     ],
-    ids=repr,
 )
 def test_field_has_a_serializer_if_only_its_model_can_write_it(annotation, has_serializer):
     assert member_of(model(annotation)).has_serializer is has_serializer
