@@ -8,12 +8,16 @@ calls under way, about one child in sixty then crashes before it executes its pr
 from __future__ import annotations
 
 import asyncio
+import os
 import signal
 import socket
 import subprocess
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final, Self
+
+NICENESS: Final = 5
+"""Added to the broker's. Beside a busy broker, a child gets a quarter of a processor."""
 
 _EXIT_POLL_S: Final = 0.005
 
@@ -51,6 +55,10 @@ class ChildProcess:
             except OSError:
                 writer.close()
                 raise
+        # The child could do this only after its imports, which take longer than most jobs.
+        with suppress(OSError):  # It may have exited.
+            niceness = os.getpriority(os.PRIO_PROCESS, 0) + NICENESS
+            os.setpriority(os.PRIO_PROCESS, process.pid, niceness)
         return cls(process, reader, writer)
 
     @property

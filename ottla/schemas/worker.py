@@ -7,7 +7,6 @@ itself if the broker is gone.
 
 from __future__ import annotations
 
-import os
 import resource
 import signal
 import sys
@@ -29,8 +28,6 @@ from ottla.schemas.errors import (
 
 T = TypeVar("T")
 
-_NICENESS: Final = 5
-"""Brokers on the same machine get the CPU first."""
 
 _RECURSION_LIMIT: Final = 4_000
 """Enough for the deepest permitted text, and for chains of a few hundred types."""
@@ -68,7 +65,6 @@ def serve(request_type: object, respond: Callable[[Any], object]) -> None:
     """
     memory_bytes_max, alarm_s = map(int, sys.argv[1:])
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C is for the broker, which stops us.
-    os.nice(_NICENESS)
     sys.setrecursionlimit(_RECURSION_LIMIT)
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     with suppress(ValueError, OSError):  # The limit is already lower, or macOS does not have it.

@@ -1,5 +1,6 @@
 """A broker's child process, on the event loop that brokers use."""
 
+import os
 import signal
 import subprocess
 import sys
@@ -7,7 +8,7 @@ import sys
 import pytest
 import uvloop
 
-from ottla.runtime.child_process import ChildProcess
+from ottla.runtime.child_process import NICENESS, ChildProcess
 
 START_WITH_A_FORK_HANDLER = """
 import os, uvloop
@@ -20,6 +21,16 @@ async def main():
 
 uvloop.run(main())
 """
+
+
+def test_child_has_a_lower_priority_from_its_start():
+    async def niceness():
+        child = await ChildProcess.start(["cat"])
+        found = os.getpriority(os.PRIO_PROCESS, child.pid)
+        await child.kill(wait_s=10)
+        return found
+
+    assert uvloop.run(niceness()) == min(os.nice(0) + NICENESS, 19)
 
 
 def test_child_reads_and_writes_lines_until_it_is_killed():

@@ -17,7 +17,6 @@ import msgspec
 
 from ottla.cluster.archive.cutting import UploadJob, upload
 from ottla.cluster.compaction.worker import (
-    NICENESS,
     CpuShare,
     OrphanedError,
     ReadThrottle,
@@ -77,7 +76,6 @@ def _send(report: Report) -> None:
 def main() -> None:
     """Run the process, with the store's location as its first argument."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # A terminal's signal is for the broker.
-    os.nice(NICENESS)
     parent, store = os.getppid(), open_store(sys.argv[1])
     share = give_way() if GIVE_WAY in sys.argv[2:] else None  # before the store has threads
     try:

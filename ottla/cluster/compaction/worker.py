@@ -37,9 +37,6 @@ from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.compaction.compaction import Compaction
 from ottla.storage.segment.damage import DamagedLogError
 
-NICENESS: Final = 5
-"""Of a job that does not give way: beside others that want a processor it gets a quarter of it."""
-
 WAITS_MAX: Final = 3
 """How much longer than it runs a job that gives way may wait for a processor. With less than a
 quarter of one, a busy broker would be written to faster than it is compacted."""
@@ -205,7 +202,6 @@ def serve(jobs: BinaryIO, reports: BinaryIO, *, is_orphaned: Callable[[], bool])
 def main() -> None:
     """Run the process."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # Of a terminal, for the broker: it ends us.
-    os.nice(NICENESS)
     parent = os.getppid()
     try:
         serve(sys.stdin.buffer, sys.stdout.buffer, is_orphaned=lambda: os.getppid() != parent)
