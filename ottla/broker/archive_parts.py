@@ -46,14 +46,18 @@ class ArchiveParts(NamedTuple):
     clock: Clock
 
     async def run(self) -> None:
-        """Use the store until cancelled. The broker serves even if its store fails."""
+        """Upload and delete until cancelled. The broker serves even if its store fails."""
+        await self.objects.wait_until_used()
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._check_store())
+            tasks.create_task(self.archiver.run())
+            tasks.create_task(self.collector.run())
+
+    async def run_downloads(self) -> None:
+        """Serve readers until cancelled, which must happen after all users of the store stop."""
         await self.objects.wait_until_used()
         try:
-            async with asyncio.TaskGroup() as tasks:
-                tasks.create_task(self._check_store())
-                tasks.create_task(self.archiver.run())
-                tasks.create_task(self.collector.run())
-                tasks.create_task(self.reader.run())
+            await self.reader.run()
         finally:
             self.objects.close()
 

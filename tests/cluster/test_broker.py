@@ -22,7 +22,8 @@ from tests.cluster.world import until
 from tests.grpc_api.running_broker import DIRECTORY, RunningBroker, bases, batch, produce, refusal
 
 IN_THE_BACKGROUND = {
-    "archive": "old records are uploaded, and downloaded for readers",
+    "archive": "old records are uploaded",
+    "archive downloads": "archived records can be read",
     "broker authentication": "a broker that accepts unauthenticated brokers keeps warning",
     "broker sessions": "brokers that are not heard from are fenced",
     "compaction": "a compacted topic does not grow for ever",
