@@ -120,6 +120,17 @@ async def test_all_that_goes_on_in_the_background_does_once_it_serves(
     assert broker.broker._tasks.names == tuple(sorted(IN_THE_BACKGROUND))
 
 
+async def test_archive_downloads_stop_after_their_readers(broker: RunningBroker) -> None:
+    ended = []
+    for task in asyncio.all_tasks():
+        task.add_done_callback(lambda each: ended.append(each.get_name()))
+
+    await broker.stop()
+
+    readers = {"archive", "forwarding", "kafka connections", "share delivery", "subscriptions"}
+    assert readers <= set(ended[: ended.index("archive downloads")])
+
+
 async def test_directory_of_a_running_broker_is_refused(broker: RunningBroker) -> None:
     with pytest.raises(DirectoryInUseError):
         await another(broker).start()
