@@ -72,7 +72,10 @@ class ArchivedLog:
         self.local: Final = log
         self.log_end_offset: Final = log.log_end_offset
         self.local_from: Final = Offset(max(archive.end_offset, log.log_start_offset))
-        start_offset = self.local_from if archive.is_empty else archive.start_offset
+        # Retention may have deleted more from this replica while it had the archive disabled.
+        is_ahead = archived.was_switched_off and archived.expires
+        is_ahead &= log.log_start_offset > archive.end_offset
+        start_offset = self.local_from if archive.is_empty or is_ahead else archive.start_offset
         self.log_start_offset: Final = Offset(max(start_offset, archived.skipped_to))
         self.archived: Final = [
             batch for batch in archived.batches if batch.header.next_offset > self.log_start_offset
