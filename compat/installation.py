@@ -118,6 +118,12 @@ def _python_environment(requirements: str) -> Callable[[Path], None]:
     return install
 
 
+def _unpack(archive: Path, *selection: str) -> None:
+    """Replace an archive with its files. Debian 12's ``tarfile`` has no filter for unsafe paths."""
+    run("tar", "--no-same-owner", "-xzf", archive, *selection, cwd=archive.parent)
+    archive.unlink()
+
+
 def _install_kcat(directory: Path) -> None:
     need_programs({"kcat": "kcat"})
     directory.mkdir(parents=True)
@@ -139,13 +145,7 @@ def _install_librdkafka(directory: Path) -> None:
     package = f"@confluentinc/kafka-javascript@{KAFKA_JAVASCRIPT_VERSION}"
     packed = json.loads(download("npm", "pack", package, "--json", cwd=directory))
     archive = directory / packed[0]["filename"]
-    inside = "package/deps/librdkafka/"
-    with tarfile.open(archive) as tar:
-        for member in tar.getmembers():
-            if member.name.startswith(inside):
-                member.name = member.name.removeprefix(inside)
-                tar.extract(member, directory, filter="data")
-    archive.unlink()
+    _unpack(archive, "--strip-components=3", "package/deps/librdkafka")
     (directory / "configure").chmod(0o755)
     run("./configure", "--enable-curl", "--disable-sasl", cwd=directory)
     say("  compiling librdkafka (about 2 minutes)")
@@ -162,9 +162,7 @@ def _install_kafka_python_tests(directory: Path) -> None:
     wanted = f"kafka-python=={KAFKA_PYTHON_VERSION}"
     download(*pip, "--no-deps", "--no-binary", ":all:", "-d", directory, wanted)
     (archive,) = directory.glob("*.tar.gz")
-    with tarfile.open(archive) as tar:
-        tar.extractall(directory, filter="data")
-    archive.unlink()
+    _unpack(archive)
     tests = directory / f"kafka_python-{KAFKA_PYTHON_VERSION}" / "test"
     (tests / "__init__.py").touch()
     (tests / "service.py").write_text(_SERVICE)
