@@ -262,7 +262,8 @@ async def test_failed_copy_cancels_its_next_fetch_and_waits_for_it():
     with pytest.raises(BackupError, match="damaged on its way"):
         await cluster.back_up()
 
-    assert (stalled.in_flight, now_ms()) == (0, 1)
+    # No time passes if the writing thread fails before the next fetch has started.
+    assert (stalled.in_flight, now_ms()) in {(0, 0), (0, 1)}
 
 
 @in_virtual_time

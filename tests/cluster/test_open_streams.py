@@ -1,7 +1,7 @@
 """A connection or stream that has already appended obeys a new rule, quota or leader at once."""
 
 import asyncio
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 
 import grpc
 import pytest
@@ -9,7 +9,11 @@ import pytest_asyncio
 
 from ottla.client import Admin, NewTopic
 from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceType
-from ottla.model.errors import NotLeaderOrFollowerError, TopicAuthorizationError
+from ottla.model.errors import (
+    ElectionNotNeededError,
+    NotLeaderOrFollowerError,
+    TopicAuthorizationError,
+)
 from ottla.model.ids import TopicPartition
 from ottla.model.image import QuotaEntity
 from ottla.testing.broker_process import free_port
@@ -40,7 +44,8 @@ class Cluster:
         if self.image.partition(partition).leader != leader:
             await until(lambda: len(self.image.partition(partition).in_sync_replicas) == 2)
             await self.admin.reassign({partition: [leader, 1 - leader]})
-            await self.admin.elect_leaders([partition])
+            with suppress(ElectionNotNeededError):  # the controller's own balancing was first
+                await self.admin.elect_leaders([partition])
         await until(lambda: self.image.partition(partition).leader == leader)
 
 
