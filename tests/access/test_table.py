@@ -114,9 +114,9 @@ async def test_every_request_that_carries_records_has_an_entrance_with_a_limit()
 
 
 def case(held):
-    """Combinations of two or three rights are most of the table, so ``make slow`` runs them."""
+    """Single rights and their combinations are most of the table, so ``make slow`` runs them."""
     return pytest.param(
-        held, id=str(held), marks=[pytest.mark.slow] * (len(held.allowed) in (2, 3))
+        held, id=str(held), marks=[pytest.mark.slow] * (len(held.allowed) in (1, 2, 3))
     )
 
 

@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.slow
+
 PATH = os.environ["PATH"]
 MAKEFILE = "site:\n\t@echo ran site\nfuzz:\n\t@echo ran fuzz; test -e build/mended\n"
 

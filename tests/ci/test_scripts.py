@@ -11,6 +11,8 @@ import pytest
 
 from compat.suites import SUITES
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).resolve().parents[2]
 CANNOT_RUN = "echo 'not run: no container engine'; exit 77"
 

@@ -12,6 +12,8 @@ from compat.installation import ROOT
 from compat.system_packages import download, run
 from compat.verdict import NotAvailableError, SetupFailedError, conclude, download_error
 
+pytestmark = pytest.mark.slow
+
 UNREACHABLE = "Failed to establish a new connection: [Errno 111] Connection refused"
 CORRUPT = [
     "ERROR: THESE PACKAGES DO NOT MATCH THE HASHES FROM THE REQUIREMENTS FILE.",
@@ -138,7 +140,6 @@ def test_chaos_on_containers_without_an_engine_is_not_run(tmp_path):
     assert done.stdout.startswith(b"not run: chaos on containers")
 
 
-@pytest.mark.slow
 @pytest.mark.integration
 def test_only_the_packages_of_missing_programs_are_installed(tmp_path):
     command = [sys.executable, "-m", "compat.system_packages", "curl", "jq", "ip=iproute2"]

@@ -11,7 +11,7 @@ from ottla.client import Admin, Consumer, NewTopic, Producer
 from ottla.model.ids import TopicPartition
 from ottla.testing.broker_process import BrokerProcess
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(120)]
 
 PARTITIONS = 3
 TOPIC = "load"
@@ -97,7 +97,6 @@ async def test_acknowledged_records_survive_kill_9_once_and_in_order(broker: Bro
         assert numbers == sorted(numbers)
 
 
-@pytest.mark.slow
 async def test_consumer_reads_on_where_it_was_when_the_broker_comes_back(
     broker: BrokerProcess,
 ) -> None:
@@ -118,7 +117,6 @@ async def test_consumer_reads_on_where_it_was_when_the_broker_comes_back(
     assert [(r.offset, r.value) for r in (first, second)] == [(0, b"before"), (1, b"after")]
 
 
-@pytest.mark.slow
 async def test_cleanly_stopped_broker_has_everything_when_it_starts_again(
     broker: BrokerProcess,
 ) -> None:
@@ -134,7 +132,6 @@ async def test_cleanly_stopped_broker_has_everything_when_it_starts_again(
     assert sorted(found.values()) == list(range(5_000))
 
 
-@pytest.mark.slow
 async def test_deleted_records_stay_deleted_after_kill_9(broker: BrokerProcess) -> None:
     await create_topic(broker.grpc_address)
     partition = TopicPartition(TOPIC, 0)

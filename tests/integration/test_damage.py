@@ -21,7 +21,7 @@ from ottla.model.errors import OttlaError, StorageError
 from ottla.model.ids import TopicPartition
 from ottla.testing.broker_process import BrokerProcess
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(60)]
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(60)]
 
 TOPIC, OTHER = "damaged", "sound"
 VALUES = [b"%d" % number * 400_000 for number in range(6)]
@@ -121,7 +121,6 @@ def test_altered_record_in_a_closed_segment_ends_reading_at_its_offset(damaged: 
     assert "NOT SOUND" in text
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("byte", [MAGIC, BASE_OFFSET_HIGH])
 def test_altered_header_in_a_closed_segment_is_an_error_of_the_reader(
     damaged: Damaged, byte: int
@@ -137,7 +136,6 @@ def test_altered_header_in_a_closed_segment_is_an_error_of_the_reader(
     assert damaged.read(OTHER) == ([b"here"], None)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", [FIRST, SECOND])
 def test_missing_segment_is_an_error_and_not_a_gap(damaged: Damaged, name: str) -> None:
     (damaged.partition / name).unlink()
@@ -151,7 +149,6 @@ def test_missing_segment_is_an_error_and_not_a_gap(damaged: Damaged, name: str) 
     assert damaged.read(OTHER) == ([b"here"], None)
 
 
-@pytest.mark.slow
 def test_emptied_segment_is_an_error_and_not_a_wait(damaged: Damaged) -> None:
     (damaged.partition / SECOND).write_bytes(b"")
     damaged.broker.start()
@@ -163,7 +160,6 @@ def test_emptied_segment_is_an_error_and_not_a_wait(damaged: Damaged) -> None:
     assert f"{TOPIC}-0" in str(error)
 
 
-@pytest.mark.slow
 def test_missing_partition_directory_is_an_error_and_not_an_empty_partition(
     damaged: Damaged,
 ) -> None:
@@ -190,7 +186,6 @@ def test_altered_record_that_was_synced_takes_the_partition_offline_and_no_other
     assert damaged.read(OTHER) == ([b"here"], None)
 
 
-@pytest.mark.slow
 def test_offline_partition_is_counted(damaged: Damaged) -> None:
     damaged.flip_bit(LAST, batch=1, byte=VALUE)
     damaged.forget_the_clean_stop()
@@ -200,7 +195,6 @@ def test_offline_partition_is_counted(damaged: Damaged) -> None:
         assert admin.describe_cluster().offline_partitions == 1
 
 
-@pytest.mark.slow
 def test_what_is_sound_of_the_only_copy_is_served_when_an_operator_decides_so(
     damaged: Damaged,
 ) -> None:
@@ -214,7 +208,6 @@ def test_what_is_sound_of_the_only_copy_is_served_when_an_operator_decides_so(
     assert damaged.read(TOPIC) == ([*VALUES[:4], VALUES[5]], None)
 
 
-@pytest.mark.slow
 def test_partition_whose_file_names_another_topic_is_offline_and_kept(damaged: Damaged) -> None:
     shutil.copy(
         damaged.directory / f"{OTHER}-0" / "partition.metadata",
@@ -248,7 +241,6 @@ def garbled(file: Path) -> None:
     file.write_bytes(b"\x7f" * 60)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("spoil", [removed, garbled])
 def test_lost_indexes_cost_nothing_but_time(
     damaged: Damaged, spoil: Callable[[Path], None]

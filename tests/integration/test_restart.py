@@ -12,7 +12,7 @@ from ottla.model.administration import ConfigResource, ConfigResourceType
 from ottla.model.ids import TopicPartition
 from ottla.testing.broker_process import BrokerDidNotStartError, BrokerProcess, free_port
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(60)]
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(60)]
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 
@@ -47,7 +47,6 @@ def test_records_of_every_codec_are_there_after_stop_and_after_kill(
         assert read_all(broker.grpc_address, codec, len(values)) == values
 
 
-@pytest.mark.slow
 def test_other_ports_and_defaults_take_effect_and_what_a_topic_set_stays(
     broker: BrokerProcess,
 ) -> None:
@@ -67,7 +66,6 @@ def test_other_ports_and_defaults_take_effect_and_what_a_topic_set_stays(
     assert created.partitions == 3
 
 
-@pytest.mark.slow
 def test_deleted_prefix_stays_deleted(broker: BrokerProcess) -> None:
     partition = TopicPartition("cut", 0)
     with Producer(broker.grpc_address) as producer:
@@ -84,7 +82,6 @@ def test_deleted_prefix_stays_deleted(broker: BrokerProcess) -> None:
         assert consumer.end_offsets([partition]) == {partition: 5}
 
 
-@pytest.mark.slow
 def test_producer_goes_on_in_order_through_stop_and_kill(broker: BrokerProcess) -> None:
     with Producer(broker.grpc_address) as producer:
         producer.send_and_wait("through", b"0")
@@ -98,7 +95,6 @@ def test_producer_goes_on_in_order_through_stop_and_kill(broker: BrokerProcess) 
     assert read_all(broker.grpc_address, "through", 3) == [b"0", b"1", b"2"]
 
 
-@pytest.mark.slow
 def test_directory_of_another_node_is_refused(broker: BrokerProcess, tmp_path: Path) -> None:
     broker.stop()
     (tmp_path / "data" / "broker-0").rename(tmp_path / "data" / "broker-4")
@@ -109,7 +105,6 @@ def test_directory_of_another_node_is_refused(broker: BrokerProcess, tmp_path: P
         BrokerProcess(data_directory=tmp_path / "data", arguments=["--set", "node.id=4"]).start()
 
 
-@pytest.mark.slow
 def test_partitions_without_their_metadata_log_are_refused(
     broker: BrokerProcess, tmp_path: Path
 ) -> None:

@@ -67,6 +67,7 @@ PACKAGES = {
     "access": Package(
         ["ottla/cluster/access/*.py"],
         [*ACCESS, "tests/kafka/whole/test_*.py", "tests/cluster/services/test_authorized*.py"],
+        with_slow_tests=True,
     ),
     "security": Package(
         ["ottla/security/*.py"],
