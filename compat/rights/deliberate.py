@@ -32,14 +32,19 @@ DELIBERATE: Final = {
         ("PRODUCE in a transaction of a missing topic", f"{_PRODUCED}=53", f"{_PRODUCED}=100"),
         ("PRODUCE in a transaction of __*", f"{_PRODUCED}=49", f"{_PRODUCED}=17"),
         ("TXN_OFFSET_COMMIT of a missing topic", "topics.partitions=3", "topics.partitions=49"),
+        ("ADD_PARTITIONS_TO_TXN of __*", "*.partition=53", "*.partition=29"),
+        ("ALTER_SHARE_GROUP_OFFSETS*", "error=69", "responses.partitions=29"),
+        ("ADD_RAFT_VOTER", "error=42", "error=126"),
+        ("REMOVE_RAFT_VOTER", "error=42", "error=127"),
     ),
     "features that Ottla lacks": (
         ("CREATE_ACLS for delegation tokens", "-", "results=42"),
         ("*ALTER_CONFIGS of client metrics", "-", "responses=40"),
         ("INCREMENTAL_ALTER_CONFIGS of a logger", "-", "responses=42"),
     ),
-    "moving a replica between directories needs describe": (
+    "changing voters or a replica's directory needs describe": (
         ("ALTER_REPLICA_LOG_DIRS", "results.partitions=57", "results.partitions=31"),
+        ("*_RAFT_VOTER", "error=42", "error=31"),
     ),
     "the same verdict in another form": (
         ("ELECT_LEADERS of all partitions", "shows:*", "-"),

@@ -19,13 +19,14 @@ from compat.rights.server import (
     ACTIVE_GROUP,
     COMMITTING_GROUP,
     CONTENT,
+    INTERNAL_TOPICS,
     OPEN_TRANSACTION,
     Server,
     batch,
 )
 from compat.rights.users import EVERYTHING, GROUP, HIDDEN, TOPIC, TRANSACTIONAL_ID, USERS, User
 from ottla.model.acls import Operation, ResourceType
-from ottla.model.topic_names import CONSUMER_OFFSETS, INTERNAL_TOPICS
+from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.codec import request_class
 
@@ -171,7 +172,7 @@ def _deletions() -> Iterator[Probe]:
         yield _only(use, **doomed)
         yield _varied(use, "of a missing topic", names={_TOPIC: f"{TOPIC}-missing"})
         yield _varied(use, "of a hidden topic", names={_TOPIC: HIDDEN})
-        for topic in sorted(INTERNAL_TOPICS):
+        for topic in INTERNAL_TOPICS:
             yield _varied(use, f"of {topic}", names={_TOPIC: topic}, users=harmless)
 
 
@@ -218,6 +219,7 @@ USES: Final = (
     _use("CONSUMER_GROUP_DESCRIBE"),
     _only(_use("CONSUMER_GROUP_DESCRIBE", "with an assignment"),
           names={_GROUP: ACTIVE_GROUP}, before=Server.join_active_group),
+    _use("SHARE_ACKNOWLEDGE", member_id="stranger", share_session_epoch=1),
     _use("DESCRIBE_GROUPS", groups=_GROUP),
     _only(_use("OFFSET_COMMIT", "of a missing group"), names={_GROUP: f"{GROUP}-new-{{}}"}),
     _use("OFFSET_COMMIT", group_id=COMMITTING_GROUP),
@@ -256,6 +258,7 @@ USES: Final = (
     _use("DESCRIBE_QUORUM", topic_name="__cluster_metadata"),
     _use("UPDATE_FEATURES", feature="unknown.version", max_version_level=1),
     _use("UPDATE_FEATURES", "that changes nothing", feature="group.version", max_version_level=1),
+    _only(_use("ADD_RAFT_VOTER")),
     _use("UNREGISTER_BROKER", broker_id=99),
     _use("DESCRIBE_CLIENT_QUOTAS", components=[]),
     _use("ALTER_CLIENT_QUOTAS",
@@ -282,7 +285,7 @@ LAST: Final = _only(
 _VARIANTS: Final[Mapping[str, Mapping[str, Any]]] = {
     "of a missing topic": {"names": {_TOPIC: f"{TOPIC}-missing"}},
     "beside a hidden topic": {"beside": {_TOPIC: HIDDEN}},
-    **{f"of {topic}": {"names": {_TOPIC: topic}} for topic in sorted(INTERNAL_TOPICS)},
+    **{f"of {topic}": {"names": {_TOPIC: topic}} for topic in INTERNAL_TOPICS},
     "of a missing group": {"names": {_GROUP: f"{GROUP}-missing"}},
     "beside a hidden group": {"beside": {_GROUP: HIDDEN}},
     "of a missing transactional id": {"names": {_TRANSACTION: f"{TRANSACTIONAL_ID}-missing"}},
