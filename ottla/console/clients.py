@@ -19,6 +19,7 @@ from ottla.console.worker import ConsoleWorker
 from ottla.health.group_watch import GroupWatch
 from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB, REQUEST_BYTES_MAX
+from ottla.runtime.futures import shield
 from ottla.runtime.memory import memory_limit_bytes
 
 IDLE_S: Final = 60.0
@@ -121,7 +122,7 @@ class Clients:
                 connecting = self._connecting[user] = asyncio.ensure_future(self._connect(user))
                 connecting.add_done_callback(lambda done: self._tried(user, done))
             # A cancelled request must not cancel the attempt that another one waits for.
-            found = await asyncio.shield(connecting)
+            found = await shield(connecting)
         if found.close is not None:
             found.close.cancel()
         found.close = asyncio.get_running_loop().call_later(IDLE_S, self._forget, user)

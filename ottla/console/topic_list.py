@@ -18,6 +18,7 @@ from ottla.console.cluster_view import TopicRow, topic_row, topics_of
 from ottla.console.pace import topics_pause_ms
 from ottla.console.rates import Rates
 from ottla.model.errors import OttlaError
+from ottla.runtime.futures import shield
 
 FEW_PARTITIONS: Final = 500
 """So many are read in about the time that it takes to show them."""
@@ -55,7 +56,7 @@ class TopicList:
             return self._kept
         if self._reading is None:
             self._reading = asyncio.create_task(self._read(admin))
-        found = await asyncio.shield(self._reading)
+        found = await shield(self._reading)
         if isinstance(found, OttlaError):
             raise found
         return found

@@ -13,7 +13,7 @@ from typing import Any, Final, TypeVar
 
 import grpc
 
-from ottla.runtime.futures import may_go_unretrieved
+from ottla.runtime.futures import may_go_unretrieved, shield
 
 RequestT = TypeVar("RequestT")
 
@@ -35,7 +35,7 @@ async def send_whole(message: Awaitable[object]) -> None:
     """Await the writing of one message; when cancelled, until it is written or the time is up."""
     writing = may_go_unretrieved(asyncio.ensure_future(message))
     try:
-        await asyncio.shield(writing)
+        await shield(writing)
     finally:
         if not writing.done():
             await asyncio.wait((writing,), timeout=WRITE_ENDS_MS / 1000)

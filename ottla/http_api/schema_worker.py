@@ -15,7 +15,7 @@ from typing import Final, TypeVar
 from msgspec import Struct
 
 from ottla.model.limits import MIB
-from ottla.runtime.futures import may_go_unretrieved
+from ottla.runtime.futures import may_go_unretrieved, shield
 from ottla.schemas.cache import SchemaCache
 from ottla.schemas.codec.base import Codec, SchemaMismatchError
 from ottla.schemas.codec.conversion import TURN_BYTES, TURN_S, Converted, JsonConverter
@@ -67,7 +67,7 @@ class SchemaWorker(WorkerProcess):
     async def _finished(self, request: Struct, result: type[T]) -> T:
         # Cancelling the call would kill the process, whenever any client disconnects.
         call = may_go_unretrieved(asyncio.ensure_future(self.call(request, result)))
-        return await asyncio.shield(call)
+        return await shield(call)
 
 
 def _encode(codec: Codec, text: bytes, *, is_key: bool) -> Encoded:

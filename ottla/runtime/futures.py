@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from typing import Any, TypeVar
 
+T = TypeVar("T")
 F = TypeVar("F", bound="asyncio.Future[Any]")
 
 
@@ -17,6 +18,31 @@ def may_go_unretrieved(future: F) -> F:
     """Have no warning logged if ``future`` fails and no task waits for it; return it."""
     future.add_done_callback(_retrieve)
     return future
+
+
+def shield(work: asyncio.Future[T]) -> asyncio.Future[T]:
+    """Return a future with the outcome of ``work``; cancelling it does not cancel ``work``.
+
+    On Python 3.14, :func:`asyncio.shield` logs an error if the work fails after one waiter was
+    cancelled, even if another waiter handles the failure or it may go unretrieved.
+    """
+    if work.done():
+        return work
+    waiter: asyncio.Future[T] = work.get_loop().create_future()
+
+    def pass_on(_work: object) -> None:
+        if waiter.done():
+            _retrieve(work)
+        elif work.cancelled():
+            waiter.cancel()
+        elif (error := work.exception()) is None:
+            waiter.set_result(work.result())
+        else:
+            waiter.set_exception(error)
+
+    work.add_done_callback(pass_on)
+    waiter.add_done_callback(lambda _waiter: work.remove_done_callback(pass_on))
+    return waiter
 
 
 def drop_tracebacks(error: BaseException) -> None:

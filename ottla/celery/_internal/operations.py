@@ -28,6 +28,7 @@ from ottla.client.settings import (
     read_settings,
 )
 from ottla.model.errors import GroupIdNotFoundError, OttlaError
+from ottla.runtime.futures import shield
 
 POSTED_BYTES_MAX: Final = 16 * 1024 * 1024
 """Of unconfirmed events and replies: half of the producer's default memory."""
@@ -76,7 +77,7 @@ class Operations:
             return self._producer
         if self._connecting is None or self._connecting.done():
             self._connecting = asyncio.create_task(self._connect())
-        return await asyncio.shield(self._connecting)
+        return await shield(self._connecting)
 
     async def stop(self) -> None:
         """Wait briefly for posted messages, and disconnect."""

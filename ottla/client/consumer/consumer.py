@@ -57,7 +57,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import check_topic_name
-from ottla.runtime.futures import may_go_unretrieved
+from ottla.runtime.futures import may_go_unretrieved, shield
 
 _ENDS_WAIT_MS: Final = 5_000
 """Longer than an election; a partition that is offline must not hold up the others for long."""
@@ -377,7 +377,7 @@ class Consumer:
             self._session.unsubscribe(self._topics)
             leaving = self._session.leaving
         self._topics, self._pattern, self._listener = (), "", None
-        return _Done() if leaving is None else may_go_unretrieved(asyncio.shield(leaving))
+        return _Done() if leaving is None else may_go_unretrieved(shield(leaving))
 
     async def commit(
         self, offsets: Mapping[TopicPartition, int | OffsetAndMetadata] | None = None

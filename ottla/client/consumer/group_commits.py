@@ -28,6 +28,7 @@ from ottla.client.group_offsets import (
 from ottla.client.settings import ConsumerSettings
 from ottla.model.errors import FencedMemberEpochError, OttlaError, StaleMemberEpochError
 from ottla.model.ids import TopicPartition
+from ottla.runtime.futures import shield
 
 _log = logging.getLogger(__name__)
 
@@ -158,7 +159,7 @@ class GroupCommits:
         task = asyncio.create_task(commit, name="ottla-consumer-commit")
         self._under_way.add(task)
         task.add_done_callback(self._ended)
-        await asyncio.shield(task)
+        await shield(task)
 
     def _ended(self, task: asyncio.Task[None]) -> None:
         self._under_way.discard(task)

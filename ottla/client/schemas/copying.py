@@ -26,6 +26,7 @@ from ottla.client.schemas.registry import RegisteredSchema, SchemaRegistry
 from ottla.model.errors import OttlaError
 from ottla.model.registry import IMPORT, NUMBER_MAX, Code
 from ottla.model.wording import named
+from ottla.runtime.futures import shield
 
 MODE_ATTEMPTS_MAX: Final = 3
 """The client does not repeat a DELETE whose response was lost, but that of a mode is harmless."""
@@ -178,7 +179,7 @@ async def _completed(request: Coroutine[Any, Any, None]) -> None:
     """Finish a request even if cancelled; an abandoned one could overtake the next."""
     task = asyncio.create_task(request)
     try:
-        await asyncio.shield(task)
+        await shield(task)
     except asyncio.CancelledError:
         with suppress(OttlaError):
             await task

@@ -30,7 +30,7 @@ from ottla.client.settings import (
 )
 from ottla.model.errors import OttlaError
 from ottla.record.builder import Headers
-from ottla.runtime.futures import may_go_unretrieved
+from ottla.runtime.futures import may_go_unretrieved, shield
 from ottla.schemas.cache import Cache
 from ottla.schemas.codec.base import Codec, Read, SchemaMismatchError, VersionsNeededError
 from ottla.schemas.codec.framing import (
@@ -127,7 +127,7 @@ class SchemaLookups:
                 asyncio.create_task(self._load(schema_id), name=f"ottla-schema-{schema_id}")
             )
             task.add_done_callback(lambda _: self._loading.pop(schema_id))
-        await asyncio.shield(self._loading[schema_id])
+        await shield(self._loading[schema_id])
 
     async def stop(self) -> None:
         """Cancel the look-ups."""

@@ -29,7 +29,7 @@ from ottla.client.worker.signals import WAKE_INTERVAL_S, stop_on_signals
 from ottla.client.worker.slots import current_slots
 from ottla.model.errors import OttlaError
 from ottla.model.topic_names import check_topic_name
-from ottla.runtime.futures import may_go_unretrieved
+from ottla.runtime.futures import may_go_unretrieved, shield
 
 _log = logging.getLogger(__name__)
 
@@ -137,7 +137,7 @@ class Worker:
         """
         self.request_stop()
         if self._serving is not None and not (self.is_calling or self._handler.is_in_child):
-            await asyncio.shield(self._serving)
+            await shield(self._serving)
 
     async def __aenter__(self) -> Self:
         await self.start()

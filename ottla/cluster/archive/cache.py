@@ -34,7 +34,7 @@ from ottla.model.ids import Offset, TopicId
 from ottla.model.limits import MIB
 from ottla.runtime.clock import Clock
 from ottla.runtime.files import FileSystem
-from ottla.runtime.futures import may_go_unretrieved
+from ottla.runtime.futures import may_go_unretrieved, shield
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.objects import ObjectMissingError, StoreError, StoreUnavailableError
 from ottla.runtime.waiting import wait_for_event
@@ -238,7 +238,7 @@ class ChunkCache:
         reading = asyncio.get_running_loop().run_in_executor(self._threads, read, cached.copy)
         may_go_unretrieved(reading).add_done_callback(ended)
         try:
-            return await self._directory.unless_stalled(asyncio.shield(reading))
+            return await self._directory.unless_stalled(shield(reading))
         except (OSError, StorageError) as error:
             if not reading.done():
                 raise  # The disk is stalled.

@@ -16,7 +16,7 @@ from ottla.config.archive_settings import ARCHIVE_LOCATION
 from ottla.model.archive import ArchiveEntry
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.record.checksum import crc32c
-from ottla.runtime.futures import may_go_unretrieved
+from ottla.runtime.futures import may_go_unretrieved, shield
 from ottla.runtime.objects import ObjectMissingError, ObjectStore, StoreError, StoreRejectedError
 from ottla.storage.chunks.manifest import Load, decode_page
 from ottla.storage.chunks.names import directory_of, identity_name
@@ -154,7 +154,7 @@ class ArchiveObjects:
             download = asyncio.ensure_future(self._download(partition, page))
             self._downloads[name] = may_go_unretrieved(download)
             download.add_done_callback(lambda _: self._downloads.pop(name))
-        return await asyncio.shield(self._downloads[name])
+        return await shield(self._downloads[name])
 
     async def _download(
         self, partition: ArchivedPartition, page: ArchiveEntry

@@ -33,6 +33,7 @@ from ottla.model.archive import ArchiveEntry
 from ottla.model.errors import OffsetNotAvailableError
 from ottla.model.ids import TopicId
 from ottla.model.limits import MIB
+from ottla.runtime.futures import shield
 from ottla.runtime.waiting import wait_for_event
 from ottla.storage.chunks import manifest
 from ottla.storage.chunks.copy import ChunkCopy
@@ -310,7 +311,7 @@ class ArchiveReader:
                 self._cache.release(cached, is_finished=True)
 
         key = _log_of(partition), entry.name, look_up, arguments
-        return await asyncio.shield(self._shared(key, ask))
+        return await shield(self._shared(key, ask))
 
     def _shared(self, key: Hashable, work: Callable[[], Coroutine[Any, Any, T]]) -> asyncio.Task[T]:
         """Return the task for ``key``, starting it if there is none. A failure is kept briefly."""

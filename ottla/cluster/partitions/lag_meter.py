@@ -21,6 +21,7 @@ from ottla.model.ids import LeaderEpoch, Offset, TopicId
 from ottla.model.limits import GROUP_LAG_SERIES_MAX, LAG_READING_MAX_MS, LAGS_AT_ONCE_MAX
 from ottla.model.log_history import first_divergence, history_up_to, leader_history
 from ottla.runtime.clock import Clock
+from ottla.runtime.futures import shield
 from ottla.runtime.turns import paced
 from ottla.storage.log.counting import RecordCount
 from ottla.storage.log.log import PartitionLog
@@ -188,7 +189,7 @@ class LagMeter:
         while self._reading is not None and not self._reading.done():
             await asyncio.wait((self._reading,))
         self._reading = asyncio.get_running_loop().run_in_executor(None, self._read, backlogs)
-        return await asyncio.shield(self._reading)
+        return await shield(self._reading)
 
     def _read(self, backlogs: Sequence[_Backlog]) -> _Read:
         """Count the smallest lags first, which markers distort most; date the largest first."""
