@@ -56,9 +56,6 @@ class BrokerSessions:
         self._sessions: dict[BrokerId, _Session] = {}
         self._serving: dict[BrokerId, _Serving] = {}
 
-    def __repr__(self) -> str:
-        return f"<BrokerSessions {len(self._sessions)} open, {len(self._serving)} brokers unfenced>"
-
     def took_over(
         self,
         unfenced: Iterable[tuple[BrokerId, BrokerEpoch]],

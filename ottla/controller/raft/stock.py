@@ -38,16 +38,13 @@ class RefusedError(AssertionError):
 
 
 class _Refuser:
-    """Stands where a module or class was, and raises at any use."""
+    """Stands where a module was, and raises at any use."""
 
     def __init__(self, name: str) -> None:
         self._name = name
 
     def __getattr__(self, attribute: str) -> NoReturn:
         raise RefusedError(f"{self._name}.{attribute} is not used by this engine")
-
-    def __call__(self, *_arguments: object) -> NoReturn:
-        raise RefusedError(f"{self._name} is not used by this engine")
 
 
 def _nothing(*_arguments: object) -> None:

@@ -148,6 +148,7 @@ class ControlPlane:
             controller=self._controller,
             clock=FixedClock(),
             client_id=7,
+            new_cluster_id=lambda: CLUSTER_ID,
         )
         self._topic_ids = 0
         self._foreign_sequence = 0

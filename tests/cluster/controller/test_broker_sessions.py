@@ -218,7 +218,7 @@ def test_deposed_controller_fences_no_broker() -> None:
         await let_pass(3 * SESSION_TIMEOUT_MS)
 
         assert len(cluster.log.entries) == before
-        assert repr(cluster[0].shell).endswith("not the controller>")
+        assert cluster[0].shell._controller_term is None
 
     with_cluster(scenario)
 

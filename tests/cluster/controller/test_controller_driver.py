@@ -29,7 +29,7 @@ from ottla.model.ids import BrokerId
 from ottla.model.replacing import replace
 from tests.cluster.controller.control_plane import ME, TIMEOUT_MS, ControlPlane, create
 from tests.cluster.world import ManualClock, until
-from tests.controller.metadata import registration
+from tests.controller.metadata import CLUSTER_ID, registration
 
 
 class Node(ControlPlane):
@@ -123,6 +123,7 @@ async def test_response_waits_until_this_broker_has_carried_it_out(node: Node) -
         ),
         clock=ManualClock(),
         client_id=6,
+        new_cluster_id=lambda: CLUSTER_ID,
     )
     running = asyncio.create_task(node.driver.run())
     node.lead(term=1)
