@@ -12,6 +12,7 @@ import pytest
 from ottla.runtime.files import File, FileSystem
 from ottla.runtime.open_files import OpenFiles
 from ottla.runtime.posix import PosixFileSystem
+from ottla.runtime.retrying_files import RetryingFileSystem
 from ottla.simulation.disk import SimulatedDisk
 
 
@@ -35,6 +36,10 @@ def _simulated_with_one_descriptor() -> FileSystem:
     return OpenFiles(SimulatedDisk(seed=1), descriptors_max=1)
 
 
+def _simulated_with_retries() -> FileSystem:
+    return RetryingFileSystem(SimulatedDisk(seed=1), wait=pytest.fail)
+
+
 @pytest.fixture(
     params=[
         _posix,
@@ -42,6 +47,7 @@ def _simulated_with_one_descriptor() -> FileSystem:
         _simulated,
         _posix_with_one_descriptor,
         _simulated_with_one_descriptor,
+        _simulated_with_retries,
     ]
 )
 def disk(request: pytest.FixtureRequest) -> FileSystem:
@@ -394,7 +400,7 @@ def test_what_does_not_exist_is_said_not_to(disk: FileSystem, file: File) -> Non
 
 
 def test_missing_directory_is_not_synced(disk: FileSystem, directory: Path) -> None:
-    with pytest.raises(FileNotFoundError):
+    with pytest.raises(OSError, match=rf"\[Errno {errno.ENOENT}\]"):
         disk.sync_directory(directory / "missing")
 
 

@@ -316,3 +316,20 @@ def test_tail_gives_whole_batches_within_the_limits(offset, end_offset, max_byte
     found = file.read_tail(offset, end_offset, max_bytes)
 
     assert (found and (found.records, found.next_offset)) == expected
+
+
+def test_overwriting_a_segment_is_a_bug():
+    file = SegmentFile(new_disk().open(DATA / "log", create=True))
+    file.append([b"old"])
+
+    with pytest.raises(AssertionError, match="a segment only grows"):
+        file.overwrite(0, [b"new"])
+
+
+def test_release_of_unwritten_entries_fails_with_the_range_of_the_journal():
+    journal = grown(new_disk())
+    first = journal.next_number
+    write(journal, 0, 1)
+
+    with pytest.raises(AssertionError, match=rf"<Journal \[{first},{first + 2}\) in 2 files>"):
+        journal.release(first + 3)

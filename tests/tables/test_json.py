@@ -225,6 +225,12 @@ def test_malformed_records_are_kept_or_counted_and_shift_no_row(topics, caplog):
     assert topics.column(topic, "_offset", columns=["_offset"], on_error="skip") == valid
 
 
+def test_scan_counts_the_records_that_it_has_skipped(topics):
+    scan = topics.scan(topics.new([{"n": 1}, *MALFORMED, {"n": 2}]), on_error="skip")
+
+    assert (pa.table(scan)["n"].to_pylist(), scan.skipped) == ([1, 2], len(MALFORMED))
+
+
 def test_given_schema_converts_exactly_and_ignores_other_fields(topics):
     topic = topics.new([b'{"at":"2026-01-31T12:00:00+02:00","sum":12345678901234567.89,"x":1}'])
     schema = pa.schema({"at": pa.timestamp("ms", "UTC"), "sum": pa.decimal128(20, 2), "no": "int8"})

@@ -7,6 +7,7 @@ import sys
 
 import pytest
 
+from ottla.wire.group_records import OffsetCommitKey
 from ottla.wire.messages import fetch, join_group, metadata, produce
 from ottla.wire.plan import is_within
 
@@ -35,6 +36,12 @@ def test_messages_are_equal_if_all_fields_are() -> None:
 
 def test_message_prints_its_fields() -> None:
     assert repr(fetch.EpochEndOffset(epoch=3)) == "EpochEndOffset(epoch=3, end_offset=-1)"
+
+
+def test_record_of_an_internal_topic_prints_its_fields() -> None:
+    key = OffsetCommitKey(group="g", topic="web", partition=3)
+
+    assert repr(key) == "OffsetCommitKey(group='g', topic='web', partition=3)"
 
 
 def test_message_has_no_other_attributes() -> None:

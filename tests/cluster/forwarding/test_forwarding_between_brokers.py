@@ -2,8 +2,12 @@
 
 import pytest
 
+from ottla.cluster.forwarding.leader import Run
 from ottla.cluster.forwarding.wave_barrier import WAVE_WAIT_MAX_MS
+from ottla.cluster.rpc.forwarding import RUN_RESPONSE_TIMEOUT_MS
+from ottla.model.errors import BrokerNotAvailableError
 from ottla.record.builder import BatchBuilder
+from tests.cluster.world import batch
 from tests.simulation.small_cluster import running_cluster
 
 
@@ -50,3 +54,26 @@ def test_only_a_batch_of_a_wave_waits_at_the_leader_for_another_broker(in_wave):
         (future,) = forward(first, partition, [1], in_wave=in_wave)
         cluster.wait(WAVE_WAIT_MAX_MS - 1)
         assert future.done() != in_wave
+
+
+@pytest.mark.slow
+def test_run_that_a_paused_leader_does_not_respond_to_times_out_with_a_retriable_error():
+    with running_cluster() as cluster:
+        sender, leader = cluster.choose(controller=True), cluster.choose(controller=False)
+        (partition,) = cluster.led_by(leader, "lone")
+        forward(sender, partition, [0])
+        cluster.wait(500)
+        epoch = cluster.image.partition(partition).leader_epoch
+        run = Run(partition, cluster.image.topics["lone"].topic_id, epoch, [batch()])
+        process, results = sender.process, []
+
+        async def append():
+            results.extend(await process.broker.wired.forwarding.remote.at(leader.id).append(run))
+
+        leader.process.pause()
+        process.run("append", lambda: process.spawn(append()))
+        cluster.wait(round(RUN_RESPONSE_TIMEOUT_MS / process.clock.rate) - 100)
+        assert results == []
+        cluster.wait(200)
+        assert [type(each) for each in results] == [BrokerNotAvailableError]
+        assert "the leader did not respond" in str(results[0])

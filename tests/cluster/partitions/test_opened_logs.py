@@ -13,6 +13,7 @@ from ottla.model.log_condition import LogCondition
 from ottla.model.replacing import replace
 from ottla.storage.directory.opening_report import OpeningReport
 from ottla.storage.log.recovery import RecoveryReport
+from ottla.storage.log.salvage import Loss
 from tests.cluster.world import DIRECTORY
 
 WEB = TopicPartition("web", 0)
@@ -56,7 +57,7 @@ def test_finding_in_a_directory_is_logged(caplog, found, events):
         ({}, []),
         ({"removed": ("0.log.cleaned",)}, ["broker.leftovers_removed"]),
         ({"cut": "a torn batch"}, ["broker.log_truncated"]),
-        ({"lost": (SimpleNamespace(start_offset=1, end_offset=3),)}, ["broker.records_lost"]),
+        ({"lost": (Loss(1, 3),)}, ["broker.records_lost"]),
         ({"condition": LogCondition.SUSPECT}, ["broker.log_suspect"]),
     ],
 )
@@ -66,6 +67,15 @@ def test_finding_in_a_log_is_logged(caplog, found, events):
     report_log(WEB, SimpleNamespace(recovery=recovery, log_end_offset=3))
 
     assert caplog.messages == events
+
+
+def test_lost_records_are_logged_with_their_first_and_last_offsets(caplog):
+    recovery = RecoveryReport(clean=True, condition=USUAL, lost=(Loss(1, 3), Loss(7, 10)))
+
+    report_log(WEB, SimpleNamespace(recovery=recovery))
+
+    (event,) = (each.ottla_fields for each in caplog.records)
+    assert (event["records"], event["offsets"]) == (5, "1 to 2, 7 to 9")
 
 
 def test_log_that_cannot_be_opened_is_logged(caplog):

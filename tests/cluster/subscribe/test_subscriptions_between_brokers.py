@@ -8,12 +8,14 @@ from ottla.cluster.api.subscribe import Acknowledgements, FromTime, Start, Subsc
 from ottla.cluster.subscribe.progress import REVOCATION_SILENCE_MAX_MS
 from ottla.cluster.subscribe.service import ISOLATION_MAX_MS
 from ottla.controller.requests import CreatePartitions, NewPartitions
+from ottla.coordinator.requests import DescribeConsumerGroup, LeaveGroup, LeavingMember
 from ottla.model import errors
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
 from ottla.record.batch import split_batches, with_header
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec
+from ottla.simulation.world import Violation
 from tests.simulation.small_cluster import running_cluster
 
 pytestmark = pytest.mark.slow
@@ -215,6 +217,32 @@ def test_records_whose_acknowledgement_expired_with_a_fenced_broker_come_again(c
 
     assert values_of(again) == [b"job"]
     assert again.subscription_id != polled.subscription_id
+
+
+def test_an_acknowledgement_expires_if_its_member_is_removed_during_the_commit(cluster):
+    publish(cluster, b"job", [0])
+    coordinator = do(cluster, 0, lambda each: each.groups.coordinator_of("g"))
+    holder = (coordinator + 1) % 3
+    polled = poll_at(cluster, holder, GROUP)
+    describe = DescribeConsumerGroup(group_id="g")
+    (member,) = do(cluster, coordinator, lambda each: each.groups.submit(describe)).members
+    remove = LeaveGroup(group_id="g", members=[LeavingMember(member_id=member.member_id)])
+
+    begin(cluster.machines[coordinator], lambda each: each.groups.submit(remove))
+
+    assert acknowledge_at(cluster, holder, polled) == [polled.ack_id]
+    assert values_of(poll_at(cluster, holder, GROUP, polled.position)) == [b"job"]
+
+
+def test_a_bug_in_a_task_of_a_subscription_stops_the_broker(cluster):
+    subscriber = Subscriber(cluster, 1, GROUP)
+
+    async def bug():
+        raise ZeroDivisionError("planted bug")
+
+    # The simulation reports an unexpected error that reaches a broker's fatal handler.
+    with pytest.raises(Violation, match="subscriptions of broker 1: ZeroDivisionError"):
+        subscriber.machine.process.run("bug", lambda: subscriber.subscription._spawn(bug()))
 
 
 def test_a_broker_with_old_metadata_does_not_report_an_acknowledgement_as_expired(cluster):

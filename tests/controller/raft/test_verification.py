@@ -9,7 +9,8 @@ import pytest
 from ottla.controller.raft.journal import Journal
 from ottla.controller.raft.messages import Entry
 from ottla.controller.raft.snapshots import Snapshot, SnapshotId
-from ottla.controller.raft.verification import verify_metadata
+from ottla.controller.raft.verification import read_journal, verify_metadata
+from ottla.runtime.read_only import ReadOnlyFileSystem
 from ottla.simulation.disk import SimulatedDisk
 
 METADATA = Path("/data/metadata")
@@ -71,3 +72,11 @@ def test_lost_end_with_committed_entries_is_found(disk: SimulatedDisk) -> None:
 
 def test_directory_of_a_broker_that_never_ran_is_sound(disk: SimulatedDisk) -> None:
     assert list(verify_metadata(Path("/data/other"), file_system=disk)) == []
+
+
+def test_rewriting_a_journal_that_a_tool_has_read_is_a_bug(tmp_path: Path) -> None:
+    journal = read_journal(tmp_path, file_system=ReadOnlyFileSystem())
+    journal.set_term(1, None)
+
+    with pytest.raises(AssertionError, match="read-only: rewriting the metadata journal"):
+        journal.restart_after(SnapshotId(2, 1))

@@ -106,6 +106,22 @@ async def test_a_kafka_client_that_does_not_read_loses_its_memory(small: SmallBr
     assert await stalled.is_hung_up_on()
 
 
+@pytest.mark.slow
+async def test_a_kafka_client_that_reads_too_slowly_loses_its_memory(small, caplog) -> None:
+    # A client gets a second per MiB, so the negative time makes this response overdue at once.
+    await small.start(batch(bytes(12 * MIB)), response_time_min_ms=-13_000)
+    slow = small.clients[-1]
+    slow.send(FETCH, 12)
+    while not small.responses.sending:
+        await small.running.log_ends()
+
+    assert (await small.running.fetch()).next_offset == 1
+
+    assert await slow.is_hung_up_on()
+    (closed,) = (each for each in caplog.records if each.msg == "kafka.connection_closed")
+    assert "read its response too slowly" in closed.ottla_fields["reason"]
+
+
 async def test_a_grpc_client_that_does_not_read_loses_its_memory(small: SmallBroker) -> None:
     await small.start(batch(bytes(200 * KIB)), response_time_min_ms=10)
     options = [("grpc.http2.bdp_probe", 0), ("grpc.use_local_subchannel_pool", 1)]
