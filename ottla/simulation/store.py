@@ -16,7 +16,6 @@ from typing import Final, TypeVar
 from msgspec import Struct
 
 from ottla.runtime.objects import (
-    BlockingStore,
     Content,
     ObjectMissingError,
     ObjectStore,
@@ -91,10 +90,6 @@ class SimulatedStore:
     def client(self) -> ObjectStore:
         """Return a client, whose calls take time on the caller's event loop."""
         return StoreClient(self)
-
-    def blocking(self) -> BlockingStore:
-        """Return a client whose calls take no time."""
-        return self
 
     def wall_ms(self) -> int:
         """Return the time by the store's clock."""

@@ -16,6 +16,7 @@ from ottla.model.errors import OutOfOrderSequenceError
 from ottla.model.ids import TopicPartition
 from ottla.record.builder import BatchBuilder
 from ottla.simulation.store import StoreFaults
+from ottla.simulation.world import Violation
 from tests.cluster.world import batch
 from tests.simulation.small_cluster import running_cluster
 
@@ -236,3 +237,37 @@ def test_objects_of_failed_uploads_are_deleted_within_three_delays(old):
     old.until(lambda: old.partition.archive.end_offset == 10)
 
     old.until(lambda: not old.garbage(), 3 * old.archives.delete_delay_ms)
+
+
+def test_simulation_fails_if_a_new_manifest_names_a_missing_chunk(old):
+    old.create()
+    old.write_and_archive()
+    del old.store.objects[next(name for name in old.store.objects if name.endswith(".log"))]
+
+    with pytest.raises(Violation, match=r"NamedObjectsExist: .* which is missing"):
+        old.write_and_archive()
+
+
+def test_log_in_a_violation_shows_the_archive_and_the_local_part(old):
+    old.create()
+    old.write_and_archive()
+    log = old.partition.log
+
+    assert repr(old.archives.whole(log)) == f"<archive from 0, and {log}>"
+
+
+def test_unclean_leader_that_ends_before_the_archive_continues_at_its_end(old):
+    old.create(unclean_leader_election_enable="true", min_insync_replicas="1")
+    first, replicas = old.leader, old.cluster.image.partition(OLD).replicas
+    (second,) = (old.cluster.machines[each] for each in replicas if each != first.id)
+    second.kill(power=False)
+    old.until(lambda: old.cluster.image.partition(OLD).in_sync_replicas == (first.id,), 15_000)
+    old.write()
+    old.until(lambda: old.partition.log.log_start_offset == 5)
+
+    first.kill(power=False)
+    second.start()
+    old.until(lambda: old.cluster.image.partition(OLD).leader == second.id, 20_000)
+    old.wait(1_000)
+
+    assert (old.partition.log.log_start_offset, old.partition.log.log_end_offset) == (5, 5)

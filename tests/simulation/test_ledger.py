@@ -28,3 +28,13 @@ def test_eligible_replica_that_lost_committed_records_is_no_holder():
 
 def test_replica_is_a_holder_again_after_it_has_copied_what_it_lost():
     assert ledger_with_shortened_replica(durable_end=5).holders == {0, 1}
+
+
+def test_holders_are_lost_only_if_every_in_sync_and_eligible_replica_is_lossy():
+    ledger = ledger_with_shortened_replica(durable_end=5)
+    ledger.lossy.add(0)
+    assert not ledger.has_lost_holders
+
+    ledger.lossy.add(1)
+
+    assert ledger.has_lost_holders

@@ -123,3 +123,14 @@ def test_a_call_is_answered_or_given_up(two: Two) -> None:
     two.run(100)
 
     assert answers == ["first", None]
+
+
+def test_message_on_a_link_without_a_receiver_fails_the_simulation(two: Two) -> None:
+    two.network.dial(
+        two.one.process, 2, service="", hello="", opened=lambda _end: None, failed=pytest.fail
+    )
+    two.run(100)
+    two.other.send("unexpected")
+
+    with pytest.raises(AssertionError, match="no receiver for unexpected"):
+        two.run(100)

@@ -1,0 +1,29 @@
+"""The simulation's supervisor and schema checker do what the real ones do."""
+
+import pytest
+
+from ottla.model.errors import InconsistentVoterSetError
+from ottla.schemas.model import ResolvedSchema
+from ottla.simulation.node import RESTART_MS
+from ottla.simulation.schema_checker import SimulatedChecker
+from ottla.simulation.world import World
+from tests.schemas.examples import record
+from tests.simulation.small_cluster import running_cluster
+
+
+@pytest.mark.slow
+def test_broker_that_fails_on_inconsistent_voters_is_restarted():
+    with running_cluster() as cluster:
+        machine = cluster.choose(controller=False)
+        machine.failed(machine.process, InconsistentVoterSetError("the voters differ"))
+        assert machine.process is None
+
+        cluster.wait(max(RESTART_MS) + 1)
+
+        assert machine.process is not None
+
+
+async def test_schema_without_references_is_serialized_as_its_text():
+    schema = record(id="int")
+
+    assert await SimulatedChecker(World(1)).serialize(ResolvedSchema(schema)) == schema.text
