@@ -1,15 +1,18 @@
 """kombu's channel interface routes, orders, counts and settles messages on a real broker."""
 
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
+from queue import Empty
 from uuid import uuid4
 
 import pytest
 from kombu import Connection, Exchange, Queue
+from kombu.asynchronous import Hub
 from kombu.common import Broadcast
 from kombu.exceptions import ChannelError, OperationalError
+from kombu.exceptions import ConnectionError as BrokerConnectionError
 
-from ottla.celery.publisher import close_publishers
+from ottla.celery.publisher import Publisher, close_publishers
 from ottla.client.blocking import Admin
 from ottla.model.errors import InvalidRequestError
 from tests.queues.programs import running, wait_until
@@ -276,9 +279,36 @@ def test_child_publishes_although_it_was_forked_beside_a_consumer(
     assert get_all(connect(), "jobs") == ["parent", "child"]
 
 
-def test_unconfirmed_message_raises_and_is_not_sent_again(ottla_broker):
+FORKING_WHEN_IDLE = """
+import os, sys
+from kombu import Connection
+from ottla.celery.relay_process import RelayProcess
+
+def publish(body):
+    Connection(sys.argv[1]).Producer().publish(body, routing_key="jobs")
+    return RelayProcess.is_shared()
+
+publish("before")
+if not (pid := os.fork()):
+    os._exit(publish("child"))
+sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) or publish("after"))
+"""
+
+
+def test_both_processes_publish_without_a_relay_after_an_idle_sender_forks(connect, tmp_path):
+    with running(tmp_path, "-c", FORKING_WHEN_IDLE, connect().as_uri()) as program:
+        assert program.process.wait(60) == 0, program.output.read_text()
+
+    assert get_all(connect(), "jobs") == ["before", "child", "after"]
+
+
+@pytest.mark.parametrize("has_relay", [False, True])
+def test_unconfirmed_message_raises_and_is_not_sent_again(ottla_broker, has_relay):
+    close_publishers()
     url = f"ottla://{ottla_broker.grpc}"
     with Connection(url, transport_options={"socket_timeout": 3}) as connection:
+        if has_relay:
+            get_all(connection, "jobs")
         send(connection, "jobs", "first")
         ottla_broker.pause()
         resuming = {"errback": lambda *_: ottla_broker.resume()}
@@ -295,3 +325,84 @@ def test_health_check_fails_once_the_broker_is_dead(ottla_broker):
         ottla_broker.kill()
         with connection.clone() as new, pytest.raises(OperationalError):
             new.ensure_connection(max_retries=0)
+
+
+def test_deleted_exchange_loses_its_bindings_unless_it_must_be_unused(connect):
+    exchange = Exchange("news", "topic")
+    Queue("all", exchange, "#")(connect()).declare()
+
+    exchange(connect()).delete(if_unused=True)
+    assert connect().default_channel.get_bindings() == [
+        {"destination": "all", "source": "news", "routing_key": "#"}
+    ]
+    exchange(connect()).delete()
+
+    assert connect().default_channel.get_bindings() == []
+
+
+def test_result_of_a_declaration_is_a_sequence_of_name_messages_and_consumers(connect):
+    send(connect(), "jobs", 1, 2)
+
+    declared = connect().default_channel.queue_declare("jobs")
+
+    assert (len(declared), list(declared)) == (3, ["jobs", 2, 0])
+
+
+def test_message_that_is_requeued_through_qos_is_delivered_again(connect):
+    connection = connect()
+    channel = connection.default_channel
+    send(connection, "jobs", 1)
+
+    channel.qos.reject(channel.basic_get("jobs").delivery_tag, requeue=True)
+
+    assert wait_until(lambda: get_all(connection, "jobs")) == [1]
+
+
+def take_envelope(connection, body):
+    """Return a message in the form that kombu's virtual transports store."""
+    send(connection, "envelopes", body)
+    return connection.default_channel._get("envelopes")
+
+
+def test_get_of_the_virtual_interface_raises_for_an_empty_queue(connect):
+    with pytest.raises(Empty):
+        connect().default_channel._get("jobs")
+
+
+@pytest.mark.parametrize("kind", ["direct", "topic", "fanout"])
+def test_exchange_types_of_kombu_deliver_through_the_channel(connect, kind):
+    connection, bodies = connect(), []
+    channel, envelope = connection.default_channel, take_envelope(connect(), "result")
+    queue = Queue("chess", Exchange("news", kind), "sport")
+    with connection.Consumer([queue], callbacks=[lambda body, _: bodies.append(body)], no_ack=True):
+        channel.typeof("news").deliver(envelope, "news", "sport")
+        channel.drain_events(timeout=30)
+
+    assert bodies == ["result"]
+
+
+def test_publisher_stores_an_envelope_in_a_queue(connect):
+    Publisher.of(connect()).publish("jobs", take_envelope(connect(), "work"))
+
+    assert get_all(connect(), "jobs") == ["work"]
+
+
+def test_consumer_of_a_missing_queue_raises_if_it_may_not_create_it(connect):
+    connection = connect(allow_auto_create_topics=False)
+    connection.default_channel.basic_consume(
+        "missing", no_ack=True, callback=print, consumer_tag="a"
+    )
+
+    with pytest.raises(BrokerConnectionError, match="missing' does not exist"):
+        connection.drain_events(timeout=30)
+
+
+def test_unregistered_connection_leaves_no_reader_in_the_event_loop(connect):
+    connection = connect()
+    with closing(Hub()) as hub, connection.Consumer([Queue("jobs")]):
+        connection.register_with_event_loop(hub)
+        assert hub.readers
+
+        connection.transport.unregister_from_event_loop(connection.connection, hub)
+
+        assert not hub.readers

@@ -10,6 +10,7 @@ import pytest
 from kombu import Connection
 from kombu.transport import redis
 
+from ottla import __version__
 from ottla.celery.publisher import Publisher
 from ottla.celery.transport import OttlaChannel, Transport
 
@@ -63,3 +64,7 @@ def test_only_stubs_that_redis_also_inherits_are_inherited():
 
 def test_transport_implements_all_that_redis_does():
     assert Transport.implements.items() >= redis.Transport.implements.items()
+
+
+def test_driver_version_is_that_of_ottla():
+    assert Connection("ottla://").transport.driver_version() == __version__
