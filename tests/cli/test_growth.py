@@ -1,7 +1,12 @@
 """Growing changes only what a cluster lacks, and waits for replicas before it requires them."""
 
+import json
+
+from ottla.cli.cluster.grow import _print_plan
 from ottla.cli.cluster.growth import plan_growth, short_of_in_sync_replicas
+from ottla.cli.cluster.reassignment import plan_for
 from ottla.model.ids import TopicPartition
+from ottla.model.moves import MoveGoal, MoveGoalKind
 from tests.controller.metadata import Metadata
 
 SINGLE = {"default.replication.factor": 1, "min.insync.replicas": 1}
@@ -59,3 +64,16 @@ def test_partition_with_one_replica_in_sync_is_not_ready_for_a_higher_minimum():
     metadata.fence(3)
 
     assert short_of_in_sync_replicas(metadata.machine.image) == [TopicPartition("web", 0)]
+
+
+def test_plan_as_json_has_the_voters_and_the_new_settings(capsys):
+    metadata = Metadata(brokers=3)
+    goal = MoveGoal(MoveGoalKind.GROW, replication_factor=3)
+    planned = growth(metadata, topics={"__transaction_state": 1, "web": 1})
+
+    _print_plan(planned, plan_for(goal, metadata.machine.image, {}), as_json=True)
+
+    document = json.loads(capsys.readouterr().out)
+    assert (document["voters_before"], document["voters"]) == ([1], [1, 2, 3])
+    assert document["settings"] == GROWN
+    assert document["topic_settings"] == {"__transaction_state": {"min.insync.replicas": 2}}

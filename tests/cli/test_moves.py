@@ -1,12 +1,15 @@
 """A command shows what a plan changes, reports the progress, and knows which moves were made."""
 
+from contextlib import redirect_stdout
+
 from ottla.cli.cluster.moves_progress import MovesProgress
 from ottla.cli.cluster.reassignment import BrokerLoad, outcome_of_plan, plan_for
-from ottla.cli.cluster.reassignment_output import summary
+from ottla.cli.cluster.reassignment_output import print_plan, summary
 from ottla.controller.requests import CancelMoves, DescribeMoves, StartMoves
 from ottla.model.ids import TopicPartition
 from ottla.model.moves import MoveGoal, MoveGoalKind
 from ottla.model.replacing import replace
+from tests.cli.test_cluster_status import Terminal
 from tests.controller.moving import cluster
 
 DRAIN = MoveGoal(MoveGoalKind.DRAIN, brokers=(1,), at_once=2)
@@ -112,3 +115,24 @@ def test_goal_that_the_controller_reached_by_other_moves_is_no_failure():
 
     outcome = outcome_of_plan(plan, metadata.machine.image)
     assert (outcome.moved, outcome.not_moved) == (web(1), [])
+
+
+def rows_at_a_terminal(plan):
+    with redirect_stdout(Terminal()) as terminal:
+        print_plan(plan, as_json=False)
+    return [" ".join(line.split()) for line in terminal.getvalue().splitlines()]
+
+
+def test_terminal_shows_the_brokers_and_the_size_of_each_move():
+    plan = replace(draining()[1], sizes={web(0)[0]: 1_000_000})
+
+    assert {"web-0 1 2 1.0 MB", "web-1 1 2 ?"} <= set(rows_at_a_terminal(plan))
+
+
+def test_terminal_shows_the_leaders_of_a_move_that_only_reorders_replicas():
+    _, plan = draining()
+    move = replace(plan.moves[0], replicas_before=(1, 2), replicas=(2, 1))
+
+    rows = rows_at_a_terminal(replace(plan, moves=[move]))
+
+    assert f"{move.topic_partition} led by 1 led by 2" in rows

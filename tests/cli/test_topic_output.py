@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ottla.cli.topic import run as topic_work
-from ottla.model.administration import CompactionProgress
+from ottla.model.administration import ArchiveStatus, CompactionProgress
 from ottla.model.replacing import replace
 from tests.cli.test_cluster_status import partition
 
@@ -33,3 +33,19 @@ def test_progress_of_compaction_is_a_ratio_a_size_and_a_time() -> None:
     assert topic_work._compaction_cells(None) == ("?", "?", "?")
     never = replace(progress, finished_at_ms=None)
     assert topic_work._compaction_cells(never)[-1] == "never"
+
+
+def test_archive_status_is_two_sizes_and_the_first_local_offset() -> None:
+    status = ArchiveStatus(
+        archived_bytes=900,
+        end_offset=50,
+        local_start_offset=40,
+        waiting_bytes=70,
+        waiting_ms=5,
+        upload_error="",
+    )
+
+    cells = dict(zip(topic_work.ARCHIVE_COLUMNS, topic_work._archive_cells(status), strict=True))
+
+    assert cells == {"archived": 900, "local from": 40, "to upload": 70}
+    assert topic_work._archive_cells(None) == ("?", "?", "?")

@@ -54,6 +54,7 @@ class Fault(Enum):
 
     LOSE_ACK = "appended, then the stream breaks"
     LOSE_REQUEST = "the stream breaks before it is appended"
+    WRONG_CORRELATION_ID = "appended, and acknowledged as if it were the next request"
 
 
 @dataclass(frozen=True)
@@ -422,6 +423,8 @@ class FakeLogService(log_pb2_grpc.LogServicer):
                     return
                 response.partitions.append(self._append(entry, fault, request.transactional_id))
                 answered.note(self.cluster, response.partitions[-1])
+                if fault is Fault.WRONG_CORRELATION_ID:
+                    response.correlation_id += 1
                 if fault is Fault.LOSE_ACK:
                     answers.put_nowait(fault)
                     return

@@ -7,14 +7,17 @@ import re
 import socket
 import subprocess
 import sys
+from contextlib import closing
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
 
+import ottla
 from ottla.model.ids import BrokerId
 from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.directory.quorum_voters import remember_voters
-from ottla.testing.broker_process import BrokerDidNotStartError, BrokerProcess
+from ottla.testing.broker_process import BrokerDidNotStartError, BrokerProcess, free_port
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(60)]
 
@@ -99,3 +102,39 @@ def test_data_of_three_voters_is_refused_to_one_alone(tmp_path: Path) -> None:
 
     with pytest.raises(BrokerDidNotStartError, match="is kept by brokers 0, 1 and 2, but this"):
         BrokerProcess(data_directory=tmp_path).start()
+
+
+@pytest.mark.slow
+def test_console_that_was_uninstalled_asks_for_a_restart(tmp_path: Path) -> None:
+    installed = tmp_path / "packages" / "ottla"
+    installed.mkdir(parents=True)
+    for entry in Path(ottla.__file__).parent.iterdir():
+        (installed / entry.name).symlink_to(entry)
+    environment = {"PYTHONPATH": str(installed.parent), "PYTHONSAFEPATH": "1"}
+    with BrokerProcess(environment=environment) as broker:
+        (installed / "console").unlink()
+
+        with closing(HTTPConnection("127.0.0.1", broker.http_port)) as connection:
+            connection.request("GET", "/")
+            response = connection.getresponse()
+
+            assert response.status == 503
+            assert b"Restart the broker" in response.read()
+
+
+@pytest.mark.slow
+def test_port_that_is_taken_after_it_was_checked_is_reported(tmp_path: Path) -> None:
+    port = free_port()  # free when checked, and then taken by the listener that starts first
+    ended = subprocess.run(
+        [
+            *OTTLA_BROKER, "--data", tmp_path,
+            "--set", "listeners=PLAINTEXT://127.0.0.1:0",
+            "--set", f"grpc.listen=127.0.0.1:{port}", "--set", f"http.listen=0.0.0.0:{port}",
+        ],
+        capture_output=True,
+        text=True,
+        check=False,
+    )  # fmt: skip
+
+    assert ended.returncode == 1
+    assert re.search("cannot listen on .*; retry, or choose other ports", ended.stderr)

@@ -20,6 +20,7 @@ import pytest
 
 from ottla.connect.jars import LOCK, InstalledJars
 from ottla.connect.plugin import plugin_directory
+from ottla.connect.worker import CONNECT_STOP_TIMEOUT_MS
 from ottla.testing.broker_process import free_port
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
@@ -76,3 +77,18 @@ def test_failed_task_and_killed_worker_are_started_again(up: subprocess.Popen[st
     assert up.wait() == 0
     with pytest.raises(ProcessLookupError):
         os.kill(ready["pid"], 0)
+
+
+def test_second_interrupt_kills_a_worker_that_does_not_stop(up: subprocess.Popen[str]) -> None:
+    assert up.stdout is not None
+    assert up.stderr is not None
+    worker = json.loads(up.stdout.readline())["pid"]
+    os.kill(worker, signal.SIGUSR1)
+    up.send_signal(signal.SIGINT)
+    assert "stopping\n" in up.stderr
+
+    up.send_signal(signal.SIGINT)
+
+    assert up.wait(CONNECT_STOP_TIMEOUT_MS / 1000 / 2) == 130
+    with pytest.raises(ProcessLookupError):
+        os.kill(worker, 0)

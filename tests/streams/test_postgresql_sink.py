@@ -12,6 +12,7 @@ pytest.importorskip("quixstreams")
 pytest.importorskip("psycopg")
 
 from ottla.streams.postgresql import NoPrimaryKeyError, NoTableError, PostgreSQLSink  # noqa: E402
+from ottla.streams.postgresql_table import Column  # noqa: E402
 from ottla.streams.retrying_sink import RejectedError  # noqa: E402
 
 sys.path.append(str(Path(__file__).parents[2] / "examples" / "cdc"))
@@ -168,3 +169,10 @@ def test_a_table_without_a_primary_key_is_not_written_to(table):
     table.run("ALTER TABLE people DROP CONSTRAINT people_pkey")
     with pytest.raises(NoPrimaryKeyError):
         deliver(table, ANN)
+
+
+@pytest.mark.parametrize("text", ["NaN", "Infinity", "[-Infinity]"])
+def test_text_that_only_python_parses_as_json_is_sent_as_a_json_string(text):
+    flags = dict.fromkeys(("is_array", "is_key", "is_generated", "is_identity"), False)
+
+    assert Column("tags", "jsonb", "jsonb", **flags).converted(text) == f'"{text}"'

@@ -89,6 +89,15 @@ def test_what_is_read_again_because_another_sink_failed_is_not_sent_again():
     assert sink.got == ["t-0-5", "t-0-6", "t-0-7", "t-0-8"]
 
 
+def test_paused_sink_sends_only_what_is_read_again():
+    sink = Sink()
+    add(sink, 5, 6)
+    sink.on_paused()
+    add(sink, 5)
+    sink.flush()
+    assert sink.got == ["t-0-5"]
+
+
 def test_a_topic_that_was_created_anew_is_sent_from_its_beginning():
     sink = Sink()
     add(sink, 0, timestamp=1)

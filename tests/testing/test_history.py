@@ -104,3 +104,10 @@ def test_longest_silence_is_between_two_acknowledgements() -> None:
     assert history.longest_silence_s() == 2.5
     assert history.silence_after_s(1.6) == pytest.approx(2.4)
     assert history.silence_after_s(5.0) is None
+
+
+@pytest.mark.parametrize(("moment_s", "silence_s"), [(0.0, 2.5), (2.0, 2.0), (4.0, 0.25), (5.0, 0)])
+def test_longest_silence_after_a_moment_excludes_the_time_before_it(moment_s, silence_s) -> None:
+    history = History(acknowledged_at_s=[1.0, 1.5, 4.0, 4.25])
+
+    assert history.longest_silence_after_s(moment_s) == silence_s

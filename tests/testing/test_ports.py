@@ -9,6 +9,7 @@ import pytest
 
 from ottla.testing.broker_process import free_port
 from ottla.testing.cluster_processes import ClusterProcesses
+from ottla.testing.ports import HeldPort
 
 
 def test_no_port_is_given_twice() -> None:
@@ -26,3 +27,10 @@ def test_port_of_a_killed_broker_is_not_given_to_another_process():
 
         with pytest.raises(OSError, match="in use"):
             other.bind(("127.0.0.1", cluster.brokers[0].http_port))
+
+
+def test_repr_of_a_held_port_shows_its_number():
+    held = HeldPort()
+    held.release()
+
+    assert repr(held) == f"<HeldPort {held.port}>"

@@ -78,3 +78,7 @@ def test_worker_fetches_again_after_a_fault(ottla_shared_broker, ottla_queue, fa
         + ottla_shared_broker.requests("ShareAcknowledge")
         >= 2
     )
+
+
+def test_repr_shows_the_name(ottla_queue):
+    assert repr(ottla_queue) == f"<OttlaQueue {ottla_queue.name}>"

@@ -287,3 +287,23 @@ def test_listener_needs_only_the_callbacks_that_it_uses():
             assert consumer.highwater(WEB_0) == 1
 
     assert WEB_0 in listener.partitions
+
+
+def test_listener_may_leave_out_callbacks() -> None:
+    assigned = []
+
+    class OnlyAssigned(RebalanceListener):
+        def on_partitions_assigned(self, partitions: Sequence[TopicPartition]) -> None:
+            assigned.append(set(partitions))
+
+    with ServedCluster() as served:
+        served.do(lambda cluster: cluster.create("web", 2))
+        with reader(served) as consumer:
+            consumer.subscribe("web", listener=OnlyAssigned())
+            until(lambda: consumer.getmany(timeout_ms=1) or assigned)
+
+            served.do(lambda cluster: cluster.groups.expire_members())
+
+            until(lambda: consumer.getmany(timeout_ms=1) or len(assigned) == 2)
+
+    assert assigned == [BOTH, BOTH]

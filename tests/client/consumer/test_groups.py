@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 import pytest
 
+from ottla.client import RebalanceListener
 from ottla.client.admin.admin import Admin
 from ottla.client.consumer.consumer import Consumer
 from ottla.client.consumer.record import ConsumerRecord
@@ -351,6 +352,21 @@ async def test_member_that_is_taken_for_dead_loses_its_partitions_and_joins_agai
 
         await until(lambda: len(listener.told) == 3)
     assert [kind for kind, _ in listener.told] == ["assigned", "lost", "assigned", "revoked"]
+
+
+async def test_listener_may_leave_out_every_callback(cluster: FakeCluster) -> None:
+    class Indifferent(RebalanceListener):
+        pass
+
+    await fill(cluster, 1)
+    consumer = member(cluster, enable_auto_commit=False)
+    consumer.subscribe("web", listener=Indifferent())
+    async with consumer:
+        await consumer.getone()
+
+        cluster.groups.expire_members()
+
+        assert (await consumer.getone()).offset == 0
 
 
 async def test_member_that_is_fenced_reads_again_from_what_was_committed(

@@ -31,3 +31,15 @@ async def test_task_that_stops_waiting_leaves_nothing_in_the_batch() -> None:
     await asyncio.wait((waiting,))
 
     assert batch.waiters == []
+
+
+async def test_repr_of_a_handle_shows_the_partition_and_the_outcome() -> None:
+    batch = ProducerBatch(
+        TopicPartition("web", 0), BatchBuilder(), serial=0, created_ms=0, reserved_bytes=0
+    )
+    handle = RecordHandle(batch, 2, 5)
+    assert repr(handle).startswith("<RecordHandle 2 of <ProducerBatch 0 for web-0 ")
+
+    batch.complete(Appended(7, -1))
+
+    assert repr(Appended(7, -1)) in repr(handle)

@@ -458,3 +458,15 @@ async def test_partitions_of_one_broker_share_one_stream(cluster: FakeCluster) -
         await asyncio.gather(*(settled(handle) for handle in handles))
 
     assert cluster.calls["ProduceStream"] == 1
+
+
+async def test_response_out_of_order_is_not_taken_as_an_acknowledgement(
+    cluster: FakeCluster,
+) -> None:
+    cluster.plan = iter([Fault.WRONG_CORRELATION_ID])
+    async with eager(cluster) as producer:
+        await producer.send_and_wait("web", b"x")
+
+    (partition,) = cluster.topics["web"]
+    assert (partition.values(), partition.duplicates) == ([b"x"], 1)
+    assert cluster.calls["ProduceStream"] == 2

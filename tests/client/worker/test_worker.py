@@ -328,3 +328,16 @@ async def test_worker_stops_with_an_error_when_too_many_jobs_ignore_their_time_l
             await asyncio.wait_for(stuck.run(), 60)
     finally:
         released.set()
+
+
+async def test_repr_of_a_job_shows_its_position_and_attempt(cluster):
+    shown = []
+
+    async def note(_value: int, job: Job):
+        shown.append(repr(job))
+
+    await send(cluster, [b"1"])
+    async with worker(cluster, note):
+        await until(lambda: shown)
+
+    assert shown == ["<Job web-0 offset 0 attempt 1>"]
