@@ -114,6 +114,17 @@ def test_dead_task_has_its_exception_and_traceback(site, pool):
     assert "return {}[key]" in job.error
 
 
+def test_worker_with_disabled_prefetch_runs_tasks_after_it_reconnects(site):
+    site.send("echo", ["first"])
+    with site.worker(SETTINGS=json.dumps({"worker_disable_prefetch": True})) as worker:
+        worker.wait_for("echo first")
+        os.kill(relay_of(worker), signal.SIGKILL)
+        site.send("echo", ["again"])
+        worker.wait_for("echo again")
+
+        assert worker.end() == 0
+
+
 def test_worker_replaces_a_relay_that_died(site):
     with site.worker() as worker:
         os.kill(relay_of(worker), signal.SIGKILL)

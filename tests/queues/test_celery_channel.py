@@ -3,6 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
 from queue import Empty
+from types import SimpleNamespace
 from uuid import uuid4
 
 import pytest
@@ -406,3 +407,22 @@ def test_unregistered_connection_leaves_no_reader_in_the_event_loop(connect):
         connection.transport.unregister_from_event_loop(connection.connection, hub)
 
         assert not hub.readers
+
+
+def test_stopped_step_of_disabled_prefetch_leaves_no_callback_in_the_event_loop(connect):
+    from ottla.celery._internal.prefetch import FetchWhenIdle  # noqa: PLC0415 -- imports Celery
+
+    with closing(Hub()) as hub:
+        consumer = SimpleNamespace(
+            task_consumer=connect().Consumer([]),
+            controller=SimpleNamespace(max_concurrency=1),
+            hub=hub,
+            timer=hub.timer,
+        )
+        step = FetchWhenIdle(consumer)
+        step.start(consumer)
+        assert hub.on_tick
+
+        step.stop(consumer)
+
+        assert not hub.on_tick

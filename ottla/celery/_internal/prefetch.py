@@ -17,6 +17,7 @@ class FetchWhenIdle(bootsteps.StartStopStep):
 
     requires = ("celery.worker.consumer.tasks:Tasks",)
     _timer: Any = None
+    _channel: Any = None
 
     def start(self, parent: Any) -> None:
         """Limit the channel, if it is Ottla's."""
@@ -28,6 +29,7 @@ class FetchWhenIdle(bootsteps.StartStopStep):
             size = getattr(parent.controller, "max_concurrency", None) or parent.pool.num_processes
             return int(size) - len(state.reserved_requests)
 
+        self._channel = channel
         channel.count_idle = count_idle
         channel.update_prefetch()
         self._timer = parent.timer.call_repeatedly(_CHECK_S, channel.update_prefetch)
@@ -40,7 +42,7 @@ class FetchWhenIdle(bootsteps.StartStopStep):
             timer, self._timer = self._timer, None
             timer.cancel()
             if parent.hub is not None:
-                parent.hub.on_tick.discard(timer.fun)
+                parent.hub.on_tick.discard(self._channel.update_prefetch)
 
     shutdown = stop
 
