@@ -76,9 +76,9 @@ def _run() -> None:
         file.truncate(COUNTERS.size)
         counters = memoryview(mmap.mmap(file.fileno(), COUNTERS.size)).cast("q")
 
-    def timed(services: Services, authorizer: Authorizer) -> Services:
+    def timed(services: Services, authorizer: Authorizer, **options: bool) -> Services:
         behind = _Behind(services.produce)
-        checked = authorized(replace(services, produce=behind), authorizer)
+        checked = authorized(replace(services, produce=behind), authorizer, **options)
         return replace(checked, produce=_InFront(checked.produce, behind, counters))
 
     wiring.authorized = timed
