@@ -119,6 +119,9 @@ class AvroSchemas:
         changes, kind = self._chance.random() < 0.3, type_of(schema)
         if kind == "union":
             branches = {name_of(each): each for each in (self._later(one) for one in schema)}
+            # A promoted branch may replace one with a logical type. fastavro then still applies
+            # the writer's logical type, although the reader's schema has none.
+            self.is_disputed |= len(branches) < len(schema)
             if changes:
                 branches.setdefault("boolean", "boolean")
             types = set(map(type_of, branches.values()))
