@@ -86,7 +86,7 @@ def test_ten_thousand_schemas_cost_little_time_and_memory(tmp_path):
     )
     assert look_up_ms < 5
     assert max(filled_mb, restarted_mb) - empty_mb < 40  # 31 with Python 3.14
-    assert start_s - empty_start_s <= 0.5
+    assert start_s <= 2 * empty_start_s
 
 
 def test_broker_imports_no_part_of_an_unused_registry():
