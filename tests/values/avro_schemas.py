@@ -121,7 +121,8 @@ class AvroSchemas:
             branches = {name_of(each): each for each in (self._later(one) for one in schema)}
             # A promoted branch may replace one with a logical type. fastavro then still applies
             # the writer's logical type, although the reader's schema has none.
-            self.is_disputed |= len(branches) < len(schema)
+            logical = [each for each in schema if type(each) is dict and "logicalType" in each]
+            self.is_disputed |= any(branches[name_of(each)] != each for each in logical)
             if changes:
                 branches.setdefault("boolean", "boolean")
             types = set(map(type_of, branches.values()))
