@@ -152,7 +152,8 @@ class Connection:
                 async with asyncio.timeout(HTTP_LINGER_S):
                     while await self._reader.read(_READ_BYTES):
                         pass
-        writer.close()
+        if not writer.is_closing():  # a TLS transport of asyncio could not be aborted afterwards
+            writer.close()
         async with asyncio.timeout(HTTP_RESPONSE_TIMEOUT_S):
             await writer.wait_closed()
 

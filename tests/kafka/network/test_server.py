@@ -416,6 +416,22 @@ async def test_requests_of_any_size_come_through_tls(make: MakeServer, files: Pa
     assert [(await client.produced()).throttle_time_ms for _ in sizes] == sizes
 
 
+async def test_server_stops_while_a_client_delays_the_end_of_tls(make, files) -> None:
+    kafka_server = await make(listeners=[encrypted()], tls=mutual(files))
+    client = await kafka_server.connect(
+        "SSL", ssl=client_context(files, named=True), server_hostname="localhost"
+    )
+    await client.versions()
+    connection = kafka_server.connection()
+    client.writer.transport.pause_reading()
+    connection.finish()
+
+    await kafka_server.kafka_server.stop(grace_ms=1)
+
+    await until(connection.lost.done)
+    client.writer.transport.abort()
+
+
 async def test_large_responses_come_through_tls_whole_and_in_order(make, files) -> None:
     names = [f"{number:05}" * 2_000 for number in range(700)]
 
