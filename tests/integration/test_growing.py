@@ -14,6 +14,7 @@ SPARE = 3
 """The broker that is not a voter."""
 
 
+@pytest.mark.faults  # bounds the clients' pauses, so no other test may run beside it
 def test_one_broker_becomes_three_five_and_three_others_under_load(tmp_path, record_property):
     with GrowingCluster(tmp_path) as cluster:
         cluster.brokers[0].start()
