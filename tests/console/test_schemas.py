@@ -176,7 +176,8 @@ async def test_costly_schemas_and_records_take_no_time_of_the_brokers_process(si
     subject = f"{topic}-value"
     nulls = {"type": {"type": "array", "items": "null"}}
     await registry.register(subject, record(nulls=nulls))
-    unused = record("Unused", **{f"f{number}": "int" for number in range(8_000)})
+    # Parsing is quadratic: this costs more than the pages, and far less than the worker's deadline.
+    unused = record("Unused", **{f"f{number}": "int" for number in range(6_000)})
     wide = {"type": ["null", json.loads(unused.text)], "default": None}
     schema_id = await registry.register(subject, record(nulls=nulls, unused=wide))
     block = encode(30) * 3_000  # each byte stands for 30 values
