@@ -123,7 +123,7 @@ def test_console_that_was_uninstalled_asks_for_a_restart(tmp_path: Path) -> None
 
 
 @pytest.mark.slow
-def test_port_that_is_taken_after_it_was_checked_is_reported(tmp_path: Path) -> None:
+def test_listeners_whose_addresses_overlap_are_reported(tmp_path: Path) -> None:
     port = free_port()  # free when checked, and then taken by the listener that starts first
     ended = subprocess.run(
         [
@@ -137,4 +137,4 @@ def test_port_that_is_taken_after_it_was_checked_is_reported(tmp_path: Path) -> 
     )  # fmt: skip
 
     assert ended.returncode == 1
-    assert re.search("cannot listen on .*; retry, or choose other ports", ended.stderr)
+    assert re.search("cannot listen on .*: another listener of this broker has", ended.stderr)

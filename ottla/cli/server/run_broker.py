@@ -112,8 +112,8 @@ async def _exit_if_stalled(serving: _Serving) -> None:
 def _reason(config: BrokerConfig, error: OSError) -> str:
     if error.errno == errno.EADDRINUSE:
         return (
-            f"cannot listen on {error.filename or 'a port'}: another program has just taken it; "
-            "retry, or choose other ports"
+            f"cannot listen on {error.filename or 'a port'}: another listener of this broker has "
+            "that port, or another program has just taken it; choose other ports, or retry"
         )
     where = error.filename or config.storage.log_dir
     return (
