@@ -65,11 +65,13 @@ class Workload:
         self._readers: list[asyncio.Task[None]] = []
 
     async def __aenter__(self) -> Self:
+        producers = [  # first, so that wrong settings leave no topic behind
+            Producer(self._bootstrap, delivery_timeout_ms=self._delivery_timeout_ms)
+            for _ in range(self._producers)
+        ]
         async with Admin(bootstrap_servers=self._bootstrap) as admin:
             await admin.create_topics([self._topic])
-        self._senders = [
-            asyncio.create_task(self._send(number)) for number in range(self._producers)
-        ]
+        self._senders = [asyncio.create_task(self._send(*each)) for each in enumerate(producers)]
         self._readers = [
             asyncio.create_task(self._read(f"consumer {number}"))
             for number in range(self._consumers)
@@ -132,10 +134,8 @@ class Workload:
 
     # --- Writing ---
 
-    async def _send(self, producer_number: int) -> None:
-        async with Producer(
-            bootstrap_servers=self._bootstrap, delivery_timeout_ms=self._delivery_timeout_ms
-        ) as producer:
+    async def _send(self, producer_number: int, producer: Producer) -> None:
+        async with producer:
             number = 0
             handles: list[tuple[int, bytes, RecordHandle]] = []
             due_s = time.monotonic()

@@ -4,6 +4,7 @@ import time
 
 import pytest
 
+from ottla.model.errors import InvalidConfigError
 from ottla.testing.history import Outcome
 from ottla.testing.workload import Workload
 from tests.client.conftest import cluster  # noqa: F401 -- a fixture
@@ -30,6 +31,12 @@ async def test_wait_times_out_without_an_acknowledgement(cluster):  # noqa: F811
         with pytest.raises(TimeoutError):
             await workload.wait_acknowledged(after_s=0, timeout_s=0.02)
         cluster.acks_flow.set()
+
+
+async def test_impossible_timeout_is_rejected_at_the_start(cluster):  # noqa: F811
+    with pytest.raises(InvalidConfigError, match="delivery_timeout_ms is 1,"):
+        async with Workload(cluster.bootstrap, replication_factor=1, delivery_timeout_ms=1):
+            pass
 
 
 async def test_rejected_record_is_recorded_as_refused(cluster):  # noqa: F811
