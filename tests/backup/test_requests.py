@@ -10,6 +10,7 @@ from ottla.backup.errors import BackupError
 from ottla.backup.leaders import COUNT_REQUESTS_MAX, Leaders, for_each
 from ottla.backup.manifest import PartitionBackup
 from ottla.backup.restore_topic import send_in_order
+from ottla.backup.store import BackupStore
 from ottla.model.errors import (
     NotLeaderOrFollowerError,
     OffsetOutOfRangeError,
@@ -24,7 +25,7 @@ from ottla.v1.log_pb2 import ListOffsetsResponse
 from tests.backup.scripted import TIMEOUT_MS, WEB, Scripted
 from tests.backup.test_capture import compact, raising, with_records
 from tests.cluster.world import ME, OTHER
-from tests.virtual_time import in_virtual_time
+from tests.virtual_time import Threads, in_virtual_time
 
 LARGE_CHUNKS = {"chunk_bytes": 2**20}
 
@@ -251,10 +252,13 @@ async def test_failed_copy_cancels_its_next_fetch_and_waits_for_it():
     class Slow(Scripted):
         async def call_at(self, address, method, request):
             if self.count("fetch"):
+                threads.release()  # the writer fails only once this fetch is in flight
                 await stalled.wait()
             return await super().call_at(address, method, request)
 
-    cluster, stalled = Slow(), Stalled()
+    cluster, stalled, threads = Slow(), Stalled(), Threads()
+    cluster.store = BackupStore(cluster.bucket, threads=lambda *_: threads)
+    cluster.once("fetch", threads.hold)
     cluster.write(1, 2)
     log = cluster.logs_by_partition[WEB]
     log[0] = RecordBatch.at(bytes(log[0].view)[:-1] + b"?")
@@ -262,8 +266,7 @@ async def test_failed_copy_cancels_its_next_fetch_and_waits_for_it():
     with pytest.raises(BackupError, match="damaged on its way"):
         await cluster.back_up()
 
-    # No time passes if the writing thread fails before the next fetch has started.
-    assert (stalled.in_flight, now_ms()) in {(0, 0), (0, 1)}
+    assert (stalled.in_flight, now_ms()) == (0, 1)
 
 
 @in_virtual_time

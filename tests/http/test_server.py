@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import socket
+import ssl
 import struct
 from collections.abc import AsyncIterator
 
@@ -13,12 +15,14 @@ import uvloop
 from ottla.http.connection import HTTP_REQUEST_BYTES_MAX
 from ottla.http.server import HttpServer
 from ottla.metrics.registry import BrokerMetrics
+from ottla.security.certificates import Authority
+from tests.http.clients import connected
 
 
 class Port:
     """A server whose probes answer what the test says, and a plain-text client of it."""
 
-    def __init__(self) -> None:
+    def __init__(self, **options) -> None:
         self.metrics = BrokerMetrics(version="1", node_id=0)
         self.sick: str | None = None
         self.unready: str | None = None
@@ -28,6 +32,7 @@ class Port:
             health=lambda: self.sick,
             readiness=lambda: self.unready,
             synced=lambda: self.lagging,
+            **options,
         )
         self.number = 0
 
@@ -205,5 +210,27 @@ def test_scraper_that_resets_its_connection_is_no_error_on_uvloop(caplog):
         await server.stop()
 
     uvloop.run(scrape_and_reset())
+
+    assert not caplog.records
+
+
+async def test_client_that_ends_tls_first_is_no_error(tmp_path, caplog):
+    authority = Authority.create("test", days=1)
+    credential = authority.issue("broker", days=1, hosts=["localhost"])
+    both = tmp_path / "broker.pem"
+    both.write_bytes(credential.certificate + credential.key)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(both)
+    trusting = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    trusting.load_verify_locations(cadata=authority.credential.certificate.decode())
+    port = Port(tls=lambda: context)
+    await port.start()
+
+    async with connected(port.number, trusting) as client:
+        await client.request("GET", "/healthz")
+        client.writer.close()
+        await client.writer.wait_closed()
+    await port.server.stop()
+    gc.collect()  # a task's error is logged when the task is freed
 
     assert not caplog.records
