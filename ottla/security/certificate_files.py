@@ -8,8 +8,9 @@ may briefly not match its certificate; the previous objects then stay in use.
 from __future__ import annotations
 
 import ssl
+import time
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 import grpc
 
@@ -20,6 +21,9 @@ T = TypeVar("T")
 Current = Callable[[], T]
 """Returns the newest."""
 
+HANDSHAKE_START_S: Final = 0.1
+"""How long a renewal waits for gRPC's threads to start their handshakes; they need microseconds."""
+
 
 class _Use(Generic[T]):
     def __init__(self, make: Callable[[], T]) -> None:
@@ -28,6 +32,26 @@ class _Use(Generic[T]):
 
     def newest(self) -> T:
         return self.made
+
+
+class _Renewals:
+    """Responds to a gRPC port, which asks for each new connection whether its certificate changed.
+
+    gRPC frees the previous configuration as soon as it gets one, even if another thread is about to
+    start a handshake with it, and the process then crashes (grpc/grpc#36693). So it gets each one
+    only once, and after a pause, during which gRPC's own lock holds back further connections.
+    """
+
+    def __init__(self, newest: Current[grpc.ServerCertificateConfiguration]) -> None:
+        self._newest = newest
+        self.in_use = newest()
+
+    def __call__(self) -> grpc.ServerCertificateConfiguration | None:
+        if (newest := self._newest()) is self.in_use:
+            return None
+        time.sleep(HANDSHAKE_START_S)
+        self.in_use = newest
+        return newest
 
 
 class CertificateFiles:
@@ -73,8 +97,11 @@ class CertificateFiles:
         certificate, key = tls.certificate, tls.key
         return self.use(lambda: peer_credentials(certificate=certificate, key=key, ca=tls.ca))
 
-    def of_grpc_server(self) -> grpc.ServerCredentials | None:
-        """Return with what gRPC is served, which takes new files by itself; ``None``: no TLS."""
+    def of_grpc_server(self) -> Callable[[], grpc.ServerCredentials] | None:
+        """Return what makes credentials for one gRPC port at one address; ``None``: no TLS.
+
+        They take new files by themselves, and must not be shared.
+        """
         tls = self.tls
         if tls.certificate is None or tls.key is None:
             return None
@@ -89,9 +116,16 @@ class CertificateFiles:
                 client_certificate_required=tls.client_certificate_required,
             )
         )
-        return grpc.dynamic_ssl_server_credentials(
-            newest(), newest, require_client_authentication=tls.client_certificate_required
-        )
+
+        def credentials() -> grpc.ServerCredentials:
+            renewals = _Renewals(newest)
+            return grpc.dynamic_ssl_server_credentials(
+                renewals.in_use,
+                renewals,  # type: ignore[arg-type]  # the stub omits None, which gRPC documents
+                require_client_authentication=tls.client_certificate_required,
+            )
+
+        return credentials
 
     def with_optional_client(self, protocol: str) -> Current[ssl.SSLContext] | None:
         """Return TLS for a port whose clients may log in instead of showing a certificate.

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 import ssl
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -80,3 +83,21 @@ async def test_cluster_moves_to_another_authority_without_a_restart(tmp_path: Pa
             await admin.create_topics([NewTopic("new", partitions=1, replication_factor=3)])
             described = await admin.describe_cluster()
     assert len({broker.certificate_ends_at_ms for broker in described.brokers}) == 1
+
+
+def test_broker_survives_many_simultaneous_connections(tmp_path):
+    def connect(_):
+        with ExitStack() as stack:
+            address = ("127.0.0.1", broker.grpc_port)
+            clients = [stack.enter_context(socket.create_connection(address, 20)) for _ in range(8)]
+            for client in clients:
+                client.shutdown(socket.SHUT_WR)
+            for client in clients:
+                client.recv(1)
+
+    with ClusterProcesses(size=1, certificates=certificates(tmp_path, days=100)) as cluster:
+        (broker,) = cluster.brokers
+        with ThreadPoolExecutor(4) as threads:
+            list(threads.map(connect, range(2_000)))
+
+        assert broker.stop() == 0

@@ -19,4 +19,4 @@ def server_credentials(
         ca=ca,
         client_certificate_required=client_certificate_required,
     )
-    return CertificateFiles(tls).of_grpc_server()
+    return CertificateFiles(tls).of_grpc_server()()

@@ -62,7 +62,7 @@ def grpc_connects(tls):
     files = CertificateFiles(tls)
     with ThreadPoolExecutor(1) as threads:
         server = grpc.server(threads)
-        port = server.add_secure_port("127.0.0.1:0", files.of_grpc_server())
+        port = server.add_secure_port("127.0.0.1:0", files.of_grpc_server()())
         server.start()
         with (
             grpc.secure_channel(f"127.0.0.1:{port}", files.to_brokers()()) as channel,

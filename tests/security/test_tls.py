@@ -122,13 +122,10 @@ async def test_client_that_trusts_another_authority_does_not_connect(
 async def test_client_without_a_certificate_is_refused_where_one_is_required(
     authority: Authority, broker: tuple[Path, Path], client: tuple[Path, Path]
 ) -> None:
-    server_side = server_credentials(
-        certificate=broker[0], key=broker[1], ca=authority.ca, client_certificate_required=True
-    )
     known = channel_credentials(ca=authority.ca, certificate=client[0], key=client[1])
 
-    assert await shakes_hands(server_side, known)
-    assert not await shakes_hands(server_side, channel_credentials(ca=authority.ca))
+    assert await shakes_hands(serve(broker, authority), known)
+    assert not await shakes_hands(serve(broker, authority), channel_credentials(ca=authority.ca))
 
 
 def test_missing_file_is_named(broker: tuple[Path, Path], tmp_path: Path) -> None:

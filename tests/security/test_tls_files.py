@@ -1,9 +1,12 @@
 """Certificates that cannot be used, and handshakes that fail, are reported with their reason."""
 
+import socket
 import ssl
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+import grpc
 import pytest
 
 from ottla.config.broker_config import TlsConfig
@@ -51,6 +54,49 @@ def test_each_change_of_a_file_is_loaded_once_for_all_its_users(tmp_path, name):
 
         assert [files.reload(), files.reload()] == [True, False]
         assert [newest() for newest in users] == [file.read_bytes()] * 2
+
+
+@pytest.fixture
+def served(tmp_path):
+    """Certificate files, and two gRPC ports that use them."""
+    files = files_in(tmp_path)
+    credentials = files.of_grpc_server()
+    with ThreadPoolExecutor(1) as threads:
+        server = grpc.server(threads)
+        ports = [server.add_secure_port("127.0.0.1:0", credentials()) for _ in range(2)]
+        server.start()
+        yield files, ports
+        server.stop(None).wait()
+
+
+def trusting_anyone():
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.maximum_version = ssl.TLSVersion.TLSv1_2  # whose handshake includes the session
+    context.set_alpn_protocols(["h2"])
+    return context
+
+
+def connect(port, context, session=None):
+    return context.wrap_socket(socket.create_connection(("127.0.0.1", port), 20), session=session)
+
+
+def test_grpc_keeps_its_tls_configuration_while_the_files_are_unchanged(served):
+    (_, (port, _)), context = served, trusting_anyone()
+
+    with connect(port, context) as first, connect(port, context, first.session) as second:
+        assert second.session_reused
+
+
+def test_each_grpc_port_takes_a_renewed_certificate(served, tmp_path):
+    files, ports = served
+    files_in(tmp_path)
+    assert files.reload()
+    renewed = ssl.PEM_cert_to_DER_cert(files.tls.certificate.read_text())
+
+    for port in ports:
+        with connect(port, trusting_anyone()) as client:
+            assert client.getpeercert(binary_form=True) == renewed
 
 
 def test_failed_reload_changes_nothing_and_is_retried(tmp_path):
