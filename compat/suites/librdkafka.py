@@ -201,7 +201,7 @@ def _run_unit(run: Run, unit: Unit, mode: Mapping[str, str]) -> list[CaseResult]
         cwd=home,
         environment={
             "TESTS": unit.number,
-            "RDKAFKA_TEST_CONF": str(_configured(run, unit.number, is_share=is_share)),
+            "RDKAFKA_TEST_CONF": str(_configured(run, unit, is_share=is_share)),
             "TEST_KAFKA_VERSION": _SHARE_VERSION if is_share else ASSUMED_VERSION,
             "LD_LIBRARY_PATH": f"{home.parent}/src:{home.parent}/src-cpp",
             "KAFKA_PATH": str(ROOT / "compat" / "shims"),
@@ -285,9 +285,9 @@ def _left_out(run: Run, cases: Sequence[Case]) -> Iterator[CaseResult]:
                 )
 
 
-def _configured(run: Run, number: str, *, is_share: bool) -> Path:
+def _configured(run: Run, unit: Unit, *, is_share: bool) -> Path:
     """Write the configuration of the runner, and return where it is."""
-    path = run.directory / f"{run.suite}-{number}.conf"
+    path = run.directory / f"{run.suite}-{unit.label}.conf"  # the parts of a test run at once
     settings = {
         "bootstrap.servers": run.target.bootstrap,
         "broker.address.family": "v4",
@@ -303,7 +303,7 @@ def _configured(run: Run, number: str, *, is_share: bool) -> Path:
             "sasl.username": USER,
             "sasl.password": PASSWORD,
         }
-        if number == _TOKENS:
+        if unit.number == _TOKENS:
             settings |= {
                 "sasl.mechanism": "OAUTHBEARER",
                 "sasl.oauthbearer.method": "oidc",
