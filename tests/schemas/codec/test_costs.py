@@ -1,5 +1,6 @@
 """Conversions leave to the libraries what needs no check, and bound the work that they do."""
 
+import gc
 import sys
 from dataclasses import make_dataclass
 from typing import Annotated, Any, Literal
@@ -46,11 +47,13 @@ def calls(function, *arguments):
     """Return the number of Python functions that a call runs, after one that prepares it."""
     function(*arguments)
     events, before = [], sys.getprofile()
+    gc.disable()  # a collection calls Hypothesis's callback, and finalizers
     sys.setprofile(lambda _frame, event, _argument: events.append(event))
     try:
         function(*arguments)
     finally:
         sys.setprofile(before)
+        gc.enable()
     return events.count("call")
 
 
