@@ -81,8 +81,12 @@ def connect(port, context, session=None):
     return context.wrap_socket(socket.create_connection(("127.0.0.1", port), 20), session=session)
 
 
-def test_grpc_keeps_its_tls_configuration_while_the_files_are_unchanged(served):
-    (_, (port, _)), context = served, trusting_anyone()
+@pytest.mark.parametrize("renewals", [0, 1])
+def test_grpc_keeps_its_tls_configuration_while_the_files_are_unchanged(served, renewals):
+    (files, (port, _)), context = served, trusting_anyone()
+    for _ in range(renewals):
+        renew(files.tls.certificate)
+        assert files.reload()
 
     with connect(port, context) as first, connect(port, context, first.session) as second:
         assert second.session_reused
