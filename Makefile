@@ -81,7 +81,7 @@ demo-activity: $(STREAMS) ## page views counted by two instances, one is killed;
 demo-warehouse: $(WAREHOUSE) ## page views in an Iceberg table every hour; the writer is killed; QUICK=1
 	@.venv-warehouse/bin/python examples/warehouse/demo.py $(if $(QUICK),--quick)
 
-test: $(READY)       ## the test suite, real processes included; about four minutes on two cores
+test: $(READY)       ## the test suite, real processes included; four to six minutes on two cores
 	@$(PY) -m tests.precompile
 	@$(PY) -m pytest -q -rfEs -n 3 --dist loadscope --no-loadscope-reorder $(if $(NO_SKIPS),--no-skips) $(IN_TESTS) \
 	  -m "not (slow or smoke or faults or upgrade)"
