@@ -35,8 +35,8 @@ COMPACTION_BYTES_PER_SECOND_MIN: Final = 1 * MIB
 """The read rate assumed for a compaction process on systems that do not count a process's reads."""
 
 COMPACTION_EXIT_MS: Final = 2_000
-"""How long the broker waits for a killed compaction process, which exits at once unless the disk
-blocks it.
+"""How long stopping waits for a killed compaction process. It usually exits at once, but the disk
+may block it, and in the idle scheduling class it may wait seconds for a processor.
 """
 
 
@@ -74,10 +74,12 @@ class CompactionProcess:
         self,
         *,
         stall_ms: int = COMPACTION_STALL_MS,
+        exit_ms: int = COMPACTION_EXIT_MS,
         bytes_read: Callable[[int], int | None] = bytes_read_by,
     ) -> None:
         """``bytes_read`` measures the progress of a process between its reports."""
         self._stall_ms = stall_ms
+        self._exit_ms = exit_ms
         self._bytes_read = bytes_read
         self._process: ChildProcess | None = None
         self._killed: ChildProcess | None = None
@@ -121,7 +123,7 @@ class CompactionProcess:
         self._gives_way = False
         if self._process is not None:
             self._killed = self._process
-            await self._process.kill(wait_s=COMPACTION_EXIT_MS / 1000)
+            await self._process.kill(wait_s=self._exit_ms / 1000)
             self._process = None  # only now: after a cancellation, the next call waits for the exit
 
     async def _next_line(self, process: ChildProcess, job: CompactionJob) -> bytes:
@@ -145,10 +147,12 @@ class CompactionProcess:
         if self._process is not None and self._process.returncode is not None:
             await self.stop()
         if self._killed is not None and self._killed.returncode is None:
-            raise OSError(
-                f"the previous compaction process {self._killed.pid} was killed but has not "
-                "exited; check the disk"
-            )
+            await self._killed.kill(wait_s=self._stall_ms / 1000)
+            if self._killed.returncode is None:
+                raise OSError(
+                    f"the previous compaction process {self._killed.pid} was killed but has not "
+                    "exited; check the disk"
+                )
         if self._process is None:
             self._process = await ChildProcess.start([sys.executable, "-P", "-m", worker.__name__])
         return self._process

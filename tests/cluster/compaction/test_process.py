@@ -102,6 +102,18 @@ async def test_process_that_died_between_jobs_costs_no_job(tmp_path):
     await process.stop()
 
 
+async def test_successor_waits_for_a_process_that_is_slow_to_exit(tmp_path):
+    process = CompactionProcess(exit_ms=0)
+    await reports_of(process, job_in(tmp_path, gives_way=True))
+
+    reports = await reports_of(process, job_in(tmp_path, gives_way=False))
+
+    assert isinstance(reports[-1], JobFinished)
+    killed = process._process
+    await process.stop()
+    await until(lambda: killed.returncode is not None)
+
+
 def test_process_whose_broker_died_with_reports_unread_ends_quietly(tmp_path):
     ours, theirs = socket.socketpair()
     with ours, theirs:
