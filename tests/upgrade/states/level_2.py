@@ -76,14 +76,19 @@ def transact(kafka: str, round_: int) -> None:
 
 
 async def compact(servers: str, admin: Admin, brokers: int, round_: int) -> None:
-    """Overwrite and delete keys, and wait until every replica has been compacted."""
+    """Overwrite and delete keys, and wait until every replica has been compacted.
+
+    The segment to compact is small. After reading 1 MiB on a busy machine, 0.2.0 and 0.3.0 may
+    replace their compaction process, fail to, and retry only after ten minutes.
+    """
     async with Producer(servers) as producer:
         await producer.send("compacted", b"once", key=b"kept-%d" % round_)
         await producer.send("compacted", b"doomed", key=b"deleted-%d" % round_)
         await producer.send("compacted", None, key=b"deleted-%d" % round_)
-        for number in range(150):
+        for number in range(15):
             await producer.send("compacted", b"%08d" % number * 2048, key=b"k%d" % (number % 5))
         await producer.flush()
+        await producer.send_and_wait("compacted", b"R" * 900_000, key=b"rolls the segment")
     async with asyncio.timeout(60):
         for broker in range(brokers):
             while not is_compacted(await admin.describe_broker(broker)):  # noqa: ASYNC110
