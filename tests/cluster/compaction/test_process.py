@@ -102,7 +102,7 @@ async def test_process_that_died_between_jobs_costs_no_job(tmp_path):
     await process.stop()
 
 
-async def test_successor_waits_for_a_process_that_is_slow_to_exit(tmp_path):
+async def test_process_that_is_slow_to_exit_costs_no_job(tmp_path):
     process = CompactionProcess(exit_ms=0)
     await reports_of(process, job_in(tmp_path, gives_way=True))
 
