@@ -15,6 +15,7 @@ otherwise differ from run to run.
 from __future__ import annotations
 
 import asyncio
+import itertools
 import logging
 from collections import deque
 from collections.abc import Callable, Coroutine, Generator
@@ -24,6 +25,7 @@ from contextvars import Context
 from functools import partial
 from typing import Any, Final, TypeVar, TypeVarTuple
 
+from ottla.runtime.scheduler import SLICE_S, Scheduler
 from ottla.simulation.process import Process, ProcessClock
 from ottla.simulation.world import World
 
@@ -32,6 +34,9 @@ CALLBACKS_PER_TURN_MAX: Final = 100_000
 
 CANCELLATIONS_MAX: Final = 20
 """A task that is cancelled may wait for something else, which will not happen any more."""
+
+STEP_S: Final = SLICE_S / 8
+"""For the scheduler, this much time passes between two readings of its stopwatch."""
 
 _LOGGER: Final = logging.getLogger("asyncio")
 
@@ -63,6 +68,7 @@ class SimulatedLoop(asyncio.BaseEventLoop):
         self._ready: deque[asyncio.Handle] = deque()
         self._tasks: dict[asyncio.Task[Any], None] = {}
         self._closed = False
+        self.scheduler: Final = Scheduler(self, partial(next, itertools.count(0, STEP_S)))
 
     @property
     def name(self) -> str:

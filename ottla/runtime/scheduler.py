@@ -1,0 +1,303 @@
+"""Shares the time of an event loop, so that no client delays the others or the broker's heartbeats.
+
+An event loop runs whatever is ready, in order of arrival. The scheduler keeps each iteration short
+instead. Work runs in *turns*, and a turn lasts until its code returns to the loop. Each kind of
+:class:`Work` has a lane with an allowance of time per iteration. While its lane has time left, a
+turn runs at once. Otherwise it waits, and the client that has used least goes first. A long turn
+leaves its lane in debt for some iterations, which pass quickly if the loop has nothing else to do.
+So each lane gets all of an idle loop, and its share of a busy one.
+
+Code that takes no turns never waits: sessions, Raft, rounds and their acknowledgements.
+
+* Servers pass each request through :func:`scheduled` or :meth:`Lane.run`.
+* Long computations call :func:`give_way` or iterate with :func:`paced`.
+* A task that a request has started, or that turns to another kind of work, calls :func:`turn`.
+
+A task or a connection waits for at most one turn at a time, so their limits bound the queues.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Iterable
+from contextvars import Context, ContextVar
+from enum import Enum, StrEnum
+from types import coroutine
+from typing import Any, Final, NamedTuple, Self, TypeVar
+
+from msgspec import Struct
+
+from ottla.runtime.fair_queue import FairQueue
+
+T = TypeVar("T")
+
+SLICE_S: Final = 0.0005
+"""After this much of a turn, :func:`give_way` ends it. A write waits for two or three slices."""
+
+CHARGE_MAX_S: Final = 0.05
+"""No turn costs its lane and its client more, because the process may have been paused in it."""
+
+COSTED_CLIENTS_MAX: Final = 2_000
+"""Clients whose costs are kept apart until they are taken; the rest count as :data:`OTHERS`."""
+
+_LOOP_ATTRIBUTE: Final = "ottla_scheduler"
+
+
+class WorkClass(StrEnum):
+    """The classes of work, as metrics name them."""
+
+    CONTROL = "control"
+    LIVE = "live"
+    BULK = "bulk"
+
+
+class Work(Enum):
+    """The kinds of work. Live work has three, so that a crowd of readers does not delay a write."""
+
+    CONTROL = "control"
+    """A client's request that keeps a membership or a lock alive."""
+    WRITE = "write"
+    """Appends and commits."""
+    READ = "read"
+    """Reads at the end of a log."""
+    REQUEST = "request"
+    """Any other request that an application waits for."""
+    BULK = "bulk"
+    """Old records, single records, lists, and the rest of anything that outlasts a slice."""
+
+
+class Allowance(Struct, frozen=True):
+    """A lane's time in each iteration of the loop."""
+
+    work_class: WorkClass
+    fixed_s: float
+    share: float
+    """The lane also gets this share of the previous iteration's duration."""
+
+
+ALLOWANCES: Final = {
+    Work.CONTROL: Allowance(WorkClass.CONTROL, 0.0005, 0.2),
+    Work.WRITE: Allowance(WorkClass.LIVE, 0.002, 0.2),
+    Work.READ: Allowance(WorkClass.LIVE, 0.0002, 0.15),
+    Work.REQUEST: Allowance(WorkClass.LIVE, 0.0001, 0.1),
+    Work.BULK: Allowance(WorkClass.BULK, 0.0001, 0.1),
+}
+"""The shares add up to less than one, which bounds an iteration when all lanes are full. Writes get
+most, because those of one iteration share a round."""
+
+
+class Client(NamedTuple):
+    """An application that turns are charged to, with all its connections."""
+
+    principal: str
+    client_id: str
+    host: str
+
+
+BROKER: Final = Client("", "(broker)", "")
+OTHERS: Final = Client("", "(others)", "")
+
+CLIENT: Final[ContextVar[Client]] = ContextVar("client", default=BROKER)
+"""The client that the running code works for."""
+
+
+class Lane:
+    """The turns of one kind of work. Its counters are totals since the start."""
+
+    def __init__(self, scheduler: Scheduler, allowance: Allowance) -> None:
+        self.allowance: Final = allowance
+        self.turns = 0
+        self.used_s = 0.0
+        self.waited_s = 0.0
+        """The sum of the turns' waits."""
+        self._scheduler = scheduler
+        self._left_s = allowance.fixed_s
+        self._queue: FairQueue[Client, tuple[Callable[[], None], Client, float]] = FairQueue()
+
+    @property
+    def waiting(self) -> int:
+        """The number of turns that are waiting."""
+        return self._queue.size
+
+    @property
+    def is_free(self) -> bool:
+        """Whether a turn can begin at once."""
+        return self._left_s > 0 and not self._queue.size
+
+    def run(self, step: Callable[[], T]) -> T:
+        """Call ``step`` now, as a turn of :data:`CLIENT` or as part of the turn in progress."""
+        scheduler = self._scheduler
+        if scheduler.turn_began_s is not None:
+            return step()
+        scheduler.turn_began_s = scheduler.stopwatch()
+        try:
+            return step()
+        finally:
+            self._end_turn(CLIENT.get())
+
+    def queue(self, step: Callable[[], None]) -> None:
+        """Call ``step`` in a later turn of :data:`CLIENT`, outside the current context."""
+        client = CLIENT.get()
+        self._queue.add(client, (step, client, self._scheduler.stopwatch()))
+        self._scheduler.wake()
+
+    def serve(self, elapsed_s: float) -> None:
+        """Add the allowance after an iteration of ``elapsed_s``, and spend it on waiting turns."""
+        scheduler, queue, allowance = self._scheduler, self._queue, self.allowance
+        self._left_s = min(self._left_s, 0) + allowance.fixed_s + allowance.share * elapsed_s
+        for _ in range(queue.size):  # not the turns that these add
+            if self._left_s <= 0:
+                break
+            step, client, queued_s = queue.take()
+            scheduler.turn_began_s = scheduler.stopwatch()
+            self.waited_s += scheduler.turn_began_s - queued_s
+            try:
+                step()
+            finally:
+                queue.charge(self._end_turn(client))
+
+    def _end_turn(self, client: Client) -> float:
+        """Count the turn in progress, and return its charge."""
+        used_s = self._scheduler.end_turn(client)
+        self.turns += 1
+        self.used_s += used_s
+        charge_s = min(used_s, CHARGE_MAX_S)
+        self._left_s -= charge_s
+        if self._left_s <= 0:
+            self._scheduler.wake()
+        return charge_s
+
+
+class Scheduler:
+    """The lanes of one event loop; see :func:`running_scheduler`."""
+
+    def __init__(
+        self, loop: asyncio.AbstractEventLoop, stopwatch: Callable[[], float] = time.perf_counter
+    ) -> None:
+        """Become the scheduler of ``loop``; ``stopwatch`` counts seconds."""
+        self.stopwatch: Final = stopwatch
+        self.lanes: Final = {work: Lane(self, each) for work, each in ALLOWANCES.items()}
+        self.turn_began_s: float | None = None
+        """``None`` between turns."""
+        self._loop = loop
+        self._context = Context()
+        self._is_awake = False
+        self._costs_s: dict[Client, float] = {}
+        setattr(loop, _LOOP_ATTRIBUTE, self)
+
+    def has_time_left(self) -> bool:
+        """Whether the running code is in a turn that has not used up its slice."""
+        return self.turn_began_s is not None and self.stopwatch() - self.turn_began_s < SLICE_S
+
+    def take_costs(self) -> dict[Client, float]:
+        """Return the seconds that each client's turns have taken since the last call."""
+        costs_s, self._costs_s = self._costs_s, {}
+        return costs_s
+
+    def end_turn(self, client: Client) -> float:
+        """Add the turn in progress to the costs of ``client``, and return its seconds."""
+        assert self.turn_began_s is not None
+        used_s, self.turn_began_s = self.stopwatch() - self.turn_began_s, None
+        costs_s = self._costs_s
+        if len(costs_s) >= COSTED_CLIENTS_MAX and client not in costs_s:
+            client = OTHERS
+        costs_s[client] = costs_s.get(client, 0.0) + used_s
+        return used_s
+
+    def wake(self) -> None:
+        """Serve the lanes in each iteration of the loop, until all are free."""
+        if not self._is_awake:
+            self._is_awake = True
+            self._loop.call_soon(self._serve, self.stopwatch(), context=self._context)
+
+    def _serve(self, since_s: float) -> None:
+        now_s = self.stopwatch()
+        elapsed_s = min(now_s - since_s, CHARGE_MAX_S)
+        lanes = self.lanes.values()
+        try:
+            for lane in lanes:
+                if not lane.is_free:
+                    lane.serve(elapsed_s)
+        finally:
+            self._is_awake = not all(lane.is_free for lane in lanes)
+            if self._is_awake:
+                self._loop.call_soon(self._serve, now_s, context=self._context)
+
+
+class _Turn(asyncio.Future[None]):
+    """Resumes the task that awaits it *inside* a turn, instead of in the loop's next iteration."""
+
+    def __init__(self, lane: Lane) -> None:
+        super().__init__()
+        lane.queue(self._resume)
+
+    def add_done_callback(
+        self, wake: Callable[[Self], object], /, *, context: Context | None = None
+    ) -> None:
+        assert context is not None, "only a task waits for a turn"
+        self._waiter = wake, context
+        super().add_done_callback(wake, context=context)  # for a cancellation
+
+    def _resume(self) -> None:
+        if not self.cancelled():
+            wake, context = self._waiter
+            self.remove_done_callback(wake)
+            self.set_result(None)
+            context.run(wake, self)
+
+
+def running_scheduler() -> Scheduler:
+    """Return the scheduler of the running event loop."""
+    loop = asyncio.get_running_loop()
+    return getattr(loop, _LOOP_ATTRIBUTE, None) or Scheduler(loop)
+
+
+async def turn(work: Work) -> None:
+    """Return to the event loop, and continue in a turn that lasts until the task next waits."""
+    await _Turn(running_scheduler().lanes[work])
+
+
+async def give_way(work: Work = Work.BULK) -> None:
+    """Continue at once within the slice of the current turn, and otherwise in a new turn."""
+    if not running_scheduler().has_time_left():
+        await turn(work)
+
+
+async def paced(items: Iterable[T], work: Work = Work.BULK) -> AsyncIterator[T]:
+    """Yield the items, and :func:`give_way` before each."""
+    scheduler = running_scheduler()
+    for item in items:
+        if not scheduler.has_time_left():
+            await turn(work)
+        yield item
+
+
+@coroutine
+def scheduled(awaitable: Awaitable[T], work: Work) -> Generator[Any, Any, T]:
+    """Await something, with a turn for its start and for each time that it is woken.
+
+    A cancellation or a failed future does not wait. Tasks that it starts are not scheduled.
+    """
+    scheduler = running_scheduler()
+    lane, steps = scheduler.lanes[work], awaitable.__await__()
+    errors: list[BaseException] = []  # No frame of an error's traceback may keep that error.
+
+    def step() -> object:
+        return steps.throw(errors.pop()) if errors else next(steps)
+
+    while True:
+        may_run = lane.is_free or errors or scheduler.turn_began_s is not None
+        try:
+            awaited = lane.run(step) if may_run else next(iter(_Turn(lane)))
+        except StopIteration as end:
+            result: T = end.value
+            return result
+        try:
+            yield awaited
+        except GeneratorExit:
+            steps.close()
+            raise
+        except BaseException as thrown:  # noqa: BLE001 -- passed on, as ``await`` does
+            errors.append(thrown)
+        del awaited

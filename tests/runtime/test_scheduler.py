@@ -1,0 +1,252 @@
+"""The scheduler keeps iterations short, and shares the loop among kinds of work and clients."""
+
+import asyncio
+import gc
+import itertools
+import weakref
+from collections import Counter
+from contextlib import suppress
+
+import pytest
+import uvloop
+
+from ottla.runtime.scheduler import (
+    ALLOWANCES,
+    CLIENT,
+    COSTED_CLIENTS_MAX,
+    OTHERS,
+    SLICE_S,
+    Client,
+    Scheduler,
+    Work,
+    give_way,
+    paced,
+    scheduled,
+    turn,
+)
+
+MS = 0.001
+
+
+class Machine:
+    """An event loop on which time passes only when work is done."""
+
+    def __init__(self, runner):
+        self.now_s = 0.0
+        self.used_s = Counter()
+        self.run = runner.run
+        self.loop = runner.get_loop()
+        self.scheduler = Scheduler(self.loop, lambda: self.now_s)
+
+    def work(self, seconds):
+        self.now_s += seconds
+        self.used_s[CLIENT.get().client_id] += seconds
+
+    def start(self, name, work, function, *arguments):
+        async def serve():
+            CLIENT.set(Client("", name, ""))
+            return await scheduled(function(*arguments), work)
+
+        return self.loop.create_task(serve())
+
+    def flood(self, name, work, step_s=MS, connections=20):
+        async def requests():
+            while True:
+                self.work(step_s)
+                await asyncio.sleep(0)
+
+        for _ in range(connections):
+            self.start(name, work, requests)
+
+    def pass_time(self, seconds, unscheduled_s=0.0):
+        """Return the longest iteration."""
+
+        async def watch():
+            end_s, longest_s = self.now_s + seconds, 0.0
+            while (before_s := self.now_s) < end_s:
+                self.now_s += unscheduled_s
+                await asyncio.sleep(0)
+                longest_s = max(longest_s, self.now_s - before_s)
+            return longest_s
+
+        return self.run(watch())
+
+    def wait_of(self, name, work):
+        async def request(sent_s):
+            return self.now_s - sent_s
+
+        return self.loop.run_until_complete(self.start(name, work, request, self.now_s))
+
+
+@pytest.fixture(
+    params=[asyncio.SelectorEventLoop, uvloop.new_event_loop], ids=["asyncio", "uvloop"]
+)
+def machine(request):
+    with asyncio.Runner(loop_factory=request.param) as runner:
+        yield Machine(runner)
+
+
+def test_request_on_an_idle_loop_runs_without_returning_to_the_loop(machine):
+    order = []
+
+    async def request():
+        order.append("request")
+
+    async def scenario():
+        machine.loop.call_soon(order.append, "next iteration")
+        await scheduled(request(), Work.READ)
+
+    machine.run(scenario())
+    assert order[0] == "request"
+
+
+def test_iterations_stay_short_when_every_lane_is_flooded(machine):
+    for work in Work:
+        machine.flood(work.value, work, connections=200)
+    assert machine.pass_time(1) < 20 * MS
+
+
+@pytest.mark.parametrize("crowd", [Work.CONTROL, Work.READ, Work.REQUEST, Work.BULK])
+def test_write_does_not_wait_for_a_crowd_of_other_requests(machine, crowd):
+    for number in range(200):
+        machine.flood(f"app-{number}", crowd, connections=1)
+    machine.pass_time(0.05)
+    assert machine.wait_of("app-0", Work.WRITE) < 2 * MS
+
+
+def test_light_client_passes_the_many_connections_of_a_heavy_one(machine):
+    machine.flood("heavy", Work.READ, connections=200)
+    machine.pass_time(0.05)
+    assert machine.wait_of("light", Work.READ) < 3 * MS
+
+
+def test_clients_get_equal_time_whatever_their_requests_cost(machine):
+    machine.flood("large", Work.READ, 10 * MS)
+    machine.flood("small", Work.READ, MS)
+    machine.pass_time(1)
+    assert machine.used_s["large"] == pytest.approx(machine.used_s["small"], rel=0.1)
+
+
+@pytest.mark.parametrize("unscheduled_s", [0, 20 * MS])
+def test_every_lane_gets_its_share_of_a_busy_loop(machine, unscheduled_s):
+    for work in Work:
+        machine.flood(work.value, work, connections=50)
+    machine.pass_time(1, unscheduled_s)
+    for work, allowance in ALLOWANCES.items():
+        assert machine.used_s[work.value] > allowance.share * 0.7
+
+
+def test_client_that_keeps_changing_its_name_does_not_starve_another(machine):
+    names = map(str, itertools.count())
+
+    async def renaming():
+        while True:
+            machine.work(MS)
+            CLIENT.set(Client("", next(names), ""))
+            await asyncio.sleep(0)
+
+    for _ in range(4):
+        machine.start("", Work.READ, renaming)
+    machine.flood("steady", Work.READ, connections=1)
+    machine.pass_time(0.5)
+    assert machine.used_s["steady"] > 10 * MS
+
+
+def test_pause_of_the_process_is_not_held_against_the_client_that_was_running(machine):
+    async def paused():
+        machine.now_s += 60
+
+    machine.flood("other", Work.READ)
+    machine.loop.run_until_complete(machine.start("unlucky", Work.READ, paused))
+    assert machine.wait_of("unlucky", Work.READ) < 0.1
+
+
+def test_long_request_continues_as_bulk_work_in_slices(machine):
+    async def listing():
+        async for _ in paced(itertools.count()):
+            machine.work(SLICE_S / 10)
+
+    machine.start("lister", Work.REQUEST, listing)
+    assert machine.pass_time(0.1) < 2.5 * SLICE_S
+    assert machine.scheduler.lanes[Work.BULK].used_s > 0.09
+
+
+def test_giving_way_within_a_slice_takes_no_further_turn(machine):
+    async def scenario():
+        for _ in range(5):
+            await give_way()
+            machine.work(SLICE_S / 10)
+
+    machine.run(scenario())
+    assert machine.scheduler.lanes[Work.BULK].turns == 1
+
+
+def test_cancellation_reaches_a_request_that_waits_for_its_turn(machine):
+    woken, events = asyncio.Event(), []
+
+    async def request():
+        try:
+            await woken.wait()
+            events.append("served")
+        finally:
+            events.append("cleaned up")
+
+    task = machine.start("app", Work.READ, request)
+    machine.flood("app", Work.READ, connections=100)
+    machine.pass_time(5 * MS)
+    woken.set()
+    machine.pass_time(5 * MS)
+    task.cancel()
+    machine.pass_time(0.2)
+    assert task.cancelled()
+    assert events == ["cleaned up"]
+
+
+def test_failed_request_is_freed_without_a_garbage_collection(machine):
+    payloads = weakref.WeakSet()
+
+    def failing():
+        future = machine.loop.create_future()
+        machine.loop.call_soon(future.set_exception, KeyError)
+        return future
+
+    async def request():
+        payloads.add(payload := asyncio.Event())
+        await failing()
+        return payload
+
+    async def scenario():
+        with suppress(KeyError):
+            await scheduled(request(), Work.READ)
+
+    gc.disable()
+    try:
+        machine.run(scenario())
+        assert not payloads
+    finally:
+        gc.enable()
+
+
+def test_step_that_raises_does_not_stop_the_lane(machine):
+    errors = []
+    machine.loop.set_exception_handler(lambda _, context: errors.append(context["exception"]))
+    machine.scheduler.lanes[Work.READ].queue([].pop)
+    machine.run(turn(Work.READ))
+    assert [type(error) for error in errors] == [IndexError]
+
+
+def test_costs_name_each_client_once(machine):
+    machine.flood("app", Work.READ)
+    machine.pass_time(0.1)
+    assert machine.scheduler.take_costs() == {Client("", "app", ""): pytest.approx(machine.now_s)}
+    assert machine.scheduler.take_costs() == {}
+
+
+def test_costs_of_too_many_clients_are_counted_together(machine):
+    async def scenario():
+        for number in range(COSTED_CLIENTS_MAX + 5):
+            CLIENT.set(Client("", str(number), ""))
+            machine.scheduler.lanes[Work.READ].run(lambda: machine.work(1))
+
+    machine.run(scenario())
+    assert machine.scheduler.take_costs()[OTHERS] == 5
