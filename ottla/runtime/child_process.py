@@ -16,6 +16,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final, Self
 
+from ottla.runtime.idle_class import StarvationWatch, idle_cpu_use
+
 NICENESS: Final = 5
 """Added to the broker's. Beside a busy broker, a child gets a quarter of a processor."""
 
@@ -42,6 +44,7 @@ class ChildProcess:
         self._reader = reader
         self._writer = writer
         self.pid: Final = process.pid
+        self._watch = StarvationWatch(lambda: idle_cpu_use(process.pid))
 
     @classmethod
     async def start(cls, command: Sequence[str], *, line_bytes_max: int = 65_536) -> Self:
@@ -74,10 +77,11 @@ class ChildProcess:
     async def read_line(self) -> bytes:
         """Return the next line; it lacks its newline if the process is gone.
 
-        Raises :exc:`ValueError` for a line that is longer than ``line_bytes_max``.
+        Raises :exc:`ValueError` for a line that is longer than ``line_bytes_max``, and
+        :exc:`~ottla.runtime.idle_class.StarvedError` if the process starves in the idle class.
         """
         with suppress(ConnectionError):
-            return await self._reader.readline()
+            return await self._watch.wait(self._reader.readline)
         return b""
 
     async def kill(self, *, wait_s: float) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import os
 import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -23,7 +24,6 @@ from google.protobuf.descriptor_pb2 import FileDescriptorProto, FileDescriptorSe
 from ottla.schemas.errors import (
     InvalidSchemaError,
     SchemaCheckerUnavailableError,
-    SchemaLimitError,
     abbreviated,
 )
 
@@ -68,8 +68,9 @@ def run_in_child_process(arguments: Sequence[str], files: Sequence[int], errors:
             check=False,
         ).returncode
     except subprocess.TimeoutExpired:
-        raise SchemaLimitError(
-            f"compiling the schema took more than {PROTOC_TIMEOUT_S} s; simplify it"
+        raise SchemaCheckerUnavailableError(
+            f"compiling the schema took more than {PROTOC_TIMEOUT_S} s; the machine may be "
+            "overloaded, so retry later"
         ) from None
 
 
@@ -96,6 +97,11 @@ def compile_text(
             status = run(arguments, files, errors.fileno())
             output.seek(0)
             errors.seek(0)
+            if status == -signal.SIGKILL:
+                raise SchemaCheckerUnavailableError(
+                    "the Protobuf compiler was killed; the machine may be short of memory, so "
+                    "retry later"
+                )
             if status != 0:
                 raise InvalidSchemaError(_explained(errors.read().decode(errors="replace"), status))
             return FileDescriptorSet.FromString(output.read()).file[0]

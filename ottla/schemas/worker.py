@@ -1,8 +1,8 @@
 """The main loop of a broker's worker processes, which handle users' schemas.
 
-A process reads one request per line, and writes one response per line. The broker enforces the
-deadline (:mod:`ottla.schemas.worker_process`); the process limits its own memory, and exits by
-itself if the broker is gone.
+A process reads one request per line, and writes one response per line. It limits its own memory
+and processor time, and exits by itself if the broker is gone. The broker limits the elapsed time
+(:mod:`ottla.schemas.worker_process`).
 """
 
 from __future__ import annotations
@@ -61,10 +61,12 @@ class Response(Struct, Generic[T]):
 def serve(request_type: object, respond: Callable[[Any], object]) -> None:
     """Serve requests until the input ends.
 
-    The process's arguments are its memory in bytes, and the seconds after which a request ends it.
+    The process's arguments are its memory in bytes, and the milliseconds of processor time after
+    which a request ends it with ``SIGPROF``.
     """
-    memory_bytes_max, alarm_s = map(int, sys.argv[1:])
+    memory_bytes_max, cpu_time_max_ms = map(int, sys.argv[1:])
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C is for the broker, which stops us.
+    signal.signal(signal.SIGPROF, signal.SIG_DFL)
     sys.setrecursionlimit(_RECURSION_LIMIT)
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     with suppress(ValueError, OSError):  # The limit is already lower, or macOS does not have it.
@@ -79,13 +81,13 @@ def serve(request_type: object, respond: Callable[[Any], object]) -> None:
         for line in sys.stdin.buffer:
             if not line.endswith(b"\n"):
                 return
-            signal.alarm(alarm_s)
+            signal.setitimer(signal.ITIMER_PROF, cpu_time_max_ms / 1000)
             try:
                 response = Response(respond(decoder.decode(line)))
             except OttlaError as error:
                 response = Response(error=type(error).__name__, message=str(error))
             except MemoryError:
                 response = out_of_memory
-            signal.alarm(0)
+            signal.setitimer(signal.ITIMER_PROF, 0)
             sys.stdout.buffer.write(msgspec.json.encode(response) + b"\n")
             sys.stdout.buffer.flush()

@@ -3,12 +3,15 @@
 The process starts at the first request, serves one at a time, and is stopped when idle. It is
 killed if a request misses its deadline or is cancelled. If it exits during a request, a new one
 gets the request once more, because the cause may have been unrelated to the schema.
+
+Only processor time and memory make a schema invalid. Elapsed time depends on the machine's load, so
+a missed deadline is a transient error.
 """
 
 from __future__ import annotations
 
 import asyncio
-import math
+import signal
 import sys
 from typing import ClassVar, Final, TypeVar
 
@@ -21,8 +24,11 @@ from ottla.schemas.worker import Response
 
 T = TypeVar("T")
 
-WORKER_TIMEOUT_MS: Final = 10_000
-"""How long one request may take, such as parsing a schema or comparing it with one version."""
+WORKER_CPU_TIME_MAX_MS: Final = 10_000
+"""Processor time for one request, such as parsing a schema or comparing it with one version."""
+
+WORKER_TIMEOUT_MS: Final = 45_000
+"""Elapsed time for one request: enough to use its processor time beside a busy broker."""
 
 WORKER_WAIT_MS: Final = 20_000
 """How long a request waits for its turn."""
@@ -50,11 +56,13 @@ class WorkerProcess:
     def __init__(
         self,
         *,
+        cpu_time_max_ms: int = WORKER_CPU_TIME_MAX_MS,
         timeout_ms: int = WORKER_TIMEOUT_MS,
         idle_ms: int = WORKER_IDLE_MS,
         requests_max: int = WORKER_REQUESTS_MAX,
         memory_bytes_max: int = WORKER_MEMORY_BYTES_MAX,
     ) -> None:
+        self._cpu_time_max_ms = cpu_time_max_ms
         self._timeout_s = timeout_ms / 1000
         self._idle_s = idle_ms / 1000
         self._requests_max = requests_max
@@ -115,9 +123,9 @@ class WorkerProcess:
                 async with asyncio.timeout(self._timeout_s):
                     line = await process.read_line()
             except TimeoutError:
-                raise SchemaLimitError(
-                    f"processing the schema took more than {self._timeout_s:g} s; simplify it, or "
-                    "split it into schemas that refer to each other"
+                raise SchemaCheckerUnavailableError(
+                    f"the worker process for schemas did not respond within {self._timeout_s:g} s; "
+                    "the machine may be overloaded, so retry later"
                 ) from None
             except ValueError:
                 raise SchemaLimitError(
@@ -128,7 +136,17 @@ class WorkerProcess:
                     await self._kill()
             if line.endswith(b"\n"):
                 return line
+            if process.returncode == -signal.SIGPROF:
+                raise SchemaLimitError(
+                    f"processing the schema took more than {self._cpu_time_max_ms / 1000:g} s of "
+                    "processor time; simplify it, or split it into schemas that refer to each other"
+                )
         self._refuse_if_stopped()
+        if process.returncode in {None, -signal.SIGKILL, -signal.SIGTERM}:
+            raise SchemaCheckerUnavailableError(
+                "the worker process for schemas was killed; the machine may be short of memory, so "
+                "retry later"
+            )
         raise SchemaLimitError(
             f"the worker process for schemas exited twice on this schema, with status "
             f"{process.returncode}; it may need more than {self._memory_bytes_max // MIB} MiB of "
@@ -138,8 +156,7 @@ class WorkerProcess:
     async def _started(self) -> ChildProcess:
         self._refuse_if_stopped()
         if self._process is None:
-            alarm_s = math.ceil(2 * self._timeout_s)
-            arguments = [self.module, str(self._memory_bytes_max), str(alarm_s)]
+            arguments = [self.module, str(self._memory_bytes_max), str(self._cpu_time_max_ms)]
             try:
                 self._process = await ChildProcess.start(
                     [sys.executable, "-P", "-m", *arguments], line_bytes_max=_RESPONSE_BYTES_MAX

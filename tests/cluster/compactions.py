@@ -8,13 +8,14 @@ from pathlib import Path
 from ottla.cluster.compaction.compactor import Compactor
 from ottla.cluster.compaction.messages import (
     CompactionJob,
+    JobStarved,
     Report,
     decode_job,
     decode_report,
     encode_job,
     encode_report,
 )
-from ottla.cluster.compaction.worker import StarvedError, work
+from ottla.cluster.compaction.worker import work
 from ottla.config.compaction_settings import CompactorConfig
 from ottla.record.batch import RecordBatch, restamped
 from ottla.runtime.files import FileSystem
@@ -47,11 +48,10 @@ class CompactionsHere:
         assert sent == job
         self.gave_way.append(sent.gives_way)
 
-        def has_read(_: int) -> None:
-            if self.is_starved and sent.gives_way:
-                raise StarvedError
-
-        for report in work(sent, file_system=self._file_system, has_read=has_read):
+        if self.is_starved and sent.gives_way:
+            yield JobStarved()
+            return
+        for report in work(sent, file_system=self._file_system, has_read=lambda _: None):
             self.between(report)
             yield decode_report(encode_report(report))
 

@@ -13,6 +13,7 @@ from ottla.cluster.archive.cutting import UploadJob
 from ottla.cluster.archive.worker import GIVE_WAY, JobEnded, Report
 from ottla.model.archive import ArchiveEntry
 from ottla.runtime.child_process import ChildProcess
+from ottla.runtime.idle_class import StarvedError
 
 UPLOAD_STALL_MS: Final = 300_000
 """A process that finishes no chunk for so long is killed. Its calls to the store expire earlier."""
@@ -59,6 +60,10 @@ class UploadProcess:
                 report = msgspec.json.decode(line, type=Report)
                 if report.chunk is None or not uploaded(report.chunk):
                     break
+        except StarvedError:
+            await self._kill()
+            self._gives_way = False
+            return JobEnded(is_starved=True)
         except TimeoutError:
             await self._kill()
             return JobEnded(
@@ -67,9 +72,8 @@ class UploadProcess:
             )
         except OSError as error:
             return JobEnded(failure=f"the upload process could not be started: {error}")
-        if report.end is None or report.end.is_starved:
+        if report.end is None:
             await self._kill()
-            self._gives_way &= report.end is None
         return report.end or JobEnded()
 
     async def stop(self) -> None:

@@ -16,15 +16,10 @@ from typing import Final
 import msgspec
 
 from ottla.cluster.archive.cutting import UploadJob, upload
-from ottla.cluster.compaction.worker import (
-    CpuShare,
-    OrphanedError,
-    ReadThrottle,
-    StarvedError,
-    give_way,
-)
+from ottla.cluster.compaction.worker import OrphanedError, ReadThrottle
 from ottla.model.archive import ArchiveEntry
 from ottla.model.errors import OttlaError
+from ottla.runtime.idle_class import enter_idle_class
 from ottla.runtime.objects import ObjectStore, StoreError
 from ottla.runtime.posix import PosixFileSystem
 from ottla.runtime.stores import open_store
@@ -53,16 +48,12 @@ def ended_by(error: OttlaError | OSError) -> JobEnded:
     return JobEnded(failure=str(error), is_of_log=not isinstance(error, StoreError))
 
 
-async def _work(
-    job: UploadJob, store: ObjectStore, share: CpuShare | None, parent: int
-) -> JobEnded:
-    pace = ReadThrottle(math.inf, is_orphaned=lambda: os.getppid() != parent, share=share)
+async def _work(job: UploadJob, store: ObjectStore, parent: int) -> JobEnded:
+    pace = ReadThrottle(math.inf, is_orphaned=lambda: os.getppid() != parent)
     chunks = upload(job, file_system=PosixFileSystem(), store=store, has_read=pace.has_read)
     try:
         async for chunk in chunks:
             _send(Report(chunk=chunk))
-    except StarvedError:
-        return JobEnded(is_starved=True)
     except (OttlaError, OSError) as error:
         return ended_by(error)
     return JobEnded()
@@ -77,12 +68,13 @@ def main() -> None:
     """Run the process, with the store's location as its first argument."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # A terminal's signal is for the broker.
     parent, store = os.getppid(), open_store(sys.argv[1])
-    share = give_way() if GIVE_WAY in sys.argv[2:] else None  # before the store has threads
+    if GIVE_WAY in sys.argv[2:]:
+        enter_idle_class()
     try:
         with asyncio.Runner() as runner:
             while (line := sys.stdin.buffer.readline()).endswith(b"\n"):
                 job = msgspec.json.decode(line, type=UploadJob)
-                _send(Report(end=runner.run(_work(job, store, share, parent))))
+                _send(Report(end=runner.run(_work(job, store, parent))))
     except (ConnectionError, OrphanedError):
         os._exit(1)  # Python would try to flush the broken connection again.
 

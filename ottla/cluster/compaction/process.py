@@ -19,6 +19,7 @@ from ottla.cluster.compaction.messages import (
     CompactionJob,
     GroupCompacted,
     JobFailed,
+    JobStarved,
     KeysRead,
     Report,
     decode_report,
@@ -26,6 +27,7 @@ from ottla.cluster.compaction.messages import (
 )
 from ottla.model.limits import BATCH_BYTES_MAX, MIB
 from ottla.runtime.child_process import ChildProcess
+from ottla.runtime.idle_class import StarvedError
 
 COMPACTION_STALL_MS: Final = 600_000
 """A compaction process that neither reads nor reports for so long is killed. A healthy one pauses
@@ -100,6 +102,10 @@ class CompactionProcess:
         while True:
             try:
                 line = await self._next_line(process, job)
+            except StarvedError:
+                await self.stop()
+                yield JobStarved()
+                return
             except TimeoutError as error:
                 await self.stop()
                 yield JobFailed(reason=str(error))

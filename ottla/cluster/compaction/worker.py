@@ -2,9 +2,8 @@
 
 Examining every record is CPU-bound, and inside the broker it would take the interpreter away from
 all other tasks. A separate process avoids that; it reads no faster than its jobs allow, and runs at
-the lowest priority. In Linux's idle scheduling class, a broker thread that wakes up preempts it at
-once; in any other class, that thread and its producer would wait a few milliseconds. The process
-changes no file of a log, so it can be killed at any time.
+the lowest priority (:mod:`ottla.runtime.idle_class`). The process changes no file of a log, so it
+can be killed at any time.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from pathlib import Path
-from typing import BinaryIO, Final, NamedTuple
+from typing import BinaryIO, Final
 
 from ottla.cluster.compaction.messages import (
     GO_ON,
@@ -25,7 +24,6 @@ from ottla.cluster.compaction.messages import (
     GroupCompacted,
     JobFailed,
     JobFinished,
-    JobStarved,
     KeysRead,
     Report,
     decode_job,
@@ -33,18 +31,10 @@ from ottla.cluster.compaction.messages import (
 )
 from ottla.model.limits import MIB
 from ottla.runtime.files import FileSystem
+from ottla.runtime.idle_class import enter_idle_class
 from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.compaction.compaction import Compaction
 from ottla.storage.segment.damage import DamagedLogError
-
-WAITS_MAX: Final = 3
-"""How much longer than it runs a job that gives way may wait for a processor. With less than a
-quarter of one, a busy broker would be written to faster than it is compacted."""
-
-STARVED_AFTER_NS: Final = 2_000_000_000
-"""Spent running and waiting, before that is decided."""
-
-_STATISTICS: Final = Path("/proc/self/schedstat")
 
 _LOOK_BYTES: Final = 1 * MIB
 """Read between two looks at the clock."""
@@ -52,54 +42,6 @@ _LOOK_BYTES: Final = 1 * MIB
 
 class OrphanedError(Exception):
     """The broker has gone, and another may be using the directory."""
-
-
-class StarvedError(Exception):
-    """Others have left too little of the processors."""
-
-
-class CpuTimes(NamedTuple):
-    """How long this process has run, and how long it wanted to and another one did."""
-
-    running_ns: int
-    waiting_ns: int
-
-
-def time_spent() -> CpuTimes:
-    """Ask Linux; raises :exc:`OSError` elsewhere."""
-    running_ns, waiting_ns, _ = map(int, _STATISTICS.read_bytes().split())
-    return CpuTimes(running_ns, waiting_ns)
-
-
-class CpuShare:
-    """Notices when others leave too little of the processors."""
-
-    def __init__(self, time_spent: Callable[[], CpuTimes] = time_spent) -> None:
-        self._time_spent = time_spent
-        self._since = time_spent()
-
-    def check(self) -> None:
-        """Raise :exc:`StarvedError` if it has been too little for a while."""
-        now = self._time_spent()
-        running_ns = now.running_ns - self._since.running_ns
-        waiting_ns = now.waiting_ns - self._since.waiting_ns
-        if running_ns + waiting_ns < STARVED_AFTER_NS:
-            return
-        if waiting_ns > WAITS_MAX * running_ns:
-            raise StarvedError
-        self._since = now
-
-
-def give_way() -> CpuShare | None:
-    """Leave processors to all others from now on; ``None``: this system has no such class."""
-    if sys.platform != "linux":
-        return None
-    try:
-        share = CpuShare()
-        os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
-    except OSError:
-        return None
-    return share
 
 
 class ReadThrottle:
@@ -110,13 +52,11 @@ class ReadThrottle:
         bytes_per_second: float,
         *,
         is_orphaned: Callable[[], bool],
-        share: CpuShare | None = None,
         clock: Callable[[], float] = time.monotonic,
         sleep: Callable[[float], None] = time.sleep,
     ) -> None:
         self._bytes_per_second = bytes_per_second
         self._is_orphaned = is_orphaned
-        self._share = share
         self._clock = clock
         self._sleep = sleep
         self._since_look = 0
@@ -127,7 +67,6 @@ class ReadThrottle:
 
         Raises:
             OrphanedError: the broker has gone.
-            StarvedError: others have left too little of the processors.
         """
         self._since_look += size_bytes
         if self._since_look < _LOOK_BYTES:
@@ -139,8 +78,6 @@ class ReadThrottle:
             self._sleep(self._free_at - now)
         if self._is_orphaned():
             raise OrphanedError
-        if self._share is not None:
-            self._share.check()
 
 
 def work(
@@ -163,8 +100,6 @@ def work(
         yield DamageFound(
             path=str(found.path), position=found.position, offset=found.offset, reason=found.reason
         )
-    except StarvedError:
-        yield JobStarved()
     except OSError as error:
         yield JobFailed(reason=str(error))
 
@@ -189,8 +124,9 @@ def serve(jobs: BinaryIO, reports: BinaryIO, *, is_orphaned: Callable[[], bool])
     file_system = PosixFileSystem()
     while line := jobs.readline():
         job = decode_job(line)
-        share = give_way() if job.gives_way else None
-        pace = ReadThrottle(job.bytes_per_second, is_orphaned=is_orphaned, share=share)
+        if job.gives_way:
+            enter_idle_class()
+        pace = ReadThrottle(job.bytes_per_second, is_orphaned=is_orphaned)
         for report in work(job, file_system=file_system, has_read=pace.has_read):
             reports.write(encode_report(report))
             reports.flush()

@@ -9,7 +9,7 @@ import pytest
 
 from ottla.cluster.archive.cutting import PUTS_AT_ONCE, upload
 from ottla.cluster.archive.worker import JobEnded, Report, _work
-from ottla.cluster.compaction.worker import STARVED_AFTER_NS, CpuShare, CpuTimes, OrphanedError
+from ottla.cluster.compaction.worker import OrphanedError
 from ottla.model.errors import CorruptMessageError
 from ottla.model.limits import MIB
 from ottla.runtime.objects import StoreUnavailableError
@@ -97,7 +97,7 @@ async def test_truncated_segment_is_reported_with_its_path_and_offset(tmp_path, 
 
 @pytest.fixture
 def large_job(tmp_path):
-    """Large enough for the process to check on its parent and its share of the CPU."""
+    """Large enough for the process to check on its parent."""
     return job_for(tmp_path, [batch(bytes(MIB))])
 
 
@@ -105,7 +105,7 @@ def large_job(tmp_path):
 async def test_job_flushes_a_line_for_each_stored_chunk(large_job):
     sent = io.BytesIO()
     with io.TextIOWrapper(io.BufferedWriter(sent)) as output, redirect_stdout(output):
-        end = await _work(large_job, Store(), None, os.getppid())
+        end = await _work(large_job, Store(), os.getppid())
         line, rest = sent.getvalue().split(b"\n")
 
     assert (end, rest) == (JobEnded(), b"")
@@ -113,13 +113,6 @@ async def test_job_flushes_a_line_for_each_stored_chunk(large_job):
 
 
 @in_virtual_time
-async def test_job_without_its_share_of_the_cpu_ends_as_starved(large_job):
-    share = CpuShare(iter([CpuTimes(0, 0), CpuTimes(0, STARVED_AFTER_NS)]).__next__)
-
-    assert await _work(large_job, Store(), share, os.getppid()) == JobEnded(is_starved=True)
-
-
-@in_virtual_time
 async def test_job_is_given_up_when_its_broker_has_exited(large_job):
     with pytest.raises(OrphanedError):
-        await _work(large_job, Store(), None, os.getppid() + 1)
+        await _work(large_job, Store(), os.getppid() + 1)

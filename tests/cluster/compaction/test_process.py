@@ -24,12 +24,8 @@ from ottla.cluster.compaction.messages import (
 )
 from ottla.cluster.compaction.process import CompactionProcess, bytes_read_by, silence_max_s
 from ottla.cluster.compaction.worker import (
-    STARVED_AFTER_NS,
-    CpuShare,
-    CpuTimes,
     OrphanedError,
     ReadThrottle,
-    StarvedError,
 )
 from ottla.model.limits import MIB
 from ottla.model.replacing import replace
@@ -194,19 +190,3 @@ async def test_process_leaves_processors_to_others_if_it_is_told_to(tmp_path: Pa
             scheduler = os.sched_getscheduler(process._process.pid)
             assert (scheduler == os.SCHED_IDLE) is gives_way
     await process.stop()
-
-
-def test_job_is_starved_that_gets_less_than_a_quarter_of_a_processor() -> None:
-    second = STARVED_AFTER_NS // 2
-    spent = [
-        CpuTimes(0, 0),
-        CpuTimes(1, second),
-        CpuTimes(second, 3 * second),
-        CpuTimes(second, 6 * second),
-    ]
-    share = CpuShare(iter(spent).__next__)
-
-    share.check()
-    share.check()
-    with pytest.raises(StarvedError):
-        share.check()

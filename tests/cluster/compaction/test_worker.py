@@ -15,12 +15,8 @@ from ottla.cluster.compaction.messages import (
     encode_job,
 )
 from ottla.cluster.compaction.worker import (
-    STARVED_AFTER_NS,
-    CpuShare,
-    CpuTimes,
     OrphanedError,
     ReadThrottle,
-    StarvedError,
     serve,
 )
 from ottla.model.limits import MIB
@@ -69,14 +65,6 @@ def test_job_leaves_no_file_open(tmp_path, next_offset):
     served(job, GO_ON if next_offset == 3 else b"")
 
     assert set(Path("/dev/fd").iterdir()) <= before
-
-
-def test_reading_checks_for_starvation():
-    share = CpuShare(iter([CpuTimes(5, 5), CpuTimes(5, 5 + STARVED_AFTER_NS)]).__next__)
-    pace = ReadThrottle(1e300, is_orphaned=lambda: False, share=share)
-
-    with pytest.raises(StarvedError):
-        pace.has_read(MIB)
 
 
 def test_broker_is_checked_once_per_megabyte():

@@ -82,11 +82,33 @@ async def test_full_queue_rejects_at_once_and_stop_fails_the_waiting(make_checke
     assert not is_running(pid)
 
 
-@pytest.mark.slow
-async def test_check_past_its_deadline_is_refused_and_the_next_one_works(make_checker):
-    checker = make_checker(timeout_ms=5_000)
+async def test_process_without_a_processor_gives_a_transient_error(make_checker):
+    checker = make_checker(timeout_ms=300, cpu_time_max_ms=100)
+    checking = asyncio.create_task(checker.identify(avro("int")))
+    await until(lambda: checker.pid)
+    os.kill(checker.pid, signal.SIGSTOP)
 
-    with pytest.raises(SchemaLimitError, match="took more than 5 s"):
+    with pytest.raises(SchemaCheckerUnavailableError, match="may be overloaded"):
+        await checking
+
+
+async def test_process_that_the_system_kills_twice_gives_a_transient_error(make_checker):
+    checker, killed = make_checker(), [None]
+    checking = asyncio.create_task(endless(checker))
+    for _ in range(2):
+        await until(lambda: checker.pid not in killed)
+        killed.append(checker.pid)
+        os.kill(checker.pid, signal.SIGKILL)
+
+    with pytest.raises(SchemaCheckerUnavailableError, match="short of memory"):
+        await checking
+
+
+@pytest.mark.slow
+async def test_check_past_its_processor_time_is_refused_and_the_next_one_works(make_checker):
+    checker = make_checker(cpu_time_max_ms=2_000)
+
+    with pytest.raises(SchemaLimitError, match="took more than 2 s of processor time"):
         await endless(checker)
 
     assert await checker.identify(avro("int")) == checks.identify(avro("int"))
