@@ -91,6 +91,16 @@ DEFAULTS: Final = (
         "io.debezium.transforms.ExtractNewRecordState",
         "part of `transforms`",
     ),
+    Default(
+        "transforms.row.delete.tombstone.handling.mode",
+        "delete-to-tombstone",
+        "a deletion has no value, so compaction removes its key; otherwise it is the text `null`",
+    ),
+    Default(
+        "ottla.declare.types",
+        "true",
+        "the header `ottla.types` gives readers the [types](#types) of the columns",
+    ),
     Default("transforms.row.replace.null.with.default", "false", "NULL stays `null`"),
     Default("value.converter.replace.null.with.default", "false", "as above"),
     Default(

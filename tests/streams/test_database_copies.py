@@ -163,6 +163,12 @@ class Source:
 
     def records(self, topic, until_key):
         """Return the keys and values of a topic up to the first record with this key."""
+        return [
+            (json.loads(each.key()), each.value() and dict(json.loads(each.value())))
+            for each in self.messages(topic, until_key)
+        ]
+
+    def messages(self, topic, until_key):
         consumer = Consumer(
             {
                 "bootstrap.servers": self.connect.broker.kafka_address,
@@ -174,10 +180,10 @@ class Source:
         with closing(consumer):
             self.until(lambda: topic in consumer.list_topics(timeout=PATIENCE_S).topics)
             consumer.assign([TopicPartition(topic, 0, 0)])
-            while not found or until_key not in found[-1][0].values():
+            while not found or until_key not in json.loads(found[-1].key()).values():
                 message = consumer.poll(PATIENCE_S)
                 assert message is not None, self.connect("list")
-                found.append((json.loads(message.key()), json.loads(message.value() or "null")))
+                found.append(message)
         return found
 
     def copy(self, records, table):
@@ -237,6 +243,39 @@ def test_every_type_arrives_as_documented_and_comes_back_equal(source):
         original, copy = (set(source.sql(query.format(name))) for name in ("kinds", "copied"))
         wrong += [(kind, original - copy, copy - original)] if original != copy else []
     assert wrong == []
+
+
+def test_rows_declare_their_types_and_a_deletion_is_a_bare_tombstone(source):
+    declared = {
+        "numeric(12,2)": "decimal(12,2)",
+        "numeric(5)": "decimal(5,0)",
+        "varchar(5)": "text",
+        "int": "bigint",
+        "real": "float",
+        "float8": "double",
+        "bytea": "blob",
+        "jsonb": "json",
+        "inet": "text",
+        "numeric(4,1)[]": ["decimal"],
+        "date[]": ["date"],
+        "uuid[]": ["uuid"],
+        **dict.fromkeys(("numeric", "numeric(3,-1)", "money", '"Price"', "amount"), "decimal"),
+        **{name: name for name in ("date", "time", "timestamp", "timestamptz", "interval", "uuid")},
+    }
+    columns = ", ".join(f'"c{number}" {kind}' for number, kind in enumerate(declared))
+    source.sql(f"""CREATE DOMAIN "Price" AS money; CREATE DOMAIN amount AS numeric(6,3);
+        CREATE TABLE kinds (id int PRIMARY KEY, "größe ""x" boolean, {columns});
+        CREATE TABLE empty (id int PRIMARY KEY); INSERT INTO kinds VALUES (1)""")
+    source.add()
+    source.messages("kinds", 1)
+    source.sql("DELETE FROM kinds; INSERT INTO kinds VALUES (2)")
+
+    copied, deleted, inserted = source.messages("kinds", 2)
+
+    expected = {f"c{number}": name for number, name in enumerate(declared.values())}
+    for row in (copied, inserted):
+        assert json.loads(dict(row.headers())["ottla.types"]) == {'größe "x': "boolean", **expected}
+    assert (deleted.value(), deleted.headers()) == (None, None)
 
 
 def test_large_values_survive_updates_and_new_keys_in_a_table_with_odd_names(source):

@@ -19,6 +19,7 @@ import java.time.ZoneOffset;
 import java.util.Base64;
 import java.util.Calendar;
 import java.util.GregorianCalendar;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Properties;
 import java.util.Set;
@@ -41,6 +42,7 @@ public final class ExactTypes implements CustomConverter<SchemaBuilder, Relation
     static final String KIND = "ottla.kind";
     static final String ARRAY = "ottla.array";
     static final String DIGITS = "ottla.digits";
+    static final String DECLARED = "ottla.declared";
 
     /** The settings that choose a form, with the form that this class writes. */
     static final Map<String, String> MODES = Map.of(
@@ -63,6 +65,9 @@ public final class ExactTypes implements CustomConverter<SchemaBuilder, Relation
         Kind.DATE, "io.debezium.time.IsoDate", Kind.TIME, "io.debezium.time.IsoTime",
         Kind.TIMESTAMP, "io.debezium.time.IsoTimestamp", Kind.TIMESTAMPTZ, "io.debezium.time.ZonedTimestamp");
 
+    private static final Map<Integer, String> DECLARED_ELEMENTS = Map.of(199, "json", 3807, "json", 2951, "uuid");
+
+    private static final int PRECISION_MAX = 1000;
     private static final int FIRST_YEAR = -4713;
     private static final int LAST_YEAR = 294_276;
 
@@ -85,6 +90,9 @@ public final class ExactTypes implements CustomConverter<SchemaBuilder, Relation
         // Optional whatever the column is: a deletion has null for all columns but the key.
         SchemaBuilder schema = SchemaBuilder.string().optional()
             .parameter(KIND, kind.name()).parameter(DIGITS, String.valueOf(digits));
+        if (Boolean.parseBoolean(modes.getProperty("declare.types"))) {
+            schema.parameter(DECLARED, declared(column, kind));
+        }
         if (isArray) {
             schema.parameter(ARRAY, "true");
         } else if (SCHEMA_NAMES.containsKey(kind)) {
@@ -102,6 +110,25 @@ public final class ExactTypes implements CustomConverter<SchemaBuilder, Relation
             }
             return isArray ? text(value) : Values.scalar(kind, text(value), digits);
         });
+    }
+
+    /** Returns the name that {@link DeclaredTypes} gives to a column's type, or to that of its elements. */
+    private static String declared(RelationalColumn column, Kind kind) {
+        if (NUMERIC.contains(column.nativeType())) {
+            int precision = column.length().orElse(0);
+            int scale = column.scale().orElse(-1);
+            // Debezium's precision of an array or a domain is not reliable.
+            boolean isKnown = column.typeName().equals("numeric")
+                && 0 < precision && precision <= PRECISION_MAX && 0 <= scale && scale <= precision;
+            return isKnown ? "decimal(" + precision + "," + scale + ")" : "decimal";
+        }
+        return switch (kind) {
+            case SMALLINT, INTEGER, BIGINT -> "bigint";
+            case REAL -> "float";
+            case BYTES -> "blob";
+            case BOOLEAN, DOUBLE, DATE, TIME, TIMESTAMP, TIMESTAMPTZ -> kind.name().toLowerCase(Locale.ROOT);
+            case BOX, TEXT -> DECLARED_ELEMENTS.getOrDefault(column.nativeType(), "text");
+        };
     }
 
     private boolean hasOtherMode(int type, Kind kind) {

@@ -9,6 +9,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.stream.Collectors;
 import org.apache.kafka.clients.producer.RecordMetadata;
+import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.connect.data.Schema;
 import org.apache.kafka.connect.data.Struct;
 import org.apache.kafka.connect.errors.ConnectException;
@@ -25,7 +26,9 @@ public final class PostgresTask extends WrappingTask {
     private static final int PAUSE_FACTOR = 50;
 
     private final Rows rows = new Rows(this::database);
+    private final DeclaredTypes types = new DeclaredTypes();
     private Map<String, String> config;
+    private boolean declaresTypes;
     private Database database;
     private TableWatch watch;
     private Set<String> copied;
@@ -41,7 +44,9 @@ public final class PostgresTask extends WrappingTask {
         this.config = config;
         reportsTruncate = !config.containsKey("skipped.operations");
         watch = new TableWatch(config, context.offsetStorageReader().offset(TableWatch.PARTITION));
+        declaresTypes = DeclaredTypes.apply(config);
         List<Table> tables;
+        Map<String, String> debezium;
         try {
             tables = Selection.of(Table.readAll(database(), config), config).tables();
             if (tables.isEmpty()) {
@@ -50,11 +55,24 @@ public final class PostgresTask extends WrappingTask {
             if (Publication.isManaged(config)) {
                 publish(tables);
             }
+            debezium = forDebezium(tables);
         } catch (SQLException error) {
             throw new ConnectException("cannot prepare the database: " + error.getMessage());
         }
         copied = tables.stream().map(Table::fullName).collect(Collectors.toSet());
-        super.start(forDebezium(tables));
+        createTopics();
+        super.start(debezium);
+    }
+
+    private void createTopics() {
+        if (Topics.reroutingSetting(config) == null) {
+            try (Topics topics = new Topics(config)) {
+                topics.create(copied);
+            } catch (KafkaException error) {
+                // Kafka Connect retries at a table's first record, and fails the task if it must.
+                LOG.warn("cannot create the topics of {}: {}", config.get("name"), error.getMessage());
+            }
+        }
     }
 
     private void publish(List<Table> tables) throws SQLException {
@@ -66,7 +84,7 @@ public final class PostgresTask extends WrappingTask {
         Publication.publish(database(), config, tables);
     }
 
-    private Map<String, String> forDebezium(List<Table> tables) {
+    private Map<String, String> forDebezium(List<Table> tables) throws SQLException {
         Map<String, String> settings = new HashMap<>(config);
         settings.keySet().removeAll(Selection.SETTINGS);
         settings.put("table.include.list", Selection.includeList(tables));
@@ -79,6 +97,10 @@ public final class PostgresTask extends WrappingTask {
         settings.put("driver.binaryTransfer", "false");
         settings.merge("converters", "ottla", (own, ours) -> own + "," + ours);
         settings.put("ottla.type", ExactTypes.class.getName());
+        settings.put(DeclaredTypes.SETTING, String.valueOf(declaresTypes));
+        if (declaresTypes) {
+            DeclaredTypes.markMoney(database(), settings);
+        }
         ExactTypes.MODES.keySet().forEach(key -> settings.put("ottla." + key, config.getOrDefault(key, "")));
         if (!"base64".equals(config.get("binary.handling.mode")) && !config.containsKey("post.processors")) {
             // Rows reads large values only in the forms of ExactTypes.
@@ -121,6 +143,9 @@ public final class PostgresTask extends WrappingTask {
             Struct source = event.getStruct("source");
             watch.truncated(source.getString("schema") + "." + source.getString("table"));
             return reportsTruncate ? null : record;
+        }
+        if (declaresTypes && event.get("after") instanceof Struct row) {
+            record.headers().addString(DeclaredTypes.HEADER, types.header(record.topic(), row.schema()));
         }
         try {
             try {

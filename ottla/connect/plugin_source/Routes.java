@@ -31,6 +31,7 @@ public final class Routes implements ConnectRestExtension {
 
     @Override
     public void configure(Map<String, ?> worker) {
+        WorkerSettings.set(worker);
         worker.forEach((key, value) -> {
             if (key.startsWith("config.providers.")) {
                 providers.put(key, value);

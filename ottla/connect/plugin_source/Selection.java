@@ -69,7 +69,7 @@ record Selection(List<Table> tables, Map<Table, String> rejected, List<String> m
             if (names.contains(table.root())) {
                 continue;
             }
-            String topic = table.fullName().replaceAll("[^A-Za-z0-9._-]", "_");
+            String topic = Topics.legalName(table.fullName());
             if (table.problem() != null) {
                 selection.rejected.put(table, table.problem());
             } else if (byTopic.putIfAbsent(topic, table) != null) {
@@ -84,12 +84,15 @@ record Selection(List<Table> tables, Map<Table, String> rejected, List<String> m
 
     /** Returns a value of table.include.list that matches these tables and no others. */
     static String includeList(List<Table> tables) {
-        return tables.stream()
-            .map(table -> table.fullName().codePoints()
-                .mapToObj(point -> point < 128 && Character.isLetterOrDigit(point)
-                    ? Character.toString(point) : "\\x{" + Integer.toHexString(point) + "}")
-                .collect(Collectors.joining("", "(?-i)", "")))
-            .collect(Collectors.joining(","));
+        return tables.stream().map(table -> "(?-i)" + literal(table.fullName())).collect(Collectors.joining(","));
+    }
+
+    /** Returns a regular expression without commas that matches this text. */
+    static String literal(String text) {
+        return text.codePoints()
+            .mapToObj(point -> point < 128 && Character.isLetterOrDigit(point)
+                ? Character.toString(point) : "\\x{" + Integer.toHexString(point) + "}")
+            .collect(Collectors.joining());
     }
 
     private static List<String> entries(Map<String, String> config, String key) {
