@@ -120,6 +120,11 @@ seaweedfs: $(READY)  ## an S3 store on loopback to try buckets with, until Ctrl-
 fuzz: $(READY)       ## damaged frames for the codec of Kafka's protocol
 	@$(PY) -m tests.wire.fuzz --seconds 15
 
+.PHONY: journeys
+journeys: $(STREAMS) ## generated tables by each way in and out; needs PostgreSQL, Java and Maven; SEED=1 TABLES=100 ONLY=NUMBER BASE=DIRECTORY
+	@PYTHONSAFEPATH=1 PYTHONPATH="$(abspath $(or $(BASE),.)):$(CURDIR)" $(PY) -m tests.journeys \
+	  $(if $(SEED),--seed $(SEED)) $(if $(TABLES),--tables $(TABLES)) $(if $(ONLY),--only $(ONLY))
+
 .PHONY: values
 values: $(READY)     ## generated classes, schemas and values, judged by other libraries; EXAMPLES=10000 SEED=1
 	@OTTLA_VALUE_EXAMPLES=$(or $(EXAMPLES),10000) OTTLA_VALUE_SEED=$(or $(SEED),1) $(PYTEST) -n 2 --timeout 0 -k generated tests/values

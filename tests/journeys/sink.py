@@ -1,0 +1,20 @@
+"""Copies topics into PostgreSQL, and prints the rejected records. Runs in ``.venv-streams``."""
+
+import json
+import sys
+
+from ottla.streams import Application
+from ottla.streams.postgresql import PostgreSQLSink
+
+
+def report(table):
+    return lambda *reasons: print(json.dumps([table, str(reasons[-1])]))
+
+
+if __name__ == "__main__":
+    kafka, registry, database, *pairs = sys.argv[1:]
+    app = Application(kafka, consumer_group="sink", schema_registry=registry, loglevel="WARNING")
+    for topic, table in (each.split("=") for each in pairs):
+        sink = PostgreSQLSink(database, table, on_refused=report(table))
+        app.dataframe(app.topic(topic)).sink(sink)
+    app.run(timeout=8)

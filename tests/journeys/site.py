@@ -1,0 +1,62 @@
+"""The broker that all journeys share, and the ``ottla`` command, which runs in this process."""
+
+import io
+import json
+from contextlib import ExitStack, redirect_stderr, redirect_stdout
+from decimal import Decimal
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from urllib.error import HTTPError
+from urllib.request import Request, urlopen
+
+from ottla.cli.main import run
+from ottla.cli.records.sql import sql
+from ottla.client import NewTopic
+from ottla.client.blocking import Admin
+from ottla.testing.cluster_processes import ClusterProcesses
+
+HAS_TYPES = any("--typed" in each.opts for each in sql.params)
+"""False for 0.4.0, which makes the same journeys without the options and formats that it lacks."""
+
+
+class RefusedError(Exception):
+    """Ottla has reported that it cannot do something."""
+
+
+class Site(ExitStack):
+    def __enter__(self):
+        with ExitStack() as stack:
+            self.folder = Path(stack.enter_context(TemporaryDirectory(prefix="ottla-journeys-")))
+            settings = {"num.partitions": "1", "group.initial.rebalance.delay.ms": "0"}
+            self.cluster = stack.enter_context(ClusterProcesses(size=1, settings=settings))
+            self.options = {"bootstrap_servers": self.cluster.bootstrap}
+            self._admin = stack.enter_context(Admin(**self.options))
+            self.push(stack.pop_all())
+        return self
+
+    def create(self, topic, *, partitions, is_compacted):
+        configs = {"cleanup.policy": "compact" if is_compacted else "delete"}
+        self._admin.create_topics([NewTopic(topic, partitions, 1, configs)])
+
+    def ottla(self, *words):
+        """Run a command, and return its output."""
+        output, errors = io.TextIOWrapper(io.BytesIO(), write_through=True), io.StringIO()
+        with redirect_stdout(output), redirect_stderr(errors):
+            status = run(["--bootstrap", self.cluster.bootstrap, *map(str, words)])
+        assert status in {0, 1}, errors.getvalue()
+        if status:
+            raise RefusedError(errors.getvalue())
+        return output.buffer.getvalue()
+
+    def http(self, path, body=None):
+        url = f"http://{self.cluster.brokers[0].ready_line['http']}{path}"
+        try:
+            with urlopen(Request(url, body, {"content-type": "application/json"}), timeout=60) as r:
+                return r.read()
+        except HTTPError as error:
+            assert error.code < 500, error.read()  # noqa: PT017
+            raise RefusedError(error.read().decode()) from None
+
+
+def json_rows(lines):
+    return [json.loads(line, parse_float=Decimal) for line in lines.splitlines()]
