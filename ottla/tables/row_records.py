@@ -7,7 +7,7 @@ Each row becomes a JSON object. Of the columns that a read adds, ``_key`` is the
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
@@ -15,7 +15,10 @@ import pyarrow.compute as pc
 
 from ottla.model.wording import named
 from ottla.record import tabular
+from ottla.record.builder import Headers
+from ottla.record.declared_types import TYPES_HEADER
 from ottla.tables.json_rows import UnwritableValueError, json_texts, plain, time_texts
+from ottla.tables.row_types import types_of
 
 ROWS_AT_ONCE: Final = 8_192
 
@@ -31,10 +34,24 @@ class Rows(NamedTuple):
     keys: Any
     times: Any
     """The column of the timestamps as it is; ``None`` if there is none."""
+    types: bytes | None
+    """The value of the header that declares their types, if they need one."""
+
+
+def headers_of(types: bytes | None) -> Headers:
+    """Return the headers of a record that has a value."""
+    return () if types is None else ((TYPES_HEADER, types),)
 
 
 def rows_in(
-    batches: Iterable[Any], *, key: str | None, timestamp: str | None, has_schema: bool
+    batches: Iterable[Any],
+    *,
+    key: str | None,
+    timestamp: str | None,
+    has_schema: bool,
+    nan_as_null: bool,
+    declare_types: bool,
+    skipped: Collection[str] = (),
 ) -> Iterator[Rows]:
     """Yield the rows in order. Raises :exc:`UnwritableValueError`."""
     done = 0
@@ -42,13 +59,14 @@ def rows_in(
         for start in range(0, whole.num_rows, ROWS_AT_ONCE):
             batch = _with_index(whole.slice(start, ROWS_AT_ONCE), done)
             done += batch.num_rows
-            names = batch.schema.names
+            names = [None if name in skipped else name for name in batch.schema.names]
             if unwritten := [name for name in _NOT_WRITTEN if name in names]:
                 raise UnwritableValueError(
                     f"column {unwritten[0]!r} cannot be written; rename it or leave it out"
                 )
-            fields = [at for at, name in enumerate(names) if name not in tabular.RECORD_COLUMNS]
-            values = json_texts(batch.select(fields), quotes_nan=has_schema)
+            left_out = (None, *tabular.RECORD_COLUMNS)
+            fields = batch.select([at for at, name in enumerate(names) if name not in left_out])
+            values = json_texts(fields, quotes_nan=has_schema, nan_as_null=nan_as_null)
             if tabular.DELETED in names:
                 values = pc.if_else(_is_deleted(plain(batch[tabular.DELETED])), None, values)
             key_name = key or (tabular.KEY if tabular.KEY in names else None)
@@ -58,6 +76,7 @@ def rows_in(
                 if key_name is None
                 else as_bytes(_column(batch, key_name), key_name),
                 None if timestamp is None else _column(batch, timestamp),
+                types_of(fields) if declare_types and not has_schema else None,
             )
 
 

@@ -31,13 +31,18 @@ from ottla.model.limits import MIB
 from ottla.model.wording import counted, duration
 from ottla.record import tabular
 from ottla.tables.json_rows import UnwritableValueError
-from ottla.tables.row_records import Rows, rows_in
+from ottla.tables.row_records import Rows, headers_of, rows_in
 
 SPOOLED_BYTES_MAX: Final = 64 * MIB
 """More encoded rows than this wait in a temporary file."""
 
 _RECORDS: Final = pa.schema(
-    {"key": pa.large_binary(), "value": pa.large_binary(), "timestamp_ms": pa.int64()}
+    {
+        "key": pa.large_binary(),
+        "value": pa.large_binary(),
+        "timestamp_ms": pa.int64(),
+        "types": pa.dictionary(pa.int32(), pa.binary()),
+    }
 )
 _OWN_ENCODING: Final = ("key_serializer", "value_serializer", "key_schema", "value_schema")
 
@@ -60,6 +65,8 @@ def write(
     key: str | None = None,
     timestamp: str | None = None,
     schema: bool | None = None,
+    message: str | None = None,
+    nan_as_null: bool = False,
     bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
     **options: Unpack[ProducerOptions],
 ) -> int:
@@ -73,8 +80,11 @@ def write(
             record's timestamp is rounded down to milliseconds; the value keeps all digits.
         schema: whether to encode by the latest schemas of the subjects ``TOPIC-value`` and
             ``TOPIC-key``; by default, if they exist. Otherwise values are JSON.
+        message: the Protobuf message of the values; by default, the schema's first.
+        nan_as_null: whether to write null for NaN and infinity, which JSON lacks.
         bootstrap_servers: ``host:port`` of the gRPC port of one or more brokers.
         **options: a producer's settings. With ``transactional_id``, all rows are written or none.
+            ``declare_types`` is true by default here.
 
     Raises:
         UnwritableValueError: a row cannot be encoded; nothing was written.
@@ -85,8 +95,15 @@ def write(
     settings = read_settings(ProducerSettings, bootstrap_servers, options)
     keys = values = None
     if schema is not False:
-        keys, values = _encoders(settings, topic, is_required=bool(schema))
-    rows = rows_in(_batches(data), key=key, timestamp=timestamp, has_schema=values is not None)
+        keys, values = _encoders(settings, topic, message, is_required=bool(schema or message))
+    rows = rows_in(
+        _batches(data),
+        key=key,
+        timestamp=timestamp,
+        has_schema=values is not None,
+        nan_as_null=nan_as_null,
+        declare_types=options.get("declare_types", True),
+    )
     count, oldest_ms = 0, time.time_ns() // 1_000_000
     with SpooledTemporaryFile(SPOOLED_BYTES_MAX) as spool:
         with pa.ipc.new_stream(spool, _RECORDS) as writer:
@@ -122,12 +139,12 @@ def _batches(data: Any) -> Iterator[Any]:
 
 
 def _encoders(
-    settings: ProducerSettings, topic: str, *, is_required: bool
+    settings: ProducerSettings, topic: str, message: str | None, *, is_required: bool
 ) -> tuple[JsonEncoder | None, JsonEncoder | None]:
     async def load() -> tuple[JsonEncoder | None, JsonEncoder | None]:
         registry, keys, values = registry_of(settings), None, None
         with suppress(*[] if is_required else [SchemaNotFoundError, NoSchemaRegistryError]):
-            values = await json_encoder(registry, "value", f"{topic}-value")
+            values = await json_encoder(registry, "value", f"{topic}-value", message=message)
         with suppress(SchemaNotFoundError, NoSchemaRegistryError):
             keys = await json_encoder(registry, "key", f"{topic}-key")
         return keys, values
@@ -153,7 +170,8 @@ def _records(
         if pc.min(times).as_py() < 0:
             raise UnwritableValueError("a timestamp is before 1970; leave it in the value only")
     columns = [_encoded(rows.keys, keys, first_row), _encoded(rows.values, values, first_row)]
-    return pa.record_batch([*columns, times], schema=_RECORDS)
+    types = pa.repeat(pa.scalar(rows.types, pa.binary()), len(times)).dictionary_encode()
+    return pa.record_batch([*columns, times, types], schema=_RECORDS)
 
 
 def _check_milliseconds(times: Any, name: str) -> None:
@@ -209,8 +227,11 @@ def _send(
         with producer.transaction() if is_atomic else nullcontext():
             try:
                 for batch in batches:
-                    for key, value, time_ms in zip(*batch.to_pydict().values(), strict=True):
-                        producer.send(topic, value, key=key, timestamp_ms=time_ms)
+                    declared = headers_of(batch["types"][0].as_py())
+                    columns = batch.drop_columns("types").to_pydict().values()
+                    for key, value, time_ms in zip(*columns, strict=True):
+                        headers = () if value is None else declared
+                        producer.send(topic, value, key=key, headers=headers, timestamp_ms=time_ms)
                     if producer.statistics().records_failed:
                         break
             finally:

@@ -27,7 +27,7 @@ from tests.tables.topics import T0, wait_until
 
 pytestmark = pytest.mark.integration
 
-TEXTS = ["=1+1", " -2", "@a", "\tb", "＝c", 'a,"b"\nc', "", "größe", "\x1b[2J\x9b"]  # noqa: RUF001
+TEXTS = ["=1+1", " -2", "-2\n", "-1+2", "@a", "\tb", "＝c", 'a,"b"\nc', "", "größe", "\x1b[2J\x9b"]  # noqa: RUF001
 ENDLESS = "select max(hash(range)) from range(1000000000000)"
 
 

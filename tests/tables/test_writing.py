@@ -3,7 +3,7 @@
 import asyncio
 import itertools
 import json
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from decimal import Decimal
 
 import click
@@ -13,6 +13,8 @@ import polars as pl
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
+from google.rpc.error_details_pb2 import RetryInfo
+from opentelemetry.proto.logs.v1.logs_pb2 import LogsData
 
 from ottla import tables
 from ottla.cli.failure import CommandError
@@ -285,3 +287,110 @@ def test_table_that_was_read_is_written_with_the_same_keys_and_fields(servers, t
     copy.write(tables.scan(topic.name, bootstrap_servers=servers))
 
     assert [(r.key, r.value) for r in copy.records()] == [(r.key, r.value) for r in topic.records()]
+
+
+# --- Types ---
+
+
+def declared(topic):
+    return [dict(each.headers).get("ottla.types") for each in topic.records()]
+
+
+def test_types_are_declared_for_values_and_not_for_tombstones(topic, file):
+    table = pa.table({"day": [date.min, None], "_key": ["a", "b"], "_deleted": [False, True]})
+    pq.write_table(table, file)
+
+    topic.write(table)
+    topic.produce(file)
+
+    assert declared(topic) == [b'{"day":"date"}', None] * 2
+
+
+def test_types_are_not_declared_on_request_or_without_need(topic, file):
+    table = pa.table({"zip": ["10115"]})
+    pq.write_table(table, file)
+
+    topic.write(table, declare_types=False)
+    topic.produce(file, "--no-declare-types")
+    topic.write(pa.table(COLUMNS))
+
+    assert declared(topic) == [None] * 4
+
+
+def test_text_column_of_csv_is_declared_beside_its_times(topic, tmp_path):
+    (tmp_path / "a.csv").write_text("zip,n,day\n10115,-1.50,2026-01-31\n")
+
+    topic.produce(tmp_path / "a.csv", "--text-column", "zip")
+
+    assert topic.values() == [{"zip": "10115", "n": Decimal("-1.50"), "day": "2026-01-31"}]
+    assert declared(topic) == [b'{"day":"date"}']
+
+
+def test_nan_is_sent_as_null_or_skipped_as_the_error_advises(topic, file):
+    table = pa.table({"n": [1], "x": [[float("nan")]]})
+    pq.write_table(table, file)
+
+    with pytest.raises(CommandError, match=r"--nan-as-null.*--skip-column"):
+        topic.produce(file)
+    topic.produce(file, "--nan-as-null")
+    topic.write(table, nan_as_null=True)
+    topic.produce(file, "--skip-column", "x")
+
+    assert topic.values() == [{"n": 1, "x": [None]}] * 2 + [{"n": 1}]
+
+
+PARTS = {"city": ["a/b ü=%", None], "year": [9, 10], "day": [date(2026, 1, 31)] * 2, "n": [1, 2]}
+
+
+@pytest.mark.parametrize(
+    "save",
+    [
+        lambda to, by: pq.write_to_dataset(pa.table(PARTS), to, partition_cols=by),
+        lambda to, by: pl.DataFrame(PARTS).write_parquet(to, partition_by=by),
+        lambda to, by: duckdb.from_arrow(pa.table(PARTS)).write_parquet(str(to), partition_by=by),
+    ],
+)
+def test_folder_of_any_writer_keeps_its_partition_columns(topic, tmp_path, save):
+    save(tmp_path, ["year", "city", "day"])
+    (tmp_path / "_SUCCESS").touch()
+
+    topic.produce(tmp_path, "--key-field", "year")
+
+    assert topic.values() == pa.table(PARTS | {"day": ["2026-01-31"] * 2}).to_pylist()
+
+
+def test_partition_column_that_pandas_had_as_text_stays_text(topic, tmp_path):
+    pd.DataFrame({"zip": ["10115"], "n": [1]}).to_parquet(tmp_path, partition_cols=["zip"])
+
+    topic.produce(*tmp_path.glob("*/*.parquet"))
+
+    assert topic.values() == [{"zip": "10115", "n": 1}]
+
+
+def test_partition_column_that_the_schema_lacks_is_left_out_and_named(topic, tmp_path, capsys):
+    topic.register(ORDER)
+    pq.write_to_dataset(ORDERS.append_column("run", [[1]]), tmp_path, partition_cols=["run"])
+
+    topic.produce(tmp_path, "--schema")
+
+    assert "left out: run" in capsys.readouterr().err
+    assert len(topic.records()) == 1
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        RetryInfo(retry_delay={"seconds": -90_000, "nanos": -500_000}),
+        LogsData(resource_logs=[{"scope_logs": [{"log_records": [{"body": {"int_value": 7}}]}]}]),
+        LogsData(resource_logs=[{"resource": {"attributes": [{"key": "a", "value": {
+            "array_value": {"values": [{"string_value": "b"}, {"bytes_value": b"\xff"}]}}}]}}]),
+    ],
+    ids=["duration", "empty lists", "recursion"],
+)  # fmt: skip
+def test_table_that_was_read_from_protobuf_is_written_back(servers, topic, message):
+    with blocking.Producer(servers, value_schema="protobuf") as producer:
+        producer.send(topic.name, message)
+
+    topic.write(tables.read(topic.name, bootstrap_servers=servers), message=type(message).__name__)
+
+    assert [each.value for each in topic.records(value_type=type(message))] == [message] * 2

@@ -41,6 +41,10 @@ class CellFormat:
     nulls: tuple[str, ...] = ()
     decimal_separator: str | None = None
     times: TimeFormat = field(default_factory=TimeFormat)
+    is_typed: bool = False
+    """Whether the cells themselves decide the types. Then an empty cell is always null."""
+    texts: tuple[str, ...] = ()
+    """The columns that stay text even so."""
 
 
 class Cells:
@@ -66,12 +70,20 @@ class Cells:
                 members.append(f"{_quoted(name)}: {value}")
         return f"{{{', '.join(members)}}}".encode()
 
+    def is_number(self, text: str) -> bool:
+        """Return whether the text is a finite number, and has only one reading."""
+        try:
+            self._float(text)
+        except ValueError:
+            return False
+        return True
+
     def _value(self, cell: str, column: ColumnType) -> str | None:
         """Return the JSON of a cell, or ``None`` to omit its field."""
         text = cell.strip()
         if text not in self._spelling.nulls:
             if "text" in column.kinds:
-                return _quoted(cell)
+                return "null" if self._spelling.is_typed and not cell else _quoted(cell)
             if text:
                 return self._first_that_fits(text, column.kinds)
         if column.is_nullable:

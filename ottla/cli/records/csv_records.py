@@ -1,6 +1,6 @@
 """Turns the rows of a CSV file into records whose values are JSON objects.
 
-Without a schema, every field becomes a JSON string. Types are not inferred: ``007`` and ``1.234``
+Without a schema or ``--typed``, every field becomes a JSON string, because ``007`` and ``1.234``
 mean different things in different files. Lines arrive in chunks, so a row with a quoted line break
 waits until its closing quote has arrived. Nothing is returned until the layout is detected.
 
@@ -11,7 +11,7 @@ another row must show which is right, or the user must specify it.
 from __future__ import annotations
 
 import csv
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 
 from ottla.cli.records.cells import CellFormat, Cells
@@ -99,6 +99,8 @@ class CsvRecords(LineRecords):
         self._timestamp_field = timestamp_field
         self._empty_is_tombstone = empty_is_tombstone
         self._deletes = deletes
+        self.observe: Callable[[int, Mapping[str, str], Cells], None] | None = None
+        """Is called with the line number and the cells of each value."""
         self._decoder = _Decoder()
         self._layout: Layout | None = None
         self._fields: dict[int, str] = {}
@@ -212,7 +214,7 @@ class CsvRecords(LineRecords):
             elif any(stripped):
                 try:
                     record = self._record(
-                        layout, converter, stripped if layout.is_padded else cells
+                        layout, converter, stripped if layout.is_padded else cells, number
                     )
                 except ValueError as error:
                     raise BadLineError(number, str(error)) from None
@@ -300,7 +302,9 @@ class CsvRecords(LineRecords):
         elif len(lines) > 1 or layout.delimiter not in _ALWAYS_QUOTED:
             self._doubtful_line = self._doubtful_line or number
 
-    def _record(self, layout: Layout, converter: Cells, cells: Sequence[str]) -> InputRecord:
+    def _record(
+        self, layout: Layout, converter: Cells, cells: Sequence[str], number: int
+    ) -> InputRecord:
         """Raise a :exc:`ValueError` whose message continues the words "line N"."""
         columns = layout.columns
         if any(columns[len(cells) :]) or any(cell.strip() for cell in cells[len(columns) :]):
@@ -332,6 +336,8 @@ class CsvRecords(LineRecords):
             for index, name in self._fields.items()
             if name or (index < len(cells) and cells[index])
         }
+        if self.observe is not None and not is_tombstone:
+            self.observe(number, fields, converter)
         value = None if is_tombstone else converter.as_json(fields)
         return InputRecord(value, None if key is None else key.encode(), (), None, timestamp_ms)
 

@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from pathlib import PurePath
 from typing import Final
 
 from ottla.cli.records.csv_layout import DELIMITERS
 from ottla.cli.records.json_records import spans_lines
 
-SIGNATURE_BYTES: Final = 16
+SIGNATURE_BYTES: Final = 512
 SAMPLE_LINES: Final = 20
 
 _NOT_TEXT: Final = {
-    rb"\x1f\x8b": "is compressed with gzip; decompress it first",
+    rb"\x1f\x8b": "is compressed with gzip twice; decompress it first",
+    rb"(?s).{256}\0ustar": "is a tar archive; unpack it first",
     rb"\x28\xb5\x2f\xfd": "is compressed with zstd; decompress it first",
     rb"BZh[1-9]1AY&SY": "is compressed with bzip2; decompress it first",
     rb"\xfd7zXZ\0": "is compressed with xz; decompress it first",
@@ -34,6 +36,11 @@ _JSON_OBJECT: Final = re.compile(rb'\s*(\[\s*)?\{\s*"[^"]*"\s*:')
 _COLUMN_NAME: Final = re.compile(r'"?[^\W\d][\w .]*"?')
 _DOCUMENT_SUFFIXES: Final = {".yaml": "YAML", ".yml": "YAML", ".toml": "TOML"}
 _AS_LINES: Final = "or send each line as a record with --input-format lines"
+
+
+def suffix_of(name: str) -> str:
+    """Return the suffix that tells a file's format, such as ``.csv`` for ``a.CSV.gz``."""
+    return PurePath(re.sub(r"\.gz(ip)?$", "", name.lower())).suffix
 
 
 def why_not_text(head: bytes) -> str | None:

@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import gzip
 import os
 import stat
 import sys
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
-from pathlib import PurePath
 from typing import Final, Literal
 
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
-from ottla.cli.records import file_kinds
+from ottla.cli.records import file_kinds, parquet_folders
 from ottla.cli.records.cells import CellFormat
 from ottla.cli.records.column_types import ColumnTypes
 from ottla.cli.records.csv_layout import CsvOptions
@@ -34,15 +34,19 @@ from ottla.cli.records.line_records import (
     with_timestamp_from,
 )
 from ottla.cli.records.lines import (
+    GZIP_START,
     LINE_BYTES_MAX,
     LineReader,
     LineTooLongError,
     RawLines,
     TextLines,
     TextPieces,
+    read_chunks,
 )
 from ottla.cli.records.parquet_records import ParquetRecords
 from ottla.cli.records.record_json import decode_record
+from ottla.model.replacing import replace
+from ottla.model.wording import named
 
 STANDARD_INPUT: Final = "-"
 
@@ -75,6 +79,8 @@ class InputFormat:
     timestamp_field: str | None = None
     empty_is_tombstone: bool = False
     deletes: bool = False
+    nan_as_null: bool = False
+    declares_types: bool = True
     with_schemas: tuple[str, ...] = ()
     """The parts that are encoded by a schema: key, value."""
 
@@ -92,12 +98,19 @@ class InputFormat:
         """Return how the input of this name is read."""
         if self.syntax is not None:
             return self.syntax
-        syntax = _SYNTAX_OF_SUFFIX.get(PurePath(name).suffix.lower(), "lines")
+        if _is_folder(name):
+            return "parquet"
+        syntax = _SYNTAX_OF_SUFFIX.get(file_kinds.suffix_of(name), "lines")
         if self.is_raw or self.key_separator is not None or (self.is_json and syntax != "json"):
             return "lines"
         return syntax
 
-    def parser(self, name: str, types: ColumnTypes | None = None) -> LineRecords:
+    def parser(
+        self,
+        name: str,
+        types: ColumnTypes | None = None,
+        folders: Mapping[str, object] | None = None,
+    ) -> LineRecords:
         """Return a new parser for one pass over the input of this name."""
         syntax, parse = self.syntax_of(name), self._line_parser()
         if syntax == "lines":
@@ -109,6 +122,11 @@ class InputFormat:
         if syntax == "parquet":
             return ParquetRecords(
                 self.cells.times,
+                types or {},
+                folders or {},
+                skipped_columns=self.csv.skipped_columns,
+                nan_as_null=self.nan_as_null,
+                declares_types=self.declares_types,
                 key_field=self.key_field,
                 timestamp_field=self.timestamp_field,
                 has_schema="value" in self.with_schemas,
@@ -139,15 +157,41 @@ class InputFormat:
         return parse or (parse_value if self.with_schemas else None)
 
 
+def _is_folder(name: str) -> bool:
+    return name != STANDARD_INPUT and os.path.isdir(name)  # noqa: PTH112 -- it never raises
+
+
+def open_inputs(names: Sequence[str], options: InputFormat) -> list[Input]:
+    """Return the inputs, with each folder replaced by its files; or :exc:`CommandError`."""
+    inputs, as_parquet = list[Input](), replace(options, syntax="parquet")
+    for name in names:
+        if _is_folder(name) and options.syntax_of(name) == "parquet":
+            inputs += (Input(each, as_parquet, name) for each in parquet_folders.files_in(name))
+        else:
+            inputs.append(Input(name, options))
+    columns = parquet_folders.folder_columns(each.name for each in inputs)
+    for each in inputs:
+        each.folder_columns = columns[each.name]
+    others = (each for each in inputs if each.syntax not in {"parquet", "lines"})
+    if unsent := sorted({name for each in others for name in each.folder_columns}):
+        say(f"Note: folders' names give columns only for Parquet, so not {named(unsent)}.")
+    return inputs
+
+
 class Input:
     """One file, pipe or terminal. A regular file can be read more than once."""
 
-    def __init__(self, name: str, input_format: InputFormat) -> None:
+    def __init__(self, name: str, input_format: InputFormat, folder: str = "") -> None:
         """Raise :exc:`CommandError` if it cannot be read."""
         self.name = "standard input" if name == STANDARD_INPUT else name
         self._path = name
         self._format = input_format
         self.syntax = input_format.syntax_of(name)
+        self.folder = folder
+        """The folder that the user named instead of this file, if any."""
+        self.folder_columns: Mapping[str, object] = {}
+        self._is_text = not (input_format.is_raw or (self.syntax == "lines" and self.is_standard))
+        """Otherwise the lines may have any bytes."""
         self._is_start_checked = input_format.syntax is not None or input_format.is_raw
         self._descriptor: int | None = None
         """Stays open, unless this is a named regular file: there may be thousands of those."""
@@ -159,15 +203,15 @@ class Input:
             mode = os.fstat(descriptor).st_mode
             self.is_regular = stat.S_ISREG(mode)
             self.is_terminal = os.isatty(descriptor)
-            head = b""
+            head, unzips = b"", self._is_text and self.syntax != "parquet"
             if self.is_regular or stat.S_ISDIR(mode):
                 self._start = os.lseek(descriptor, 0, os.SEEK_CUR)
-                head = os.pread(descriptor, file_kinds.SIGNATURE_BYTES, self._start)
+                head = next(read_chunks(descriptor, unzips=unzips), b"")
         if self.is_regular and not self.is_standard:
             os.close(descriptor)
         else:
             self._descriptor = descriptor
-        self._check_head(head)
+        self._check_head(head[: file_kinds.SIGNATURE_BYTES])
 
     @property
     def is_standard(self) -> bool:
@@ -181,7 +225,7 @@ class Input:
 
     def parser(self, encode: Encode | None = None, types: ColumnTypes | None = None) -> LineRecords:
         """Return a new parser for one pass."""
-        parser = self._format.parser(self._path, types)
+        parser = self._format.parser(self._path, types, self.folder_columns)
         parser.encode = encode
         return parser
 
@@ -211,7 +255,9 @@ class Input:
                         if self._is_stopped:
                             break
                 return
-            self._reader = LineReader(descriptor, self._splitter(), closes=self._descriptor is None)
+            self._reader = LineReader(
+                descriptor, self._splitter(), closes=self._descriptor is None, unzips=self._is_text
+            )
             try:
                 async for lines in self._reader.chunks():
                     if lines and not self._is_start_checked:
@@ -239,8 +285,15 @@ class Input:
                 raise CommandError(
                     f"{self.name} is not a file, and Parquet is read from its end; save it first"
                 )
+            if head.startswith(GZIP_START):
+                raise CommandError(f"{self.name} is Parquet inside gzip; decompress it first")
             return
-        if self._format.is_raw or (self.syntax == "lines" and self.is_standard):
+        if self.syntax == "csv" and self._format.cells.is_typed and not self.is_regular:
+            raise CommandError(
+                f"{self.name} is not a file, and --typed reads all rows before it sends any; save "
+                "it first"
+            )
+        if not self._is_text:
             return
         if problem := file_kinds.why_not_text(head):
             raise CommandError(f"{self.name} {problem} (--raw sends any bytes, split at LF)")
@@ -256,7 +309,7 @@ class Input:
         options = self._format
         problem = file_kinds.why_not_csv(lines) if self.syntax == "csv" else None
         if self.syntax == "lines" and options.key_separator is None:
-            problem = file_kinds.why_not_lines(lines, PurePath(self._path).suffix.lower())
+            problem = file_kinds.why_not_lines(lines, file_kinds.suffix_of(self._path))
             if problem is None and file_kinds.looks_like_a_table(lines) and not options.has_keys:
                 say(f"Note: {self.name} looks like a table; --csv sends its rows as JSON objects.")
         if problem and (options.parses_json or (self.is_regular and not self.is_standard)):
@@ -278,6 +331,10 @@ class Input:
     def _reading(self) -> Iterator[None]:
         try:
             yield
+        except gzip.BadGzipFile as error:
+            raise CommandError(
+                f"cannot decompress {self.name}: {error}; check that the file is complete"
+            ) from error
         except OSError as error:
             raise CommandError(
                 f"cannot read {self.name}: {error.strerror}; specify a file, or pipe the records in"

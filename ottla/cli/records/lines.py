@@ -19,10 +19,14 @@ from __future__ import annotations
 import asyncio
 import codecs
 import contextlib
+import gzip
+import io
 import os
 import re
 import threading
-from collections.abc import AsyncIterator
+import zlib
+from collections.abc import AsyncIterator, Iterator
+from itertools import chain
 from typing import Final
 
 from ottla.config.text import Utf8Stream
@@ -36,6 +40,8 @@ CHUNKS_AHEAD: Final = 2
 
 LINE_BYTES_MAX: Final = BATCH_BYTES_MAX // 3 * 4 + MIB
 """The largest record as JSON in base64; input without line ends must not fill the memory."""
+
+GZIP_START: Final = b"\x1f\x8b"
 
 _LINE_END_OR_CONTROL: Final = re.compile(rb"[\r\n\x00-\x08\x0e-\x1a]")
 """Text can contain tabs, form feeds, escape sequences and field separators, but not these."""
@@ -181,13 +187,51 @@ class TextPieces(TextLines):
         return [text] if text else []
 
 
+def read_chunks(descriptor: int, *, unzips: bool) -> Iterator[bytes]:
+    """Yield the bytes as they arrive. Raises :exc:`OSError`, such as :exc:`gzip.BadGzipFile`."""
+    chunks = iter(lambda: os.read(descriptor, READ_BYTES), b"")
+    first = next(chunks, b"")
+    if not (unzips and first.startswith(GZIP_START)):
+        yield from chain([first], chunks)
+        return
+    try:
+        with gzip.open(_Rewound(first, descriptor)) as content:
+            yield from iter(lambda: content.read(READ_BYTES), b"")
+    except (EOFError, zlib.error) as error:
+        raise gzip.BadGzipFile(str(error)) from None
+
+
+class _Rewound(io.BytesIO):
+    """Reads the bytes that were already taken from a descriptor, and then the rest."""
+
+    def __init__(self, taken: bytes, descriptor: int) -> None:
+        super().__init__(taken)
+        self._descriptor = descriptor
+
+    def read(self, size: int | None = None, /) -> bytes:
+        assert size is not None
+        data = super().read(size)
+        while len(data) < size and (more := os.read(self._descriptor, size - len(data))):
+            data += more
+        return data
+
+
 class LineReader:
     """Reads the lines of a descriptor until its end, or until :meth:`stop`."""
 
     def __init__(
-        self, descriptor: int, splitter: RawLines | TextLines, *, closes: bool = False
+        self,
+        descriptor: int,
+        splitter: RawLines | TextLines,
+        *,
+        closes: bool = False,
+        unzips: bool = False,
     ) -> None:
-        """``closes``: the thread closes the descriptor when it has read all of it."""
+        """``closes``: the thread closes the descriptor when it has read all of it.
+
+        ``unzips``: input that begins like gzip is decompressed.
+        """
+        self._unzips = unzips
         self._descriptor = descriptor
         self._closes = closes
         self._splitter = splitter
@@ -222,12 +266,13 @@ class LineReader:
 
     def _read_all(self) -> None:
         chunk: bytes | OSError = b"?"
+        chunks = read_chunks(self._descriptor, unzips=self._unzips)
         # A loop that is closed is not interested any more.
         with contextlib.suppress(RuntimeError):
             while chunk and not isinstance(chunk, OSError):
                 self._room.acquire()
                 try:
-                    chunk = os.read(self._descriptor, READ_BYTES)
+                    chunk = next(chunks, b"")
                 except OSError as error:
                     chunk = error
                 self._loop.call_soon_threadsafe(self._chunks.put_nowait, chunk)

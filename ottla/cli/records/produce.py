@@ -33,6 +33,7 @@ _CONFLICTS: Final = (
     ("--json", "--empty-as-tombstone"),
     ("--csv", "--key-separator"),
     ("--csv", "--raw"),
+    ("--typed", "--schema"),
     ("--raw", "--encoding"),
     ("--raw", "--split-at-cr"),
     ("--key-field", "--key-separator"),
@@ -46,20 +47,23 @@ _HELP: Final = """Send each line of the FILEs, or of standard input, to TOPIC as
 
 \b
 ottla produce web access.log
-ottla produce orders orders.csv --key-field id
+ottla produce orders orders.csv --typed --key-field id
 ottla produce users users.jsonl --key-field user.id
 ottla produce orders orders.jsonl --schema
 echo alice | ottla produce users --delete-keys
 
 Files named *.csv or *.tsv are read as CSV. Each row becomes a JSON object with the header's names
-and string values; with --schema, each value gets the type of its field. The delimiter and the
+and string values, unless --typed or --schema gives them types. The delimiter and the
 header are detected from the first 100 lines, and titles above the header and blank rows are
 skipped. CSV can be UTF-8, UTF-16 or Windows-1252.
 
 In a file named *.json, each element of an array, or else each value, is a record. In *.jsonl and
 *.ndjson, each line must be JSON or blank. --input-format lines sends any lines without checks.
 
-Each row of a file named *.parquet becomes a JSON object; this needs the extra 'tables'.
+Each row of a file named *.parquet, or of the Parquet files in a folder, becomes a JSON object.
+Folders named like country=DE add a column. This needs the extra 'tables'.
+
+Files in gzip format, such as orders.csv.gz, are decompressed.
 
 Lines end with LF or CRLF; in CSV, and in input without any LF, also with CR. Text with a byte order
 mark is sent as UTF-8 without the mark. For binary data, use --raw.
@@ -281,6 +285,30 @@ def _parse_time_zone(
 )
 @click.option("--parquet", "is_parquet", is_flag=True, help="The same as --input-format parquet.")
 @click.option(
+    "--nan-as-null", is_flag=True, help="Parquet: send null for NaN and infinity, which JSON lacks."
+)
+@click.option(
+    "--declare-types/--no-declare-types",
+    "declares_types",
+    default=True,
+    help="Parquet and --text-column: name the types that JSON cannot show in the header "
+    "ottla.types.  [default: declare]",
+)
+@click.option(
+    "--typed",
+    "is_typed",
+    is_flag=True,
+    help="CSV: send a column as numbers or booleans if all its cells are, and empty cells as null. "
+    "007 stays text.",
+)
+@click.option(
+    "--text-column",
+    "text_columns",
+    metavar="NAME",
+    multiple=True,
+    help="Like --typed, but this column stays text, as a postal code should; can be repeated.",
+)
+@click.option(
     "--delimiter",
     metavar="CHAR",
     callback=_parse_delimiter,
@@ -304,8 +332,8 @@ def _parse_time_zone(
     "skipped_columns",
     metavar="NAME",
     multiple=True,
-    help="CSV: leave this column out of the value; it can still give the key or the timestamp. Can "
-    "be repeated.",
+    help="CSV and Parquet: leave this column out of the value; it can still give the key or the "
+    "timestamp. Can be repeated.",
 )
 @click.option(
     "--quotes/--no-quotes",
@@ -323,8 +351,8 @@ def _parse_time_zone(
 @click.option(
     "--decimal-separator",
     type=click.Choice([".", ","]),
-    help="CSV with --schema: the character before the fraction of a number, whose thousands may "
-    "then be grouped.  [default: '.', without groups]",
+    help="CSV with --typed or --schema: the character before the fraction of a number, whose "
+    "thousands may then be grouped.  [default: '.', without groups]",
 )
 @click.option(
     "--encoding",
@@ -369,8 +397,8 @@ def produce(
     **format_options: Any,  # noqa: ANN401 -- typed in _input_format and InputFormat
 ) -> int:
     """Send records."""
-    input_format = _input_format(with_schemas=schemas.parts if schemas else (), **format_options)
-    names = files or (STANDARD_INPUT,)
+    names, parts = files or (STANDARD_INPUT,), schemas.parts if schemas else ()
+    input_format = _input_format(names, with_schemas=parts, **format_options)
     _check(input_format, names, is_delayed=delay_ms is not None)
     from ottla.cli.records.produce_run import Sending, run_sending  # noqa: PLC0415 -- imports gRPC
 
@@ -390,7 +418,10 @@ def produce(
 
 
 def _input_format(
+    names: Sequence[str],
     *,
+    is_typed: bool,
+    text_columns: tuple[str, ...],
     syntax: Syntax | None,
     is_csv: bool | None,
     is_parquet: bool,
@@ -420,14 +451,32 @@ def _input_format(
         skipped_columns=skipped_columns,
         has_quotes=has_quotes,
     )
-    if csv != CsvOptions() or nulls or decimal_separator:
+    by_name = set(map(InputFormat(syntax=syntax).syntax_of, names))
+    has_parquet = "parquet" in by_name
+    # JSON and Parquet have their types already.
+    is_typed = bool(text_columns or (is_typed and by_name & {"csv", "lines"}))
+    if is_typed and by_name & {"json", "jsonl"}:
+        raise click.UsageError("--typed and --text-column apply to CSV; send JSON separately")
+    shared = CsvOptions(skipped_columns=skipped_columns if by_name == {"parquet"} else ())
+    if csv != shared or nulls or decimal_separator or is_typed:
+        if has_parquet:
+            raise click.UsageError(
+                "options for CSV, such as --delimiter and --null, do not apply to parquet; it has "
+                "--nan-as-null and --skip-column"
+            )
         if syntax not in {None, "csv"}:
             raise click.UsageError(
                 f"options for CSV, such as --delimiter and --null, do not apply to {syntax}"
             )
         syntax = "csv"
     times = TimeFormat(formats=time_formats, zone=time_zone)
-    cells = CellFormat(nulls=nulls, decimal_separator=decimal_separator, times=times)
+    cells = CellFormat(
+        nulls=nulls,
+        decimal_separator=decimal_separator,
+        times=times,
+        is_typed=is_typed,
+        texts=text_columns,
+    )
     return InputFormat(syntax=syntax, csv=csv, cells=cells, **others)
 
 
@@ -441,6 +490,8 @@ def _check(options: InputFormat, names: Sequence[str], *, is_delayed: bool) -> N
         "Parquet": "parquet" in map(options.syntax_of, names),
         "--timestamp-field": options.timestamp_field,
         "--delay": is_delayed,
+        "--typed": options.cells.is_typed,
+        "--schema": "value" in options.with_schemas,
         "--encoding": options.encoding,
         "--key-separator": options.key_separator,
         "--key-field": options.key_field,
@@ -449,6 +500,8 @@ def _check(options: InputFormat, names: Sequence[str], *, is_delayed: bool) -> N
     for first, second in _CONFLICTS:
         if given[first] and given[second]:
             raise click.UsageError(f"{first} and {second} cannot be combined")
+    if options.nan_as_null and not given["Parquet"]:
+        raise click.UsageError("--nan-as-null applies to Parquet; for CSV, specify --null NaN")
     if names.count(STANDARD_INPUT) > 1:
         raise click.UsageError("standard input (-) can be read only once")
     if "key" in options.with_schemas and not options.has_keys:
@@ -460,11 +513,14 @@ def _check_fields(options: InputFormat, names: Sequence[str]) -> None:
     if "" in {options.key_field, options.timestamp_field}:
         raise click.UsageError("--key-field and --timestamp-field need the name of a field")
     has_types = "value" in options.with_schemas and "csv" in map(options.syntax_of, names)
+    has_types |= options.cells.is_typed
     if options.cells.decimal_separator and not has_types:
-        raise click.UsageError("--decimal-separator needs --schema; without it, fields stay text")
+        raise click.UsageError(
+            "--decimal-separator needs --schema or --typed; otherwise fields stay text"
+        )
     if options.cells.times != TimeFormat() and not (has_types or options.timestamp_field):
         raise click.UsageError(
-            "--time-format and --time-zone need --timestamp-field, or CSV with --schema"
+            "--time-format and --time-zone need --timestamp-field, or CSV with --schema or --typed"
         )
     for is_csv in {options.syntax_of(name) == "csv" for name in names}:
         if is_csv and options.deletes and not options.key_field:

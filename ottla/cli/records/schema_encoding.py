@@ -18,7 +18,7 @@ from ottla.schemas.codec.framing import ID_HEADERS, Part
 
 
 async def load_encoding(
-    choice: SchemaChoice, connection: Connection, *, has_csv: bool
+    choice: SchemaChoice, connection: Connection, *, has_columns: bool
 ) -> tuple[Encode, ColumnTypes]:
     """Fetch the schemas; return the function that encodes a record, and the types of columns."""
     registry = open_registry(connection, choice.registry_url)
@@ -38,7 +38,7 @@ async def load_encoding(
             headers=tuple(header for header in record.headers if header[0] not in outdated),
         )
 
-    if value is None or not has_csv:
+    if value is None or not has_columns:
         return encode, {}
     schema = await registry.resolved(value.registered.id)
     return encode, await asyncio.to_thread(column_types, schema, choice.message)

@@ -33,7 +33,7 @@ from ottla.client.settings import SchemaSettings, read_settings
 from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB
 from ottla.model.wording import counted
-from ottla.record.tabular import FORMULA_START, text_cell
+from ottla.record.tabular import FORMULA_START, PLAIN_NUMBER, text_cell
 from ottla.tables.cluster import Cluster
 from ottla.tables.json_rows import json_texts, plain
 from ottla.tables.querying import run_query
@@ -252,7 +252,8 @@ def _csv_cells(column: pa.Array, *, is_exact: bool) -> pa.Array:
     """Return cells like those of :func:`~ottla.record.tabular.text_cell`; null is empty."""
     texts, kind = _texts(column), column.type
     if not (_is_number(kind) or pa.types.is_boolean(kind) or pa.types.is_temporal(kind)):
-        is_formula = pc.match_substring_regex(texts, FORMULA_START)
+        is_number = pc.match_substring_regex(texts, PLAIN_NUMBER)
+        is_formula = pc.and_not(pc.match_substring_regex(texts, FORMULA_START), is_number)
         start = _text('"') if is_exact else pc.if_else(is_formula, _text("\"'"), _text('"'))
         escaped = pc.replace_substring(texts, '"', '""')
         texts = pc.binary_join_element_wise(start, escaped, _text('"'), _text(""))

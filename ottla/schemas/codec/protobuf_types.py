@@ -8,6 +8,7 @@ JSON mapping can express, such as ``Any``, and messages with extensions.
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -47,6 +48,8 @@ LIBRARY_ERRORS: Final = (
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _INTEGER_DIGITS_MAX: Final = 20
 _DURATION_MAX: Final = timedelta(days=3_652_500)
+_ISO_DURATION: Final = re.compile(r"-?P[0-9DTHM]+((\.[0-9]{1,6})?S)?")
+"""As tables and plain JSON have it. More digits would be rounded."""
 
 
 def _as_number(value: object) -> object:
@@ -242,7 +245,10 @@ def _timestamp(parse: Convert, value: object) -> object:
 
 def _duration(parse: Convert, value: object) -> object:
     if isinstance(value, str):
-        return parse(value)
+        if not _ISO_DURATION.fullmatch(value):
+            return parse(value)
+        with suppress(ValueError):
+            value = msgspec.convert(value, timedelta)
     if not isinstance(value, timedelta) or (span := abs(value)) > _DURATION_MAX:
         raise unexpected("a duration of at most 10,000 years, such as 75.5s", value)
     sign = -1 if value.days < 0 else 1

@@ -1,0 +1,140 @@
+"""``ottla produce`` reads gzip files and folders whole, and types CSV by all its cells."""
+
+import gzip
+import json
+import os
+import random
+import tarfile
+from datetime import UTC, date
+from functools import partial
+
+import pytest
+
+from ottla.cli.failure import CommandError
+from ottla.cli.records.cell_times import TimeFormat
+from ottla.cli.records.cells import CellFormat
+from ottla.cli.records.csv_types import CsvTypes
+from ottla.cli.records.inputs import InputFormat, open_inputs
+from ottla.cli.records.parquet_folders import folder_columns
+from ottla.record.tabular import text_cell
+
+LONG = gzip.compress(random.Random(1).randbytes(400_000).hex("\n", 40).encode(), 1)
+
+
+async def lines_of(path, **options):
+    (source,) = open_inputs([str(path)], InputFormat(**options))
+    return source.syntax, [line async for lines in source.lines(source.parser()) for line in lines]
+
+
+@pytest.mark.parametrize(("name", "syntax"), [("a.CSV.gz", "csv"), ("a.log.1", "lines")])
+async def test_every_member_of_a_gzip_file_is_read(tmp_path, name, syntax):
+    (tmp_path / name).write_bytes(gzip.compress(b"a\r\n") + LONG)
+
+    assert await lines_of(tmp_path / name) == (syntax, [b"a", *gzip.decompress(LONG).split()])
+
+
+async def test_gzip_in_a_pipe_is_decompressed():
+    reading, writing = os.pipe()
+    os.write(writing, gzip.compress(b"{}\n"))
+    os.close(writing)
+
+    assert await lines_of(f"/dev/fd/{reading}", syntax="jsonl") == ("jsonl", [b"{}"])
+    os.close(reading)
+
+
+async def test_raw_input_is_not_decompressed(tmp_path):
+    (tmp_path / "a.gz").write_bytes(LONG)
+
+    assert b"\n".join((await lines_of(tmp_path / "a.gz", is_raw=True))[1]) == LONG
+
+
+@pytest.mark.parametrize(
+    ("content", "problem"),
+    [
+        (LONG[:-9], "cannot decompress"),
+        (LONG[:-8] + bytes(8), "cannot decompress"),
+        (gzip.compress(tarfile.TarInfo("a").tobuf()), "tar archive"),
+    ],
+    ids=["truncated", "checksum", "tar"],
+)
+async def test_gzip_file_that_is_not_whole_text_is_rejected(tmp_path, content, problem):
+    (tmp_path / "a.gz").write_bytes(content)
+
+    with pytest.raises(CommandError, match=problem):
+        await lines_of(tmp_path / "a.gz")
+
+
+@pytest.mark.parametrize(
+    ("name", "problem"),
+    [("_delta_log", "deleted rows"), ("a.csv", "not a Parquet file"), ("_SUCCESS", "no Parquet")],
+)
+def test_folder_that_is_not_plain_parquet_is_rejected(tmp_path, name, problem):
+    (tmp_path / name).touch()
+
+    with pytest.raises(CommandError, match=problem):
+        open_inputs([str(tmp_path)], InputFormat())
+
+
+@pytest.mark.parametrize(
+    "values", [[9, -10], ["01", "12"], ["1.1", "1.10"], [date(2026, 1, 31)], ["2026-02-31"]]
+)
+def test_partition_column_has_the_type_of_all_its_folders(values):
+    found = folder_columns(f"sales/x={each}/y=1.parquet" for each in values)
+
+    assert list(found.values()) == [{"x": each} for each in values]
+
+
+def typed(cells, **spelling):
+    """Return the values that a column's cells become, and the notes."""
+    options = InputFormat(cells=CellFormat(is_typed=True, **spelling))
+    lines = [b"id;x", *(f"1;{each}".encode() for each in cells)]
+    found, parser = CsvTypes(options.cells), options.parser("a.csv")
+    parser.observe = partial(found.observe, "a.csv")
+    parser.records(lines)
+    parser.end()
+    parser = options.parser("a.csv", found.columns())
+    records = parser.records(lines) + parser.end()
+    return [json.loads(each.value)["x"] for each in records], " ".join(found.notes())
+
+
+@pytest.mark.parametrize(
+    ("cells", "spelling", "values"),
+    [
+        (["9.4", "", "-35", "1e3", "9007199254740993"], {}, [9.4, None, -35, 1000, 2**53 + 1]),
+        (["TRUE", "false"], {}, [True, False]),
+        (["a", "", " "], {}, ["a", None, " "]),
+        (["1", "NA"], {"nulls": ("NA",)}, [1, None]),
+        (["1.234,5"], {"decimal_separator": ","}, [1234.5]),
+        (["31.01.2026"], {"times": TimeFormat(formats=("%d.%m.%Y",))}, ["2026-01-31"]),
+        (["2026-01-31 12:00"], {"times": TimeFormat(zone=UTC)}, ["2026-01-31T12:00:00+00:00"]),
+    ],
+)
+def test_column_gets_the_type_of_its_cells(cells, spelling, values):
+    assert typed(cells, **spelling)[0] == values
+
+
+@pytest.mark.parametrize("odd", ["007", "+49301234567", "1" * 20, "10.0.0.1", "NaN"])
+def test_one_late_cell_keeps_a_column_text(odd):
+    cells = ["1"] * 200 + [odd]
+
+    assert typed(cells)[0] == cells
+
+
+def test_cell_that_keeps_numbers_text_is_named():
+    assert "'x' stays text, because 'n/a' in line 4 of a.csv" in typed(["1", "2", "n/a"])[1]
+
+
+@pytest.mark.parametrize("cell", ["1,5", "1.234", "1,234.50"])
+def test_number_that_depends_on_the_country_is_rejected(cell):
+    with pytest.raises(CommandError, match=r"'x' has .* line 3 .*--decimal-separator"):
+        typed(["1", cell])
+
+
+@pytest.mark.parametrize("text", ["-5.5", "+1e-3", "-1.234,5", "-.5", "-3%"])
+def test_number_with_a_sign_is_exported_unchanged(text):
+    assert text_cell(text) == f'"{text}"'
+
+
+@pytest.mark.parametrize("text", ["-1+2", "-E1", "-1\n", "-", "=1", "-1,A1", "-1;=A1"])
+def test_formula_that_begins_like_a_number_is_guarded(text):
+    assert text_cell(text) == f'"\'{text}"'
