@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import gc
+import itertools
 import logging
 import signal
 from collections.abc import Iterator
 
 import pytest
 from hypothesis import settings
+
+from ottla.runtime.scheduler import SLICE_S, Scheduler
 
 # A property test may take as long as a busy machine makes it.
 settings.register_profile("quick", deadline=None, derandomize=True, max_examples=12)
@@ -39,6 +43,18 @@ def pytest_collection():
         gc.collect()
         gc.freeze()
         gc.enable()
+
+
+def _loop_with_counted_time():
+    """Return a loop whose turns do not depend on the machine's load: a slice has 32 readings."""
+    loop = asyncio.new_event_loop()
+    Scheduler(loop, itertools.count(0, SLICE_S / 32).__next__)
+    return loop
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_asyncio_loop_factories():
+    return {"asyncio": _loop_with_counted_time}
 
 
 class Unheard(logging.Handler):

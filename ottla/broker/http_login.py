@@ -35,6 +35,7 @@ from ottla.metrics.instruments import Instruments
 from ottla.metrics.registry import OK
 from ottla.model.errors import AuthenticationError, AuthenticationUnavailableError, OttlaError
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.scheduler import work_for
 from ottla.security.passwords import logged_reason
 
 if TYPE_CHECKING:
@@ -127,6 +128,7 @@ class HttpLogin:
             caller, ends_s = await self._identify(name, call)
             CALLER.set(caller)
             CLIENT_ID.set(client_id)
+            work_for(caller.principal, client_id, caller.host)
             with ExitStack() as counted:
                 if calls.connections is not None:
                     calls.connections.began(call.peer(), caller)

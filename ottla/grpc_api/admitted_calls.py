@@ -1,4 +1,4 @@
-"""Routes every request of a client through :mod:`ottla.grpc_api.admission`.
+"""Routes every request of a client through :mod:`ottla.grpc_api.admission` and the scheduler.
 
 gRPC receives the request of a unary method before the method runs. So each such method is served
 as a client stream, which is the same on the wire, and reads its one request when it is admitted.
@@ -18,10 +18,14 @@ import grpc
 from google.protobuf.message import DecodeError
 
 from ottla.grpc_api.admission import Admission, Reception
+from ottla.grpc_api.call_work import WORK_BY_METHOD
+from ottla.grpc_api.callers import client_id_in, host_of
 from ottla.grpc_common.errors import Context, abort
 from ottla.grpc_common.streams import next_request
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.runtime.futures import drop_tracebacks
+from ottla.runtime.scheduler import Work, scheduled, work_for
+from ottla.security.identity import ANONYMOUS
 
 if TYPE_CHECKING:
     Handler = grpc.RpcMethodHandler[Any, Any]
@@ -101,6 +105,7 @@ class AdmittedCalls(ServerInterceptor):
         assert handler.request_deserializer is not None, method
         parser = _Parser(method, self._admission.unchecked_bytes, handler.request_deserializer)
         brings_records = method in _BRING_RECORDS
+        work = WORK_BY_METHOD.get(method, Work.BULK)
         serve = _serve_stream if handler.request_streaming else _serve_one
         make = (
             grpc.stream_stream_rpc_method_handler
@@ -109,11 +114,13 @@ class AdmittedCalls(ServerInterceptor):
         )
 
         async def admitted(requests: object, context: Context) -> object:
+            client_id = client_id_in(dict(context.invocation_metadata() or ()))
+            work_for(ANONYMOUS, client_id, host_of(context.peer()))  # until it has logged in
             reception = self._admission.reception(brings_records=brings_records)
             try:
                 try:
-                    return await serve(
-                        handler, context, AdmittedContext(context, reception, parser)
+                    return await scheduled(
+                        serve(handler, context, AdmittedContext(context, reception, parser)), work
                     )
                 except OttlaError as error:
                     await abort(context, error)

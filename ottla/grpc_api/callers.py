@@ -86,7 +86,7 @@ class Callers:
         """
         host = host_of(context.peer())
         metadata: dict[str, str | bytes] = dict(context.invocation_metadata() or ())
-        CLIENT_ID.set(_client_id(metadata))
+        CLIENT_ID.set(client_id_in(metadata))
         if _AUTHORIZATION in metadata:
             try:
                 user, proof_ends_s = await self._user(metadata[_AUTHORIZATION])
@@ -143,7 +143,8 @@ class Callers:
         return await self._passwords.first_match_in_thread(known or [(user, password)]), None
 
 
-def _client_id(metadata: Mapping[str, str | bytes]) -> str:
+def client_id_in(metadata: Mapping[str, str | bytes]) -> str:
+    """Return the client id in a call's metadata."""
     if isinstance(given := metadata.get(_CLIENT_ID), bytes):
         return given.decode(errors="replace")
     user_agent = str(metadata.get(_USER_AGENT, ""))

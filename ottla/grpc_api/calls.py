@@ -12,7 +12,7 @@ import time
 from types import TracebackType
 from typing import Final, Self
 
-from ottla.cluster.api.access import CALLER, Caller
+from ottla.cluster.api.access import CALLER, CLIENT_ID, Caller
 from ottla.cluster.api.gate import Gate, GateState, SessionGate, StreamEnd
 from ottla.grpc_api.admission import Admission
 from ottla.grpc_api.callers import Callers, host_of
@@ -31,6 +31,7 @@ from ottla.model.errors import (
 from ottla.model.limits import GRPC_CALLS_MAX
 from ottla.runtime.broker_memory import BrokerMemory
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.scheduler import work_for
 from ottla.runtime.waiting import wait_for_event
 from ottla.security.passwords import logged_reason
 
@@ -185,6 +186,7 @@ class Call:
         try:
             caller, self._session_ends_s = await self._calls.callers.caller_of(self._context)
             CALLER.set(caller)
+            work_for(caller.principal, CLIENT_ID.get(), caller.host)
         except (AuthenticationError, AuthenticationUnavailableError) as error:
             host, reason = host_of(self._context.peer()), logged_reason(error)
             emit(AUTHENTICATION_FAILED, about=(host, reason), client=host, reason=reason)

@@ -16,6 +16,7 @@ import grpc
 from ottla.cluster.api.gate import StreamEnd
 from ottla.cluster.api.services import MetadataChange
 from ottla.grpc_common.streams import send_whole
+from ottla.runtime.scheduler import Work, start_scheduled
 from ottla.v1 import cluster_pb2
 
 if TYPE_CHECKING:
@@ -32,7 +33,7 @@ async def serve_watch(
 ) -> None:
     """Serve one call until the client ends it or the broker stops, which is raised."""
     tasks = [
-        asyncio.create_task(_write(changes, convert, context)),
+        start_scheduled(_write(changes, convert, context), Work.REQUEST),
         asyncio.create_task(_refuse_when_closing(end)),
     ]
     try:

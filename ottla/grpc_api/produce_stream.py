@@ -46,6 +46,7 @@ from ottla.runtime.clock import Clock
 from ottla.runtime.decoding import decode_off_loop
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.memory import memory_limit_bytes
+from ottla.runtime.scheduler import Work, start_scheduled
 from ottla.v1 import log_pb2
 
 if TYPE_CHECKING:
@@ -148,7 +149,7 @@ class ProduceStream:
 
     async def run(self) -> None:
         """Serve until the client has closed its side and every request has its response."""
-        reader = may_go_unretrieved(asyncio.create_task(self._read()))
+        reader = may_go_unretrieved(start_scheduled(self._read(), Work.WRITE))
         reader.add_done_callback(lambda _: self._changed.set())
         closing = asyncio.create_task(self._end.wait_closing())
         closing.add_done_callback(partial(_cancel, reader))

@@ -24,6 +24,7 @@ from ottla.cluster.api.publish import (
 from ottla.grpc_api.calls import StreamCall
 from ottla.grpc_common.streams import next_request
 from ottla.runtime.futures import may_go_unretrieved
+from ottla.runtime.scheduler import Work, paced, start_scheduled
 from ottla.v1 import pubsub_pb2
 
 if TYPE_CHECKING:
@@ -35,9 +36,6 @@ if TYPE_CHECKING:
 UNSENT_RESPONSES_MAX: Final = 1_000
 UNSENT_POSITIONS_MAX: Final = 20_000
 """A stream reads no more while this many responses wait, or they have this many records."""
-
-_POSITIONS_PER_TURN: Final = 1_000
-"""Encoding this many takes under a millisecond; other calls get a turn in between."""
 
 
 async def publish(
@@ -61,7 +59,7 @@ class PublishCall:
     async def run(self) -> None:
         """Serve until the client has closed its side and has all responses."""
         end = self._call.end
-        reader = may_go_unretrieved(asyncio.create_task(self._read()))
+        reader = may_go_unretrieved(start_scheduled(self._read(), Work.WRITE))
         reader.add_done_callback(lambda _: self._submitted.put_nowait(None))
         closing = asyncio.create_task(end.wait_closing())
         closing.add_done_callback(lambda _: reader.cancel())
@@ -132,10 +130,6 @@ async def _response(published: Published, sequence: int) -> pubsub_pb2.PublishRe
     response = pubsub_pb2.PublishResponse(
         sequence=sequence, partition_count=published.partition_count, duplicate=published.is_repeat
     )
-    add, positions = response.records.add, published.positions
-    for start in range(0, len(positions), _POSITIONS_PER_TURN):
-        if start:
-            await asyncio.sleep(0)
-        for partition, offset in positions[start : start + _POSITIONS_PER_TURN]:
-            add(partition=partition, offset=offset)
+    async for partition, offset in paced(published.positions, Work.WRITE):
+        response.records.add(partition=partition, offset=offset)
     return response

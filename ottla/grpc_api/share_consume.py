@@ -47,6 +47,7 @@ from ottla.model.share_delivery import Acknowledgement, AcknowledgeType, Reclaim
 from ottla.runtime.busy_time import measured
 from ottla.runtime.decoding import decode_off_loop
 from ottla.runtime.response_memory import Reservation
+from ottla.runtime.scheduler import Work, start_scheduled, turn
 from ottla.v1 import share_groups_pb2 as pb
 
 if TYPE_CHECKING:
@@ -137,14 +138,11 @@ class _ConsumeStream:
         """Serve until the client's acknowledgements are all confirmed, or something fails."""
         self._session.limit_records_held(0)
         tasks = [
-            asyncio.create_task(work)
-            for work in (
-                self._read(first),
-                self._deliver(structured=first.structured),
-                self._confirm(),
-                self._write_lingering_results(),
-                self._end_when_closing(end),
-            )
+            start_scheduled(self._read(first), Work.CONTROL),
+            start_scheduled(self._deliver(structured=first.structured), Work.READ),
+            start_scheduled(self._confirm(), Work.CONTROL),
+            asyncio.create_task(self._write_lingering_results()),
+            asyncio.create_task(self._end_when_closing(end)),
         ]
         try:
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -266,7 +264,7 @@ class _ConsumeStream:
     async def _deliver_once(self, *, structured: bool) -> None:
         results = await self._acquire()
         if not results:
-            await asyncio.sleep(0)  # While the broker stops, a fetch does not wait.
+            await turn(Work.READ)  # While the broker stops, a fetch does not wait.
         elif structured:
             failed: list[Undeliverable] = []
             size_bytes = sum(len(each.records) for each in results)

@@ -24,6 +24,7 @@ from ottla.http.request import Request
 from ottla.model.errors import OttlaError
 from ottla.runtime.futures import drop_tracebacks
 from ottla.runtime.request_memory import RequestMemory
+from ottla.runtime.scheduler import Work, scheduled
 
 
 class Session(Protocol):
@@ -63,6 +64,7 @@ class Route(Struct, frozen=True):
     """Whether it waits as long as the client asks, so that its duration means nothing."""
     is_public: bool = False
     """Whether it needs no authentication; its handler then gets only the request."""
+    work: Work = Work.REQUEST
 
 
 class Api:
@@ -124,7 +126,7 @@ class Api:
                 ("Allow", ", ".join(methods)),
             )
         if route.is_public:
-            await route.handler(request)
+            await scheduled(route.handler(request), route.work)
             return
         async with self._login.admit(
             route.name,
@@ -133,7 +135,7 @@ class Api:
             client_id=request.headers.get(CLIENT_ID_HEADER.lower(), ""),
             stays_open=route.stays_open,
         ) as session:
-            await route.handler(request, session, *parameters)
+            await scheduled(route.handler(request, session, *parameters), route.work)
 
     def _match(self, path: bytes) -> tuple[dict[str, Route], list[str]]:
         for pattern, routes in self._paths:

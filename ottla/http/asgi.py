@@ -18,6 +18,7 @@ import h11
 from ottla.http.connection import Connection
 from ottla.http.errors import HttpRequestError
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.scheduler import Work, scheduled
 
 Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
@@ -31,7 +32,10 @@ CONNECTION: Final = "ottla.connection"
 
 
 def created_in_thread(create: Callable[[], Application]) -> Application:
-    """Return an application that is created for its first request, without blocking the loop."""
+    """Return an application that is created for its first request, without blocking the loop.
+
+    Its requests are bulk work.
+    """
     lock = asyncio.Lock()
     created: Application | None = None
 
@@ -40,7 +44,7 @@ def created_in_thread(create: Callable[[], Application]) -> Application:
         async with lock:
             if created is None:
                 created = await asyncio.to_thread(create)
-        await created(scope, receive, send)
+        await scheduled(created(scope, receive, send), Work.BULK)
 
     return serve
 

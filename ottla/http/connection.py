@@ -11,6 +11,7 @@ import h11
 
 from ottla.http.client import Client
 from ottla.model.limits import HTTP_RESPONSE_TIMEOUT_S, KIB
+from ottla.runtime.scheduler import Work, give_way
 
 HTTP_REQUEST_BYTES_MAX: Final = 64 * KIB
 """The limit of an HTTP request line plus headers. A subscription's position has about five
@@ -30,8 +31,8 @@ HTTP_WRITE_BYTES_MAX: Final = 256 * KIB
 reader is served, one that has stopped is disconnected, and little is buffered for either.
 """
 
-HTTP_CHUNKS_PER_TURN_MAX: Final = 64
-"""Chunks of a body that are parsed before other tasks run; a chunk may have a single byte."""
+HTTP_CHUNKS_PER_PART_MAX: Final = 64
+"""Chunks of a body that are returned together; a chunk may have a single byte."""
 
 _READ_BYTES: Final = 64 * KIB
 _ABSOLUTE_TARGET: Final = re.compile(rb"https?://([^/?#@]+)(?:/|(?=\?)|\Z)(.*)", re.IGNORECASE)
@@ -97,7 +98,7 @@ class Connection:
             await self._read(_READ_BYTES)
             data, has_more = self._buffered_body()
         if has_more:
-            await asyncio.sleep(0)
+            await give_way(Work.WRITE)
         return data, has_more
 
     async def wait_disconnected(self) -> None:
@@ -159,7 +160,7 @@ class Connection:
 
     def _buffered_body(self) -> tuple[bytes, bool]:
         parts: list[bytes] = []
-        while self._http.their_state is h11.SEND_BODY and len(parts) < HTTP_CHUNKS_PER_TURN_MAX:
+        while self._http.their_state is h11.SEND_BODY and len(parts) < HTTP_CHUNKS_PER_PART_MAX:
             event = self._http.next_event()
             if not isinstance(event, h11.Data):
                 break

@@ -39,7 +39,9 @@ from ottla.metrics.registry import BrokerMetrics
 from ottla.model.errors import AuthenticationError, BrokerNotAvailableError, OttlaError
 from ottla.model.limits import KIB
 from ottla.runtime.accepting import Acceptor, first_byte
+from ottla.runtime.scheduler import Work, scheduled, turn, work_for
 from ottla.security.handshake import accept_tls
+from ottla.security.identity import ANONYMOUS
 
 HTTP_BODY_BYTES_MAX: Final = 1_500 * KIB
 """The largest request body for a page: a console form with a record of 1 MiB, the default
@@ -162,8 +164,9 @@ class HttpServer:
 
     async def _serve_all(self, connection: Connection) -> None:
         idle_s = HTTP_REQUEST_TIMEOUT_S
+        work_for(ANONYMOUS, "", connection.client.remote[0])
         try:
-            while (request := await connection.read_request(idle_s)) is not None:
+            while request := await scheduled(connection.read_request(idle_s), Work.REQUEST):
                 path = request.target.partition(b"?")[0]
                 api = next((api for at, api in self._apis.items() if path.startswith(at)), None)
                 if api is None:
@@ -173,7 +176,7 @@ class HttpServer:
                 if not connection.start_next_request():
                     return
                 idle_s = HTTP_REQUEST_TIMEOUT_S if api is None else HTTP_API_IDLE_S
-                await asyncio.sleep(0)  # pipelined requests must not hold the event loop
+                await turn(Work.REQUEST)  # pipelined requests must not hold the event loop
         except h11.RemoteProtocolError as error:
             problem = f"Malformed HTTP request: {error}."
             await _send(connection, _sentence(error.error_status_hint, problem))
@@ -221,8 +224,10 @@ class HttpServer:
         elif path == _METRICS:
             await _read_body(connection, body_max=0)
             with self._connections.busy(_closer(), pool):
-                response = _wrong_method(request) or await self._scrape(request, connection.client)
-                await _send(connection, response)
+                scraped = _wrong_method(request) or await scheduled(
+                    self._scrape(request, connection.client), Work.BULK
+                )
+                await _send(connection, scraped)
             return
         elif self._pages is None:
             response = _sentence(

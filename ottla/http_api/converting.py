@@ -11,7 +11,6 @@ import asyncio
 from collections import defaultdict
 from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager
-from itertools import islice
 from typing import Final, NamedTuple, TypeAlias
 
 from msgspec.structs import replace
@@ -30,6 +29,7 @@ from ottla.model.errors import (
 from ottla.model.limits import MIB
 from ottla.model.registry import LATEST, RegistryError
 from ottla.runtime.response_memory import Reservation
+from ottla.runtime.scheduler import paced
 from ottla.schemas.codec.conversion import TURN_BYTES, Converted
 from ottla.schemas.codec.framing import ID_HEADERS, Part, SchemaId, frame_of, prefix_of
 from ottla.schemas.errors import SchemaLibraryMissingError
@@ -74,10 +74,7 @@ class Converting:
     ) -> list[RecordToPublish]:
         """Return the records with the keys and values that the query names encoded."""
         async with self._turn():
-            result, remaining = [], iter(records)
-            while some := list(islice(remaining, TURN_ITEMS_MAX)):
-                result += some
-                await asyncio.sleep(0)
+            result = [record async for record in paced(records)]
             if query.key_schema:
                 await self._encode(result, "key", f"{topic}-key", LATEST, None)
             if "value" in query.parts_with_schema:

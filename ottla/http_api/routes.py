@@ -9,17 +9,40 @@ from ottla.http.request import Request
 from ottla.http_api.openapi import document
 from ottla.http_api.publishing import Publishing
 from ottla.http_api.subscribing import Subscribing
+from ottla.runtime.scheduler import Work
 
 
 def routes_of(publishing: Publishing, subscribing: Subscribing) -> list[Route]:
     """Return all routes, the last of which describes the others."""
     topic = "/v1/topics/{topic}"
     routes = [
-        Route("POST", f"{topic}/records", "http.Publish", publishing.publish),
-        Route("POST", f"{topic}/batch", "http.PublishBatch", publishing.publish_batch),
-        Route("GET", f"{topic}/records", "http.Poll", subscribing.poll, stays_open=True),
-        Route("GET", f"{topic}/events", "http.Subscribe", subscribing.stream, stays_open=True),
-        Route("POST", "/v1/acknowledgements", "http.Acknowledge", subscribing.acknowledge),
+        Route("POST", f"{topic}/records", "http.Publish", publishing.publish, work=Work.WRITE),
+        Route(
+            "POST", f"{topic}/batch", "http.PublishBatch", publishing.publish_batch, work=Work.WRITE
+        ),
+        Route(
+            "GET",
+            f"{topic}/records",
+            "http.Poll",
+            subscribing.poll,
+            stays_open=True,
+            work=Work.READ,
+        ),
+        Route(
+            "GET",
+            f"{topic}/events",
+            "http.Subscribe",
+            subscribing.stream,
+            stays_open=True,
+            work=Work.READ,
+        ),
+        Route(
+            "POST",
+            "/v1/acknowledgements",
+            "http.Acknowledge",
+            subscribing.acknowledge,
+            work=Work.CONTROL,
+        ),
         Route(
             "DELETE", "/v1/subscriptions/{position}", "http.Unsubscribe", subscribing.unsubscribe
         ),

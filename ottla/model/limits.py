@@ -336,8 +336,6 @@ GROUP_LAG_SERIES_MAX: Final = 10_000
 Enough for 100 groups that read 100 partitions each.
 """
 
-LAGS_AT_ONCE_MAX: Final = 500
-"""Lags computed before yielding to the event loop: a few milliseconds."""
 
 LAG_READING_MAX_MS: Final = 250
 """How long one scrape may read timestamps from logs: under 2 % of a core if scraped every 15 s."""

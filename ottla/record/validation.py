@@ -27,7 +27,7 @@ These rules are for clients. What a follower fetches was checked by its leader.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Generator, Iterable
 from typing import Final
 
 from msgspec import Struct
@@ -53,7 +53,7 @@ from ottla.record.batch import (
 from ottla.record.builder import Headers
 from ottla.record.checksum import crc32c
 from ottla.record.compression import Codec
-from ottla.record.records import iterate_records
+from ottla.record.records import Record, iterate_records
 from ottla.record.rewriting import with_max_timestamp
 from ottla.record.varint import read_varint
 
@@ -63,6 +63,9 @@ RECORDS_BLAMED_MAX: Final = 10_000
 _RECORD_BYTES_MIN: Final = 7
 """Length, attributes, two deltas, two lengths of null and a header count of zero."""
 _LOG_APPEND_TIME: Final = TimestampType.LOG_APPEND_TIME
+_FIELDS_PER_STEP: Final = 32
+"""Records and headers: enough to make the reading of a clock after each step negligible."""
+
 _FIRST_BYTES: Final = {
     Codec.GZIP: b"\x1f\x8b",
     Codec.LZ4: b"\x04\x22\x4d\x18",
@@ -193,6 +196,27 @@ def checked_records(
         InvalidTimestampError: some timestamps are too far from ``now_ms``; the error has their
             indexes, and those of records without key.
     """
+    steps = checking_records(
+        batch, rules, iterate_records(batch), key_required=key_required, now_ms=now_ms, check=check
+    )
+    while True:
+        try:
+            next(steps)
+        except StopIteration as end:
+            checked: RecordBatch = end.value
+            return checked
+
+
+def checking_records(
+    batch: RecordBatch,
+    rules: AppendRules,
+    records: Iterable[Record],
+    *,
+    key_required: bool,
+    now_ms: int,
+    check: RecordCheck | None,
+) -> Generator[None, None, RecordBatch]:
+    """Do the work of :func:`checked_records` on the batch's ``records``, in short steps."""
     stamped_by_client = rules.timestamp_type is TimestampType.CREATE_TIME
     earliest_ms = now_ms - rules.timestamp_before_max_ms
     latest_ms = now_ms + rules.timestamp_after_max_ms
@@ -200,24 +224,28 @@ def checked_records(
     blamed: dict[int, str] = {}
     badly_stamped = False
     rejection: InvalidRecordError | None = None
-    for index, record in enumerate(iterate_records(batch)):
+    fields = 0
+    for index, record in enumerate(records):
+        fields += 1 + len(record.headers)
+        if fields >= _FIELDS_PER_STEP:
+            fields = 0
+            yield
         timestamp_ms = record.timestamp_ms
         largest_ms = max(largest_ms, timestamp_ms)
         if key_required and record.key is None:
-            if len(blamed) < RECORDS_BLAMED_MAX:
-                blamed[index] = "it has no key, but the topic is compacted; give every record a key"
+            reason = "it has no key, but the topic is compacted; give every record a key"
         elif (
             stamped_by_client
             and not earliest_ms <= timestamp_ms <= latest_ms
             and timestamp_ms != NO_TIMESTAMP_MS
         ):
-            badly_stamped = True
-            if len(blamed) < RECORDS_BLAMED_MAX:
-                blamed[index] = f"its timestamp {timestamp_ms} is out of range"
+            badly_stamped, reason = True, f"its timestamp {timestamp_ms} is out of range"
         elif check is not None and (error := check(record.key, record.value, record.headers)):
-            rejection = rejection or error
-            if len(blamed) < RECORDS_BLAMED_MAX:
-                blamed[index] = str(error)
+            rejection, reason = rejection or error, str(error)
+        else:
+            continue
+        if len(blamed) < RECORDS_BLAMED_MAX:
+            blamed[index] = reason
     if badly_stamped:
         raise InvalidTimestampError(
             f"{_summary(blamed)}; the broker's clock and the topic's "

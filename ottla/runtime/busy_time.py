@@ -13,7 +13,7 @@ T = TypeVar("T")
 @coroutine
 def measured(awaitable: Awaitable[T], spend: Callable[[float], None]) -> Generator[Any, Any, T]:
     """Await something; ``spend`` gets the microseconds of each of its steps."""
-    steps = awaitable.__await__()
+    steps = awaitable if isinstance(awaitable, Generator) else awaitable.__await__()
     error: BaseException | None = None
     while True:
         began_s = time.perf_counter()

@@ -9,9 +9,9 @@ So each lane gets all of an idle loop, and its share of a busy one.
 
 Code that takes no turns never waits: sessions, Raft, rounds and their acknowledgements.
 
-* Servers pass each request through :func:`scheduled` or :meth:`Lane.run`.
-* Long computations call :func:`give_way` or iterate with :func:`paced`.
-* A task that a request has started, or that turns to another kind of work, calls :func:`turn`.
+* Servers pass each request through :func:`scheduled`, :func:`start_scheduled` or :meth:`Lane.run`.
+* Long computations use :func:`give_way`, :func:`paced` or :func:`in_slices`.
+* A task that changes to another kind of work calls :func:`turn`.
 
 A task or a connection waits for at most one turn at a time, so their limits bound the queues.
 """
@@ -20,11 +20,11 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable
 from contextvars import Context, ContextVar
-from enum import Enum, StrEnum
+from enum import StrEnum
 from types import coroutine
-from typing import Any, Final, NamedTuple, Self, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from msgspec import Struct
 
@@ -41,6 +41,9 @@ CHARGE_MAX_S: Final = 0.05
 COSTED_CLIENTS_MAX: Final = 2_000
 """Clients whose costs are kept apart until they are taken; the rest count as :data:`OTHERS`."""
 
+CLIENT_ID_CHARACTERS_MAX: Final = 255
+"""Clients are told apart by this much of their ids, which bounds the memory for their names."""
+
 _LOOP_ATTRIBUTE: Final = "ottla_scheduler"
 
 
@@ -52,9 +55,11 @@ class WorkClass(StrEnum):
     BULK = "bulk"
 
 
-class Work(Enum):
+class Work(StrEnum):
     """The kinds of work. Live work has three, so that a crowd of readers does not delay a write."""
 
+    BROKER = "broker"
+    """The broker's own long steps that replication depends on. No client can take such a turn."""
     CONTROL = "control"
     """A client's request that keeps a membership or a lock alive."""
     WRITE = "write"
@@ -77,7 +82,8 @@ class Allowance(Struct, frozen=True):
 
 
 ALLOWANCES: Final = {
-    Work.CONTROL: Allowance(WorkClass.CONTROL, 0.0005, 0.2),
+    Work.BROKER: Allowance(WorkClass.CONTROL, 0.001, 0.1),
+    Work.CONTROL: Allowance(WorkClass.CONTROL, 0.0005, 0.15),
     Work.WRITE: Allowance(WorkClass.LIVE, 0.002, 0.2),
     Work.READ: Allowance(WorkClass.LIVE, 0.0002, 0.15),
     Work.REQUEST: Allowance(WorkClass.LIVE, 0.0001, 0.1),
@@ -100,6 +106,11 @@ OTHERS: Final = Client("", "(others)", "")
 
 CLIENT: Final[ContextVar[Client]] = ContextVar("client", default=BROKER)
 """The client that the running code works for."""
+
+
+def work_for(principal: str, client_id: str, host: str) -> None:
+    """Charge the turns of the current context to this client."""
+    CLIENT.set(Client(principal, client_id[:CLIENT_ID_CHARACTERS_MAX], host))
 
 
 class Lane:
@@ -128,13 +139,14 @@ class Lane:
     def run(self, step: Callable[[], T]) -> T:
         """Call ``step`` now, as a turn of :data:`CLIENT` or as part of the turn in progress."""
         scheduler = self._scheduler
-        if scheduler.turn_began_s is not None:
-            return step()
-        scheduler.turn_began_s = scheduler.stopwatch()
+        if is_new := scheduler.turn_began_s is None:
+            scheduler.turn_began_s = scheduler.stopwatch()
         try:
             return step()
         finally:
-            self._end_turn(CLIENT.get())
+            scheduler.turn_client = CLIENT.get()  # The step may have identified it.
+            if is_new:
+                self._end_turn()
 
     def queue(self, step: Callable[[], None]) -> None:
         """Call ``step`` in a later turn of :data:`CLIENT`, outside the current context."""
@@ -149,17 +161,17 @@ class Lane:
         for _ in range(queue.size):  # not the turns that these add
             if self._left_s <= 0:
                 break
-            step, client, queued_s = queue.take()
+            step, scheduler.turn_client, queued_s = queue.take()
             scheduler.turn_began_s = scheduler.stopwatch()
             self.waited_s += scheduler.turn_began_s - queued_s
             try:
                 step()
             finally:
-                queue.charge(self._end_turn(client))
+                queue.charge(self._end_turn())
 
-    def _end_turn(self, client: Client) -> float:
+    def _end_turn(self) -> float:
         """Count the turn in progress, and return its charge."""
-        used_s = self._scheduler.end_turn(client)
+        used_s = self._scheduler.end_turn()
         self.turns += 1
         self.used_s += used_s
         charge_s = min(used_s, CHARGE_MAX_S)
@@ -180,6 +192,7 @@ class Scheduler:
         self.lanes: Final = {work: Lane(self, each) for work, each in ALLOWANCES.items()}
         self.turn_began_s: float | None = None
         """``None`` between turns."""
+        self.turn_client = BROKER
         self._loop = loop
         self._context = Context()
         self._is_awake = False
@@ -190,16 +203,21 @@ class Scheduler:
         """Whether the running code is in a turn that has not used up its slice."""
         return self.turn_began_s is not None and self.stopwatch() - self.turn_began_s < SLICE_S
 
+    def charge(self, seconds: float) -> None:
+        """Add to the turn in progress the time that it will cause in a library's callbacks."""
+        assert self.turn_began_s is not None
+        self.turn_began_s -= seconds
+
     def take_costs(self) -> dict[Client, float]:
         """Return the seconds that each client's turns have taken since the last call."""
         costs_s, self._costs_s = self._costs_s, {}
         return costs_s
 
-    def end_turn(self, client: Client) -> float:
-        """Add the turn in progress to the costs of ``client``, and return its seconds."""
+    def end_turn(self) -> float:
+        """Add the turn in progress to the costs of its client, and return its seconds."""
         assert self.turn_began_s is not None
         used_s, self.turn_began_s = self.stopwatch() - self.turn_began_s, None
-        costs_s = self._costs_s
+        costs_s, client = self._costs_s, self.turn_client
         if len(costs_s) >= COSTED_CLIENTS_MAX and client not in costs_s:
             client = OTHERS
         costs_s[client] = costs_s.get(client, 0.0) + used_s
@@ -233,7 +251,7 @@ class _Turn(asyncio.Future[None]):
         lane.queue(self._resume)
 
     def add_done_callback(
-        self, wake: Callable[[Self], object], /, *, context: Context | None = None
+        self, wake: Callable[[Any], object], /, *, context: Context | None = None
     ) -> None:
         assert context is not None, "only a task waits for a turn"
         self._waiter = wake, context
@@ -264,13 +282,41 @@ async def give_way(work: Work = Work.BULK) -> None:
         await turn(work)
 
 
-async def paced(items: Iterable[T], work: Work = Work.BULK) -> AsyncIterator[T]:
-    """Yield the items, and :func:`give_way` before each."""
+async def paced(
+    items: Iterable[T], work: Work = Work.BULK, *, slice_s: float = SLICE_S
+) -> AsyncIterator[T]:
+    """Yield the items, with a new turn after each slice. Outside a turn, the first needs none."""
     scheduler = running_scheduler()
+    stopwatch = scheduler.stopwatch
+    began_s = stopwatch()
     for item in items:
-        if not scheduler.has_time_left():
+        if scheduler.turn_began_s is not None:
+            began_s = scheduler.turn_began_s
+        if stopwatch() - began_s >= slice_s:
             await turn(work)
         yield item
+
+
+async def in_slices(steps: Generator[None, None, T]) -> T:
+    """Return the result of a computation that yields wherever it may :func:`give_way`."""
+    try:
+        while True:
+            next(steps)
+            await give_way()
+    except StopIteration as end:
+        result: T = end.value
+        return result
+
+
+def start_scheduled(steps: Coroutine[Any, Any, T], work: Work) -> asyncio.Task[T]:
+    """Start a task that is :func:`scheduled`."""
+
+    async def run() -> T:
+        return await scheduled(steps, work)
+
+    task = asyncio.create_task(run())
+    task.add_done_callback(lambda _: steps.close())  # It may be cancelled before it starts.
+    return task
 
 
 @coroutine

@@ -9,6 +9,8 @@ from typing import Final
 
 from ottla.model.limits import KAFKA_TLS_HANDSHAKE_TIME_MAX_S, KAFKA_TLS_SHUTDOWN_TIME_MAX_S
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.scheduler import Work, running_scheduler, turn, work_for
+from ottla.security.identity import ANONYMOUS
 
 HANDSHAKE_FAILED: Final = Event("tls.handshake_failed", Severity.WARNING)
 
@@ -31,12 +33,23 @@ _REASONS: Final = {
     "expired; check both clocks, or run 'ottla certs renew --out DIR'",
 }
 
+HANDSHAKE_COST_S: Final = 0.002
+"""The event loop's time for a handshake with an RSA key of 2,048 bits, roughly."""
+
+
+async def wait_to_shake_hands(host: str) -> None:
+    """Wait for the turn of a client's handshake, which then runs in the transport's callbacks."""
+    work_for(ANONYMOUS, "", host)
+    await turn(Work.REQUEST)
+    running_scheduler().charge(HANDSHAKE_COST_S)
+
 
 async def accept_tls(
     accepted: socket.socket, protocol: asyncio.Protocol, context: ssl.SSLContext, *, port: str
 ) -> asyncio.Transport:
     """Connect ``protocol`` to a client over TLS; log and raise :exc:`OSError` if that fails."""
     host = accepted.getpeername()[0]
+    await wait_to_shake_hands(host)
     try:
         transport, _ = await asyncio.get_running_loop().connect_accepted_socket(
             lambda: protocol,

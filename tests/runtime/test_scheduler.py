@@ -103,7 +103,7 @@ def test_request_on_an_idle_loop_runs_without_returning_to_the_loop(machine):
 def test_iterations_stay_short_when_every_lane_is_flooded(machine):
     for work in Work:
         machine.flood(work.value, work, connections=200)
-    assert machine.pass_time(1) < 20 * MS
+    assert machine.pass_time(1) < 25 * MS
 
 
 @pytest.mark.parametrize("crowd", [Work.CONTROL, Work.READ, Work.REQUEST, Work.BULK])

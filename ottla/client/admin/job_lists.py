@@ -6,7 +6,6 @@ filters here, and examines a bounded number of jobs per page.
 
 from __future__ import annotations
 
-import asyncio
 import re
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
@@ -28,6 +27,7 @@ from ottla.model.ids import TopicPartition
 from ottla.model.jobs import JOBS_PER_REQUEST_MAX
 from ottla.model.limits import MIB
 from ottla.record.records import Record
+from ottla.runtime.scheduler import give_way, paced
 from ottla.v1 import share_groups_pb2 as pb
 
 JobState: TypeAlias = Literal["waiting", "running", "retrying", "scheduled", "dead"]
@@ -44,8 +44,6 @@ PAGE_BYTES_MAX: Final = 8 * MIB
 _SKIPPED_MAX: Final = 100
 """Offsets between two listed jobs that are read and dropped, to save a request."""
 
-_JOBS_PER_TURN: Final = 50
-"""Parsed before yielding to the event loop, which for the console is a broker's."""
 
 _RANGES_MAX: Final = 250
 """Per request; each may have the text of an error."""
@@ -108,8 +106,7 @@ async def list_jobs(
             size_bytes += len(job.value or b"")
             if _matches(job, search):
                 jobs.append(job)
-            if examined % _JOBS_PER_TURN == 0:
-                await asyncio.sleep(0)
+            await give_way()
     return JobPage(jobs, None)
 
 
@@ -186,11 +183,7 @@ async def _scheduled(admin: ShareGroupAdmin, request: pb.ListScheduledRequest) -
     found = await ask_scheduler(
         session_of(admin), lambda to: to.share_groups.ListScheduled, request
     )
-    jobs = []
-    for record in found.records:
-        jobs.append(_scheduled_job(record))
-        if len(jobs) % _JOBS_PER_TURN == 0:
-            await asyncio.sleep(0)
+    jobs = [_scheduled_job(record) async for record in paced(found.records)]
     return JobPage(jobs, found.next_cursor.hex() or None)
 
 

@@ -43,6 +43,7 @@ from ottla.runtime.backoff import backoff_delay_ms
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.objects import StoreError
+from ottla.runtime.scheduler import give_way, paced
 from ottla.storage.chunks.manifest import PAGE_ENTRIES, chunk_at, first_kept, trimmed
 from ottla.storage.chunks.names import ObjectNames
 from ottla.storage.compaction.rules import Aborted, SegmentToCompact
@@ -57,8 +58,6 @@ RETRY_MAX_MS: Final = 10_000
 CHANGES_AT_ONCE: Final = 4
 """Partitions whose manifests are stored and committed at the same time."""
 
-CHECKED_AT_ONCE: Final = 100
-"""Partitions that are checked for work in one turn of the event loop: under a millisecond."""
 
 CHANGE_BYTES_MAX: Final = 1 * GIB
 CHANGE_SEGMENTS_MAX: Final = 256
@@ -225,7 +224,7 @@ class Archiver:
             for led in waiting:
                 if led.is_current:
                     await self._for_all([led], partial(work, led))
-                    await asyncio.sleep(0)
+                    await give_way()
 
         some = list(partitions)
         waiting = iter(some)
@@ -529,11 +528,7 @@ class Archiver:
 
 
 async def _those(partitions: Sequence[_Led], is_due: Callable[[_Led], bool]) -> list[_Led]:
-    due: list[_Led] = []
-    for start in range(0, len(partitions), CHECKED_AT_ONCE):
-        due += filter(is_due, partitions[start : start + CHECKED_AT_ONCE])
-        await asyncio.sleep(0)
-    return due
+    return [led async for led in paced(partitions) if is_due(led)]
 
 
 def _has_hole(partition: Partition, archive: Archive) -> bool:

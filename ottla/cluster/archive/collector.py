@@ -31,6 +31,7 @@ from ottla.model.ids import TopicId, TopicPartition
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.objects import ObjectMissingError, StoreError
+from ottla.runtime.scheduler import paced
 from ottla.storage.chunks.manifest import path_to
 from ottla.storage.chunks.names import parse_name, topic_in
 
@@ -258,7 +259,7 @@ class Collector:
             current = image.partition(partition.topic_partition)
             if partition.topic_id not in image.topic_names or not current or not current.archive:
                 return
-            for number, stored in enumerate(listed, start=1):
+            async for stored in paced(listed):
                 name = stored.name[len(directory) + 1 :]
                 if (parsed := parse_name(name)) is None:
                     continue
@@ -270,8 +271,6 @@ class Collector:
                     continue
                 if not await self._is_named(partition, current.archive, name, parsed.start_offset):
                     self._add(partition, name)
-                if number % 100 == 0:
-                    await asyncio.sleep(0)
 
     async def _is_named(
         self, partition: ArchivedPartition, archive: Archive, name: str, offset: int

@@ -24,8 +24,8 @@ from ottla.coordinator.requests import GroupSummary
 from ottla.metrics.samples import GroupLagSample, GroupSample, GroupsSample
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
-from ottla.model.limits import GROUP_LAG_SERIES_MAX, LAGS_AT_ONCE_MAX
-from ottla.runtime.turns import paced
+from ottla.model.limits import GROUP_LAG_SERIES_MAX
+from ottla.runtime.scheduler import paced
 
 GROUP_SERIES_MAX: Final = 2_000
 """Groups that one broker names in ``/metrics``. Clients that generate a new id at each start leave
@@ -60,18 +60,14 @@ async def sample_groups(
     hosted = list(shards)
     states: Counter[str] = Counter()
     shown: list[tuple[GroupSummary, HostedGroups]] = []
-    for shard in hosted:
+    async for shard in paced(hosted):
         if summaries := shard.summaries():
             states.update(each.state for each in summaries)
             shown += [(one, shard) for one in summaries if len(one.group_id) <= GROUP_SERIES_ID_MAX]
             shown = nsmallest(groups_max, shown, key=lambda one: _precedence(one[0]))
-            await asyncio.sleep(0)  # requests are served between two shards
     progress: list[_Progress] = []
-    for group, shard in shown:
-        before = len(progress)
-        progress += islice(_progress(group, shard, image), lags_max - before)
-        if len(progress) // LAGS_AT_ONCE_MAX > before // LAGS_AT_ONCE_MAX:
-            await asyncio.sleep(0)  # not within a group, whose offsets may change meanwhile
+    async for group, shard in paced(shown):  # not within a group, whose offsets may change
+        progress += islice(_progress(group, shard, image), lags_max - len(progress))
     wanted = sum(shard.committed_count for shard in hosted)
     wanted += sum(each.committed is None for each in progress)
     lags = await _measured(progress, image, measure, broker_id)
@@ -103,7 +99,7 @@ async def _measured(
     progress: Sequence[_Progress], image: ClusterImage, measure: Measure, broker_id: BrokerId
 ) -> list[GroupLagSample]:
     asked: dict[BrokerId, dict[_Progress, Position]] = defaultdict(dict)
-    async for each in paced(progress, LAGS_AT_ONCE_MAX):
+    async for each in paced(progress):
         partition = image.partition(each.topic_partition)
         if partition is not None:
             topic, number = each.topic_partition
@@ -116,6 +112,6 @@ async def _measured(
     return [
         GroupLagSample(each.group_id, *each.topic_partition, lag.records, lag.seconds)
         for positions, lags in zip(asked.values(), answers, strict=True)
-        async for each, position in paced(positions.items(), LAGS_AT_ONCE_MAX)
+        async for each, position in paced(positions.items())
         if (lag := lags.get(position)) is not None
     ]

@@ -21,7 +21,6 @@ concurrent change. A coordinator that dies partway only leaves some records twic
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
@@ -31,11 +30,10 @@ from ottla.cluster.coordinator.machine import ShardMachine
 from ottla.cluster.coordinator.open_transactions import OpenTransactions
 from ottla.coordinator.effects import GroupRecord
 from ottla.model.limits import GROUP_LOG_RECORDS_MIN
+from ottla.runtime.scheduler import Work, paced
 
-GROUP_RECORDS_PER_TURN_MAX: Final = 2_000
-"""Records of a coordinator's log that are replayed or rewritten before yielding to the event loop:
-a few milliseconds.
-"""
+RECORDS_PER_APPEND_MAX: Final = 2_000
+"""Live records that are written again in one append."""
 
 GROUP_LOG_GARBAGE_MAX: Final = 4
 """A coordinator's log is rewritten when it has this many times the records that it needs."""
@@ -64,12 +62,10 @@ async def replay_log(log: GroupLog, machine: ShardMachine) -> Replayed:
     while offset < log.end_offset:
         offset = await log.read(offset, contents)
     live_count = 0
-    for number, (key, value) in enumerate(contents.latest.items(), start=1):
+    async for key, value in paced(contents.latest.items(), Work.BROKER):
         if key is not None and value is not None:
             machine.replay(key, value)
             live_count += 1
-        if number % GROUP_RECORDS_PER_TURN_MAX == 0:
-            await asyncio.sleep(0)
     log.check_ours()
     return Replayed(contents.record_count, live_count, contents.transactions)
 
@@ -138,9 +134,8 @@ class LogShortener:
 
     async def _count(self) -> int:
         count = 0
-        for count, _ in enumerate(self._machine.live_records(), start=1):
-            if count % GROUP_RECORDS_PER_TURN_MAX == 0:
-                await asyncio.sleep(0)
+        async for _ in paced(self._machine.live_records()):
+            count += 1
         return count
 
     async def _write(self) -> int:
@@ -148,7 +143,7 @@ class LogShortener:
         count = 0
         live = self._machine.live_records()
         # From here to the append, no other task gets a turn.
-        while piece := list(islice(live, GROUP_RECORDS_PER_TURN_MAX)):
+        while piece := list(islice(live, RECORDS_PER_APPEND_MAX)):
             before = self._log.end_offset
             self._append(piece)
             count += len(piece)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable
 from typing import Final
 
@@ -16,6 +15,7 @@ from ottla.model.limits import KIB
 from ottla.model.share_delivery import Acknowledgement, AcknowledgeType, AcquiredRange
 from ottla.runtime.files import Buffer
 from ottla.runtime.response_memory import Reservation
+from ottla.runtime.scheduler import Work, turn
 
 READ_BYTES_MIN: Final = 16 * KIB
 """One read for a few records, such as those that are delivered again."""
@@ -159,14 +159,14 @@ class Acquisition:
                 await self._lock_offer(taken, window, offer, records_max)
                 continue
             if window is not None and not self._records:
-                await asyncio.sleep(0)  # The last window had nothing to deliver.
+                await turn(Work.BULK)  # The last window had nothing to deliver.
             try:
                 window = await self._read(partition, offer)
             except OffsetOutOfRangeError:
                 break  # Retention was faster than the read.
             if window is None:
                 return bool(self._records)
-        await asyncio.sleep(0)
+        await turn(Work.READ)
         return True
 
     def _offer(self, taken: _Taken) -> Offer | None:

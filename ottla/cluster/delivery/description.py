@@ -16,9 +16,8 @@ from ottla.cluster.partitions.lag_meter import LagMeter, Position
 from ottla.metrics.samples import DeliverySample, SharePartitionSample
 from ottla.model.errors import FencedStateEpochError, GroupIdNotFoundError, OttlaError, Result
 from ottla.model.ids import Offset
-from ottla.model.limits import LAGS_AT_ONCE_MAX
 from ottla.model.share_delivery import AcknowledgeType
-from ottla.runtime.turns import paced
+from ottla.runtime.scheduler import paced
 
 SHARE_PARTITION_SERIES_MAX: Final = 1_000
 """Pairs of share group and partition that one broker names in ``/metrics``; each has 16 series."""
@@ -111,7 +110,7 @@ async def sample_delivery(
         key=lambda each: (each.group.group_id, each.topic_partition),
     )
     positions: dict[SharePartition, tuple[Position, Position]] = {}
-    async for partition in paced(shown, LAGS_AT_ONCE_MAX):
+    async for partition in paced(shown):
         with suppress(OttlaError):  # A new leader does not know its high watermark yet.
             if (offsets := await _start_and_fresh(partition)) is not None:
                 key = partition.hosted.topic_id, partition.topic_partition.partition

@@ -37,6 +37,7 @@ from ottla.model.ids import TopicPartition
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
 from ottla.model.share_delivery import AcknowledgeType, AcquiredRange
 from ottla.runtime.response_memory import Reservation
+from ottla.runtime.scheduler import Work, turn
 
 _RENEW: Final = AcknowledgeType.RENEW
 
@@ -218,7 +219,7 @@ class BrokerShareSession(Member):
                 if results or now_ms >= deadline_ms:
                     return results
                 if self._due and self.can_acquire and limits.max_records > 0:
-                    await asyncio.sleep(0)
+                    await turn(Work.READ)
                 else:
                     await self._wakeup.wait(deadline_ms=deadline_ms)
                     waited((self._clock.now_ms() - now_ms) / 1000)

@@ -18,11 +18,11 @@ from ottla.cluster.partitions.partition import Partition
 from ottla.model.ages import age_seconds
 from ottla.model.errors import OttlaError
 from ottla.model.ids import LeaderEpoch, Offset, TopicId
-from ottla.model.limits import GROUP_LAG_SERIES_MAX, LAG_READING_MAX_MS, LAGS_AT_ONCE_MAX
+from ottla.model.limits import GROUP_LAG_SERIES_MAX, LAG_READING_MAX_MS
 from ottla.model.log_history import first_divergence, history_up_to, leader_history
 from ottla.runtime.clock import Clock
 from ottla.runtime.futures import shield
-from ottla.runtime.turns import paced
+from ottla.runtime.scheduler import paced
 from ottla.storage.log.counting import RecordCount
 from ottla.storage.log.log import PartitionLog
 
@@ -99,22 +99,15 @@ class LagMeter:
         """Return the lags of the positions whose partitions are on this broker."""
         backlogs = {
             each: found
-            async for each in paced(positions, LAGS_AT_ONCE_MAX)
+            async for each in paced(positions)
             if (found := self._backlog(each)) is not None
         }
         read = _Read({}, {})
-        if unknown := [
-            each
-            async for each in paced(backlogs.values(), LAGS_AT_ONCE_MAX)
-            if not self._knows(each)
-        ]:
+        if unknown := [each async for each in paced(backlogs.values()) if not self._knows(each)]:
             with suppress(TimeoutError):
                 async with asyncio.timeout(LAG_READING_TIMEOUT_MS / 1000):
                     read = await self._read_in_turn(unknown)
-        lags = {
-            position: self._lag(each, read)
-            async for position, each in paced(backlogs.items(), LAGS_AT_ONCE_MAX)
-        }
+        lags = {position: self._lag(each, read) async for position, each in paced(backlogs.items())}
         if older := [each for each, backlog in backlogs.items() if backlog.archived]:
             added = (self._with_archived(backlogs[each], lags[each]) for each in older)
             lags.update(zip(older, await asyncio.gather(*added), strict=True))

@@ -24,8 +24,8 @@ class FlushListener(Protocol):
     def replicate(self, journaled: tuple[bytes, HeldBatches] | None = None) -> None:
         """Offer all appended records to the followers; as a part of a round, if it is given."""
 
-    def apply_journaled(self) -> int:
-        """Append what only the journal has of the log; return the number of parts."""
+    def apply_journaled(self) -> None:
+        """Append what only the journal has of the log."""
 
 
 class FlushRequests(Protocol):
@@ -85,9 +85,10 @@ class LogFlushes:
         """Have the log itself synced, whatever its settings."""
         self._flusher.sync(self)
 
-    def apply_journaled(self) -> int:
+    def apply_journaled(self) -> None:
         """See :meth:`FlushListener.apply_journaled`."""
-        return 0 if self.listener is None else self.listener.apply_journaled()
+        if self.listener is not None:
+            self.listener.apply_journaled()
 
     def stop_timer(self) -> None:
         """Stop the timer of ``flush.ms``; the next request starts it again."""

@@ -65,6 +65,7 @@ from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicIm
 from ottla.model.log_condition import StoppedLog
 from ottla.replication.leader import IsrMember
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.scheduler import Work, paced
 from ottla.storage.directory.log_creation import NewLog
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.log import PartitionLog
@@ -82,9 +83,8 @@ PARTITION_STRAY = Event("replica.partition_stray", Severity.WARNING)
 LOGS_MADE_AT_ONCE_MAX: Final = 64
 """Logs created in one job on the log thread, before they get their roles."""
 
-ROLES_AT_ONCE_MAX: Final = 100
-"""Partitions that are given a role before others get their turn of the event loop: some
-milliseconds. After the loss of a broker all may need another one."""
+ROLES_SLICE_S: Final = 0.005
+"""Roles change in long slices, because clients learn of new leaders only after the last one."""
 
 Result = TypeVar("Result")
 
@@ -546,9 +546,7 @@ class ReplicaManager:
         """
         serving = serving_brokers(image)
         truncating: list[Partition] = []
-        for number, topic_partition in enumerate(partitions, start=1):
-            if number % ROLES_AT_ONCE_MAX == 0:
-                await asyncio.sleep(0)
+        async for topic_partition in paced(partitions, Work.BROKER, slice_s=ROLES_SLICE_S):
             partition = self._partitions.get(topic_partition)
             part = image.partition(topic_partition)
             if partition is None or part is None:

@@ -14,16 +14,12 @@ from typing import Final
 
 from ottla.model.errors import StorageError, TransientStorageError
 from ottla.model.limits import MIB, WRITE_BEHIND_INTERVAL_MS
+from ottla.runtime.scheduler import Work, paced
 from ottla.storage.log.log import PartitionLog
 
 WRITE_BEHIND_BYTES: Final = 4 * MIB
 """Bytes collected in all logs that trigger writing them to their segments before
 ``WRITE_BEHIND_INTERVAL_MS`` has passed. About twice this is held in memory.
-"""
-
-STEPS_AT_ONCE_MAX: Final = 50
-"""Logs written and parts of rounds appended before other work gets its turn of the event loop:
-about a millisecond.
 """
 
 
@@ -33,10 +29,10 @@ class WriteBehind:
     def __init__(
         self,
         *,
-        apply: Callable[[PartitionLog], int],
+        apply: Callable[[PartitionLog], None],
         failed: Callable[[PartitionLog, StorageError], None],
     ) -> None:
-        """``apply`` appends the parts that only the journal has of a log, and returns their number.
+        """``apply`` appends the parts that only the journal has of a log.
 
         ``failed`` is called for a log that could not be written; a full disk is retried.
         """
@@ -80,14 +76,11 @@ class WriteBehind:
             await self._pass()
 
     async def _pass(self) -> None:
-        self.appended_bytes = steps = 0
-        for log in list(self.logs):
-            if steps >= STEPS_AT_ONCE_MAX:
-                steps = 0
-                await asyncio.sleep(0)
+        self.appended_bytes = 0
+        async for log in paced(list(self.logs), Work.BROKER):
             if log not in self.logs:
                 continue
-            steps += 1 + self._apply(log)
+            self._apply(log)
             try:
                 if log.trim_tail():
                     log.write_behind()

@@ -22,7 +22,6 @@ from ottla.cluster.controller.catch_up import ATTEMPT_TIMEOUT_MS, MetadataCatchU
 from ottla.cluster.deadline import Deadline
 from ottla.cluster.publish.gathering import QUIET_MS, Gathering
 from ottla.cluster.publish.memory import PublishMemory
-from ottla.cluster.publish.pacer import Pacer
 from ottla.cluster.publish.pending import PendingPublication
 from ottla.cluster.publish.plan import (
     Plan,
@@ -44,13 +43,14 @@ from ottla.model.limits import KIB
 from ottla.model.publishers import publisher_id
 from ottla.record.key_hash import partition_for_key
 from ottla.runtime.busy_time import measured
+from ottla.runtime.scheduler import give_way
 from ottla.schemas.required_ids import UnknownSchemaIdError
 
 FIRST_SLICE_UNITS: Final = 16
-"""The work that a request is granted before its size is known."""
+"""A request with less work than this is small. A unit is the handling of one small record."""
 
-SLICE_UNITS: Final = 250
-"""The work that a large request is granted at a time."""
+SLICE_UNITS: Final = 100
+"""The work on a large request after which it may give way."""
 
 LARGE_REQUESTS_MAX: Final = 4
 """Requests of several slices that are decoded at a time; their memory is not counted yet."""
@@ -113,14 +113,12 @@ class BrokerPublishService:
         self._forwarder = forwarder
         self._quotas = quotas
         self._wall_ms = wall_ms
-        self._pacer = Pacer()
         self._gathering = Gathering(quiet_ms)
         self._in_progress = 0
         self._large = asyncio.Semaphore(LARGE_REQUESTS_MAX)
         self.memory: Final = PublishMemory(bytes_max)
         self._shared = SharedBatches(
             forwarder,
-            self._pacer,
             producer_id=publisher_id("", incarnation_id.hex()),
             released=self._release,
         )
@@ -170,7 +168,6 @@ class BrokerPublishService:
 
     async def _plan(self, publication: Publication, deadline: Deadline) -> tuple[Plan, list[bytes]]:
         topic, settings = await self._targets.find(publication)
-        await self._pacer.take(FIRST_SLICE_UNITS)
         await self._wait_for_memory(topic.name, deadline)
         plan = Plan(publication, topic, settings, self._wall_ms())
         records = iter(publication.records)
@@ -182,7 +179,7 @@ class BrokerPublishService:
             async with self._large:
                 is_admitted = self.memory.has_space(topic.name)
                 while is_admitted and not is_complete:
-                    await self._pacer.take(SLICE_UNITS)
+                    await give_way()
                     is_complete = await self._add_slice(publication, plan, records, SLICE_UNITS)
         return plan, await self._numbered_batches(publication, plan)
 
@@ -249,7 +246,7 @@ class BrokerPublishService:
             step = max(1, len(records) * SLICE_UNITS // chunk.units)
             for start in range(0, len(records), step):
                 if plan.record_count > FIRST_SLICE_UNITS:
-                    await self._pacer.take(min(chunk.units, SLICE_UNITS))
+                    await give_way()
                 fill(builder, records[start : start + step], plan.wall_ms)
             plan.check_size(builder.size_bytes)
             batches.append(builder.build())

@@ -21,11 +21,11 @@ from msgspec import Struct, field
 
 from ottla.cluster.api.forwarding import Forwarder
 from ottla.cluster.api.services import PartitionAppended
-from ottla.cluster.publish.pacer import Pacer
 from ottla.cluster.publish.pending import PendingPublication
 from ottla.cluster.publish.plan import BATCH_UNITS_MAX, Plan, PublishChunk, builder_for, fill
 from ottla.model.errors import OttlaError, OutOfOrderSequenceError, RequestTimedOutError
 from ottla.model.ids import TopicId, TopicPartition
+from ottla.runtime.scheduler import Work, running_scheduler
 
 
 class _Queued(Struct):
@@ -50,14 +50,12 @@ class SharedBatches:
     def __init__(
         self,
         forwarder: Forwarder,
-        pacer: Pacer,
         *,
         producer_id: int,
         released: Callable[[str, PublishChunk], None],
     ) -> None:
         """``released`` is called once for each chunk, with its topic, when it is no longer held."""
         self._forwarder = forwarder
-        self._pacer = pacer
         self._producer_id = producer_id
         self._released = released
         self._numbers = count(1)
@@ -71,17 +69,20 @@ class SharedBatches:
             if queue is None:
                 queue = _Queue(TopicPartition(topic.name, chunk.partition), topic.topic_id)
                 self._queues[topic.topic_id, chunk.partition] = queue
-                self._pacer.call_soon(partial(self._send, queue))
+                self._send_soon(queue)
             queue.chunks.append(
                 _Queued(chunk, request, plan.wall_ms, plan.batch_bytes_max, in_wave)
             )
 
-    def _send(self, queue: _Queue) -> int:
-        """Send the next batch, or forget an empty queue; return the units of work."""
+    def _send_soon(self, queue: _Queue) -> None:
+        running_scheduler().lanes[Work.WRITE].queue(partial(self._send, queue))
+
+    def _send(self, queue: _Queue) -> None:
+        """Send the next batch, or forget an empty queue."""
         sent = self._take(queue)
         if not sent:
             del self._queues[queue.topic_id, queue.name.partition]
-            return 1
+            return
         number, queue.rejected_number = queue.rejected_number or next(self._numbers), None
         builder = builder_for(self._producer_id, number)
         try:
@@ -97,7 +98,6 @@ class SharedBatches:
                 topic_id=queue.topic_id,
                 in_wave=all(each.in_wave for each in sent),
             ).add_done_callback(partial(self._settle, queue, sent, number))
-        return sum(each.chunk.units for each in sent)
 
     def _take(self, queue: _Queue) -> list[_Queued]:
         taken: list[_Queued] = []
@@ -131,7 +131,7 @@ class SharedBatches:
             each.request.committed(each.chunk, offset)
             offset += len(each.chunk.records)
             self._released(queue.name.topic, each.chunk)
-        self._pacer.call_soon(partial(self._send, queue))
+        self._send_soon(queue)
 
     def _failed(self, queue: _Queue, sent: list[_Queued], number: int, error: OttlaError) -> None:
         if isinstance(error, OutOfOrderSequenceError):
@@ -153,4 +153,4 @@ class SharedBatches:
         for each in sent:
             each.request.fail(error)
             self._released(queue.name.topic, each.chunk)
-        self._pacer.call_soon(partial(self._send, queue))
+        self._send_soon(queue)

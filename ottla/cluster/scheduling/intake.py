@@ -44,6 +44,7 @@ from ottla.record.schedule_headers import parse_request
 from ottla.record.validation import check_client_batch
 from ottla.runtime.logging import Event, emit
 from ottla.runtime.memory import decompression_slots
+from ottla.runtime.scheduler import Work, give_way
 from ottla.schemas.required_ids import UnknownSchemaIdError
 
 REQUEST_BYTES_MAX: Final = 7 * MIB
@@ -174,8 +175,7 @@ class Intake:
             if request.size_bytes > REQUEST_BYTES_MAX:
                 raise _too_large(f"they take more than {REQUEST_BYTES_MAX} bytes")
             request.count += 1
-            if request.count % (SLICE_RECORDS // 2) == 0:
-                await asyncio.sleep(0)
+            await give_way(Work.WRITE)
 
     def _checked(self, record: Record, new_id: bytes) -> Stored:
         wall_ms = self._clock.wall_ms()
@@ -200,7 +200,6 @@ class Intake:
             )
 
     async def _append(self, schedule: Schedule, request: _Request, acks: int) -> None:
-        count = 0
         for header, skipped, stored in request.batches:
             start = 0
             # A retry on another connection may store the same batch meanwhile.
@@ -208,10 +207,7 @@ class Intake:
                 records = stored[start : start + SLICE_RECORDS]
                 self._append_slice(schedule, header, skipped + start, records, acks)
                 start += len(records)
-                count += len(records)
-                if count >= SLICE_RECORDS:
-                    count = 0
-                    await asyncio.sleep(0)
+                await give_way(Work.WRITE)
 
     def _append_slice(
         self,

@@ -9,7 +9,6 @@ in slices, and needs no index that every scheduled record would pay for.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncIterator, Sequence
 from typing import Final
 
@@ -25,9 +24,10 @@ from ottla.model.jobs import (
     ScheduledPage,
     ScheduledRecord,
 )
+from ottla.runtime.scheduler import give_way
 
-SCAN_ENTRIES: Final = 4_000
-"""Entries that are compared before yielding to the event loop."""
+SCAN_ENTRIES: Final = 1_000
+"""Entries that are compared in one step."""
 
 PURGED_MAX: Final = 10_000
 """A request to purge ends after about this many records, and the client sends another."""
@@ -139,7 +139,7 @@ async def _scan(schedule: Schedule, topic: str) -> AsyncIterator[list[bytes]]:
     for entries in schedule.timetable.entries_of(topic):
         for start in range(0, len(entries), SCAN_ENTRIES):
             yield entries[start : start + SCAN_ENTRIES]
-            await asyncio.sleep(0)
+            await give_way()
 
 
 async def _read(schedule: Schedule, topic: str, entries: list[bytes]) -> AsyncIterator[list[Due]]:
@@ -149,4 +149,4 @@ async def _read(schedule: Schedule, topic: str, entries: list[bytes]) -> AsyncIt
         count = await schedule.read_due(some)
         yield some[:count]
         start += count
-        await asyncio.sleep(0)
+        await give_way()

@@ -32,12 +32,13 @@ from ottla.model.limits import MIB
 from ottla.record.batch import split_batches
 from ottla.record.records import iterate_records
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.scheduler import Work, give_way
 from ottla.runtime.waiting import wait_for_event
 from ottla.storage.segment.damage import DamagedLogError
 from ottla.storage.segment.reader import LogRead
 
 SLICE_RECORDS: Final = 100
-"""Records that are decoded before yielding to the event loop."""
+"""Records that are appended as one batch, or read together."""
 
 READ_BYTES_MAX: Final = 1 * MIB
 """What is read at a time while loading, and the records that one round holds in memory."""
@@ -147,8 +148,7 @@ class Schedule:
                     if record.key is not None and record.offset >= offset:
                         timetable.apply(record.offset, record.key, record.value)
                     count += 1
-                    if count % SLICE_RECORDS == 0:
-                        await asyncio.sleep(0)
+                    await give_way(Work.BROKER)
             offset = Offset(read.next_offset)
         self.log.check_ours()
         self.timetable, self.is_loaded = timetable, True
@@ -187,7 +187,7 @@ class Schedule:
     async def read_due(self, taken: Sequence[Due]) -> int:
         """Fill in the records of the first entries; return how many those are."""
         unread = {due.offset: due for due in taken}
-        size_bytes = decoded = 0
+        size_bytes = 0
         for count, due in enumerate(taken):
             if due.offset not in unread or due.offset < self.log.start_offset:
                 continue
@@ -196,14 +196,10 @@ class Schedule:
             read = await self._read(Offset(due.offset), 1)
             for batch in split_batches(read.records):
                 for record in iterate_records(batch):
-                    decoded += 1
                     if (found := unread.pop(record.offset, None)) is not None:
                         found.key, found.payload = record.key or b"", payload_of(record.value)
                         size_bytes += len(record.value or b"")
-            decoded += 10  # a read costs as much as this many records
-            if decoded >= 2 * SLICE_RECORDS:
-                decoded = 0
-                await asyncio.sleep(0)
+            await give_way(Work.WRITE)
         return len(taken)
 
     async def _read(self, offset: Offset, max_bytes: int) -> LogRead:

@@ -55,7 +55,7 @@ from ottla.model.registry import (
 )
 from ottla.model.replacing import replace
 from ottla.runtime.logging import Event, emit
-from ottla.runtime.turns import paced
+from ottla.runtime.scheduler import paced
 from ottla.schemas.model import (
     CompatibilityLevel,
     Incompatibility,
@@ -73,8 +73,6 @@ CHANGE_TIMEOUT_MS: Final = 10_000
 CHECK_TIMEOUT_MS: Final = 25_000
 """All checks and retries of one request. Confluent's clients wait 30 s or longer."""
 
-SUBJECTS_PER_TURN_MAX: Final = 500
-"""Subjects or versions that are listed before other tasks run: a few milliseconds with ACLs."""
 
 REASONS_MAX: Final = 10
 """Incompatibilities that a rejection names."""
@@ -104,7 +102,7 @@ class BrokerSchemaService:
     async def subjects(self, *, prefix: str = "", deleted: bool = False) -> dict[str, bool]:
         await self._catch_up.attempt()
         registry, found = self._registry, {}
-        async for name in paced(await self._readable(registry, prefix), SUBJECTS_PER_TURN_MAX):
+        async for name in paced(await self._readable(registry, prefix)):
             subject = registry.subjects[name]
             if subject.is_live or (deleted and subject.versions):
                 found[name] = not subject.is_live
@@ -125,10 +123,7 @@ class BrokerSchemaService:
         self._rights.check_read(subject)
         registry = await self._having(lambda state: state.existing(subject, deleted=deleted))
         listed = registry.subject(subject).listed(deleted=deleted)
-        return [
-            _described(registry, subject, version)
-            async for version in paced(listed, SUBJECTS_PER_TURN_MAX)
-        ]
+        return [_described(registry, subject, version) async for version in paced(listed)]
 
     async def version(
         self, subject: str, version: int = LATEST, *, deleted: bool = False
@@ -168,9 +163,7 @@ class BrokerSchemaService:
         registry, may_read = self._registry, self._rights.readable()
         return [
             _described(registry, name, version)
-            async for name in paced(
-                dict.fromkeys(registry.users.find(schema_id) or ()), SUBJECTS_PER_TURN_MAX
-            )
+            async for name in paced(dict.fromkeys(registry.users.find(schema_id) or ()))
             if may_read(name)
             for version in registry.subjects[name].listed(deleted=deleted)
             if version.schema_id == schema_id
@@ -213,7 +206,7 @@ class BrokerSchemaService:
         await self._catch_up.wait()
         registry = self._registry
         found: dict[str | None, tuple[str, str]] = {None: (registry.compatibility, registry.mode)}
-        async for name in paced(await self._readable(registry, ""), SUBJECTS_PER_TURN_MAX):
+        async for name in paced(await self._readable(registry, "")):
             subject = registry.subjects[name]
             if subject.compatibility or subject.mode:
                 found[name] = subject.compatibility, subject.mode
@@ -236,7 +229,7 @@ class BrokerSchemaService:
         return sorted(
             [
                 name
-                async for name in paced(registry.subjects, SUBJECTS_PER_TURN_MAX)
+                async for name in paced(registry.subjects)
                 if name.startswith(prefix) and may_read(name)
             ]
         )

@@ -46,6 +46,7 @@ from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.runtime.clock import Clock
 from ottla.runtime.purgatory import Outcome, Purgatory
+from ottla.runtime.scheduler import paced
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log.removal import RemovedSegments
 
@@ -110,7 +111,7 @@ class BrokerOffsetsService:
         found = {it.topic_partition: result for it, result in zip(archived, results, strict=True)}
         return [
             found.get(query.topic_partition) or await self._answer(query, counting_until_ms)
-            for query in queries
+            async for query in paced(queries)
         ]
 
     async def delete_records(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 from collections.abc import Awaitable, Callable, Iterator
 from typing import Final
@@ -36,6 +35,7 @@ from ottla.http_api.registry.messages import (
 from ottla.model.errors import OttlaError
 from ottla.model.limits import KIB
 from ottla.model.registry import Code, RegistryError
+from ottla.runtime.scheduler import paced
 from ottla.schemas.model import CompatibilityLevel, SchemaType
 
 STREAMED_PIECE_BYTES: Final = 64 * KIB
@@ -154,12 +154,11 @@ def _responding(handle: _Handler, *, has_subject: bool) -> Callable[..., Awaitab
 async def _stream(request: Request, items: Iterator[object]) -> None:
     await request.start_stream((("Content-Type", CONTENT_TYPE),))
     piece = bytearray(b"[")
-    for index, item in enumerate(items):
+    async for index, item in paced(enumerate(items)):
         piece += b"," * (index > 0) + msgspec.json.encode(item)
         if len(piece) >= STREAMED_PIECE_BYTES:
             await request.write(bytes(piece))
             piece.clear()
-            await asyncio.sleep(0)
     await request.write(bytes(piece) + b"]", is_last=True)
 
 

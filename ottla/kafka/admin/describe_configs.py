@@ -5,7 +5,6 @@ A broker's log is described as one logger, ``root``, whose level is that of ``di
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterable, Sequence
 from typing import Final
 
@@ -26,6 +25,7 @@ from ottla.model.errors import (
     ResourceNotFoundError,
     Result,
 )
+from ottla.runtime.scheduler import paced
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.describe_configs import (
     DescribeConfigsRequest,
@@ -39,8 +39,6 @@ from ottla.wire.messages.describe_configs import (
 DESCRIBED_RESOURCES_MAX: Final = 10_000
 """Resources in one Kafka DescribeConfigs request. Tools request the settings of all topics."""
 
-_RESOURCES_PER_TURN: Final = 50
-"""Described before others get their turn of the event loop: some milliseconds."""
 
 _LOG_LEVEL: Final = "diagnostics.level"
 _ROOT_LOGGER: Final = "root"
@@ -60,9 +58,7 @@ class DescribeConfigsHandler:
     ) -> DescribeConfigsResponse:
         """Answer for each resource, with a break for others among many."""
         response = DescribeConfigsResponse()
-        for number, resource in enumerate(request.resources[:DESCRIBED_RESOURCES_MAX]):
-            if number % _RESOURCES_PER_TURN == _RESOURCES_PER_TURN - 1:
-                await asyncio.sleep(0)
+        async for resource in paced(request.resources[:DESCRIBED_RESOURCES_MAX]):
             response.results.append(self._answer(resource, request))
         for resource in request.resources[DESCRIBED_RESOURCES_MAX:]:
             response.results.append(_too_many(resource))

@@ -19,6 +19,7 @@ from ottla.model.errors import (
     UnsupportedVersionError,
 )
 from ottla.model.ids import NO_OFFSET, LeaderEpoch, TopicPartition
+from ottla.runtime.scheduler import paced
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.list_offsets import (
     ListOffsetsPartition,
@@ -62,7 +63,7 @@ class ListOffsetsHandler:
         topics: list[ListOffsetsTopicResponse] = []
         queries: list[OffsetToFind] = []
         expected: list[ListOffsetsPartitionResponse] = []
-        for topic in request.topics:
+        async for topic in paced(request.topics):
             topics.append(ListOffsetsTopicResponse(name=topic.name))
             for requested in topic.partitions:
                 response = ListOffsetsPartitionResponse(partition_index=requested.partition_index)
@@ -80,7 +81,7 @@ class ListOffsetsHandler:
             results = await self._offsets.list_offsets(queries)
         except OttlaError as error:
             results = [error] * len(queries)
-        for response, result in zip(expected, results, strict=True):
+        async for response, result in paced(zip(expected, results, strict=True)):
             _fill(response, result, version)
         return ListOffsetsResponse(topics=topics)
 

@@ -25,14 +25,12 @@ from ottla.model.limits import KAFKA_TLS_HANDSHAKE_TIME_MAX_S, KAFKA_TLS_SHUTDOW
 from ottla.runtime.accepting import first_byte
 from ottla.runtime.listening import bind, places_of
 from ottla.runtime.logging import Event, Severity, emit
-from ottla.security.handshake import why_no_handshake
+from ottla.security.handshake import wait_to_shake_hands, why_no_handshake
 from ottla.security.identity import ANONYMOUS
 
 KAFKA_BACKLOG: Final = 1_024
 """The listen backlog of a Kafka listener: enough for all clients of a restarted broker."""
 
-KAFKA_ACCEPTED_AT_ONCE_MAX: Final = 64
-"""Kafka connections accepted before yielding to the event loop."""
 
 KAFKA_ACCEPT_PAUSE_MS: Final = 1_000
 """The pause before a Kafka listener accepts again after the process ran out of file descriptors."""
@@ -122,22 +120,21 @@ class Listener:
         asyncio.get_running_loop().add_reader(listening, self._accept, listening)
 
     def _accept(self, listening: socket.socket) -> None:
-        for _ in range(KAFKA_ACCEPTED_AT_ONCE_MAX):
-            try:
-                accepted, peer = listening.accept()
-            except (BlockingIOError, InterruptedError, ConnectionAbortedError):
-                return
-            except OSError as error:  # out of descriptors or memory, or a network error
-                self._accept_later(listening, error)
-                return
-            client = _address(peer)
-            number = self._admit(self.config.name, client.host)
-            if number is None:
-                accepted.close()
-                continue
-            task = asyncio.get_running_loop().create_task(self._serve(accepted, client, number))
-            self._connecting.add(task)
-            task.add_done_callback(self._connecting.discard)
+        try:
+            accepted, peer = listening.accept()
+        except (BlockingIOError, InterruptedError, ConnectionAbortedError):
+            return
+        except OSError as error:  # out of descriptors or memory, or a network error
+            self._accept_later(listening, error)
+            return
+        client = _address(peer)
+        number = self._admit(self.config.name, client.host)
+        if number is None:
+            accepted.close()
+            return
+        task = asyncio.get_running_loop().create_task(self._serve(accepted, client, number))
+        self._connecting.add(task)
+        task.add_done_callback(self._connecting.discard)
 
     def _accept_later(self, listening: socket.socket, error: OSError) -> None:
         """Pause accepting; new connections wait in the kernel's backlog."""
@@ -154,10 +151,10 @@ class Listener:
         try:
             accepted.settimeout(0)
             accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            if self._tls is not None and not await first_byte(
-                accepted, timeout_s=KAFKA_TLS_HANDSHAKE_TIME_MAX_S
-            ):
-                return  # a check of the port, as by ottla doctor or a load balancer
+            if self._tls is not None:
+                if not await first_byte(accepted, timeout_s=KAFKA_TLS_HANDSHAKE_TIME_MAX_S):
+                    return  # a check of the port, as by ottla doctor or a load balancer
+                await wait_to_shake_hands(client.host)
             connection = Connection(
                 listener=self.config.name,
                 client=client,

@@ -5,8 +5,8 @@
     received ──► waiting ──► handler ──awaitable──► worker task ──► response
                                 └──────Begun──────► in line ───────────┘
 
-A handler is called as soon as its request is received, unless an earlier request is still being
-handled. If it returns :class:`~ottla.kafka.handling.Begun`, all order-sensitive work is done: the
+A request is decoded and handled once the scheduler gives it a turn, and no earlier request is still
+being handled. If its handler returns :class:`Begun`, all order-sensitive work is done: the
 request is queued, the next one starts, and a callback sends the response when it is ready. For a
 Produce, that callback runs inside the commit of its round, so it needs neither a task nor a future.
 Any other result of a handler is awaited by a task, the worker, before the next request starts.
@@ -23,7 +23,6 @@ their responses first.
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import deque
 from collections.abc import Awaitable, Coroutine, Sequence
 from contextvars import copy_context
@@ -34,11 +33,14 @@ from ottla.cluster.api.access import CALLER, Caller
 from ottla.kafka.handling import Begun, Connection, KnownResponse, Message, Throttled
 from ottla.kafka.network.dispatch import Dispatch, Dispatcher, Request
 from ottla.kafka.network.framing import Frame
+from ottla.kafka.network.request_work import WORK_BY_API_KEY
 from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB
 from ottla.model.replacing import replace
+from ottla.runtime.busy_time import measured
 from ottla.runtime.files import Buffer
 from ottla.runtime.response_memory import Reservation
+from ottla.runtime.scheduler import running_scheduler, scheduled, work_for
 from ottla.wire.api_keys import ApiKey
 
 KAFKA_REQUESTS_READ_AHEAD_MAX: Final = 64
@@ -60,9 +62,6 @@ KAFKA_BYTES_BEGUN_MAX: Final = 32 * MIB
 """Bytes of requests in progress on a Kafka connection: appends that wait for followers and the
 disk. One second of a fast disk; by default, clients have five requests in flight.
 """
-
-_TURN_S: Final = 0.002
-"""A connection with many waiting requests yields to the others this often."""
 
 
 class Outlet(Protocol):
@@ -97,6 +96,8 @@ class Pipeline:
         self._context = copy_context()
         """The context of all requests of the connection, which tells services the caller."""
         self._context.run(CALLER.set, Caller(connection.principal, connection.client.host))
+        self._context.run(work_for, connection.principal, "", connection.client.host)
+        self._lanes = running_scheduler().lanes
         self._waiting: deque[Frame] = deque()
         self._waiting_bytes = 0
         self._is_full = False
@@ -142,7 +143,7 @@ class Pipeline:
             self._outlet.set_full(is_full=is_full)
 
     def resume(self) -> None:
-        """Begin the next request in the next turn of the event loop, if that is possible then."""
+        """Begin the next request in the next iteration of the event loop, if possible."""
         if self._waiting and not self._will_resume:
             self._will_resume = True
             self._loop.call_soon(self._begin_waiting, context=self._context)
@@ -210,37 +211,50 @@ class Pipeline:
     def _begin_waiting(self) -> None:
         """Begin as many requests as may be begun now. Runs in the connection's context."""
         self._will_resume = False
-        turn_began_s = 0.0
-        while (
-            self._waiting
+        while self._may_begin():
+            lane = self._lanes[WORK_BY_API_KEY[self._waiting[0].api_key]]
+            if not lane.is_free:
+                self._will_resume = True
+                lane.queue(partial(self._context.run, lane.run, self._begin_in_turn))
+                return
+            lane.run(self._begin_next)
+
+    def _begin_in_turn(self) -> None:
+        self._will_resume = False
+        if self._may_begin():
+            self._begin_next()
+            self.resume()
+
+    def _may_begin(self) -> bool:
+        return (
+            bool(self._waiting)
             and self._worker is None
             and self._mute is None
             and len(self._line) < KAFKA_REQUESTS_BEGUN_MAX
             and self._line_bytes < KAFKA_BYTES_BEGUN_MAX
             and self._outlet.may_begin()
-        ):
-            if turn_began_s and time.perf_counter() - turn_began_s > _TURN_S:
-                self.resume()
-                return
-            frame = self._waiting.popleft()
-            self._waiting_bytes -= frame.size
-            if self._is_full:
-                self._check_full()
-            request = self._dispatcher.request(frame)
-            turn_began_s = turn_began_s or request.started_s
-            self.requests_begun += 1
-            try:
-                if self._connection.sasl is not None:
-                    self._identify(self._connection.sasl.principal)
-                outcome = self._dispatcher.begin(request, frame, self._connection)
-            except Exception as error:  # noqa: BLE001 -- logged; only this connection closes
-                self._failed(request, error)
-                return
-            if isinstance(outcome, Begun):
-                self._put_in_line(request, outcome)
-            else:
-                self._worker_appends = frame.api_key == ApiKey.PRODUCE
-                self._start_worker(request, self._work(request, outcome))
+        )
+
+    def _begin_next(self) -> None:
+        frame = self._waiting.popleft()
+        self._waiting_bytes -= frame.size
+        if self._is_full:
+            self._check_full()
+        request = self._dispatcher.request(frame)
+        self.requests_begun += 1
+        try:
+            if self._connection.sasl is not None:
+                self._identify(self._connection.sasl.principal)
+            outcome = self._dispatcher.begin(request, frame, self._connection)
+        except Exception as error:  # noqa: BLE001 -- logged; only this connection closes
+            self.close()
+            self._failed(request, error)
+            return
+        if isinstance(outcome, Begun):
+            self._put_in_line(request, outcome)
+        else:
+            self._worker_appends = frame.api_key == ApiKey.PRODUCE
+            self._start_worker(request, self._work(request, outcome, frame.api_key))
 
     def _identify(self, principal: str | None) -> None:
         """Run later requests as the authenticated principal."""
@@ -263,8 +277,16 @@ class Pipeline:
         self._worker = self._loop.create_task(work, context=self._context)
         self._worker.add_done_callback(partial(self._worker_ended, request))
 
-    async def _work(self, request: Request, outcome: Awaitable[Message | None]) -> None:
-        response = await outcome
+    async def _work(
+        self, request: Request, outcome: Awaitable[Message | None], api_key: int
+    ) -> None:
+        work = WORK_BY_API_KEY[api_key]
+        outcome = scheduled(outcome, work)
+        if request.time_rate is not None:
+            outcome = measured(outcome, request.time_rate.spend)
+        self._lanes[work].run(partial(self._worked, request, await outcome))
+
+    def _worked(self, request: Request, response: Message | None) -> None:
         if self._is_cancelled:
             _discard(response)
             request.abandon()

@@ -34,6 +34,7 @@ from ottla.runtime.broker_memory import BrokerMemory
 from ottla.runtime.network import default_gateway
 from ottla.runtime.posix import open_files_limit
 from ottla.runtime.request_memory import UnsentResponses
+from ottla.runtime.scheduler import paced
 from ottla.security.certificate_files import CertificateFiles, Current
 from ottla.security.session import Sasl, SaslSession
 from ottla.security.tls import server_context
@@ -43,9 +44,6 @@ if TYPE_CHECKING:
 
 KAFKA_SWEEP_INTERVAL_MS: Final = 1_000
 """How often Kafka connections are checked for expired timeouts."""
-
-KAFKA_SWEEP_BATCH_MAX: Final = 1_000
-"""Kafka connections checked for timeouts before yielding to the event loop: about a millisecond."""
 
 
 class _Admitted(NamedTuple):
@@ -174,10 +172,8 @@ class KafkaServer:
 
     async def check_timeouts(self, elapsed_ms: int) -> None:
         """Close connections whose timeouts have expired; ``elapsed_ms`` is since the last check."""
-        for index, connection in enumerate(list(self._connections.values()), start=1):
+        async for connection in paced(list(self._connections.values())):
             connection.check_timeouts(elapsed_ms)
-            if index % KAFKA_SWEEP_BATCH_MAX == 0:
-                await asyncio.sleep(0)
 
     def suspend(self) -> None:
         """Drop all connections, and new ones until :meth:`resume`; clients use other brokers."""

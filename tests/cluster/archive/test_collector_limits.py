@@ -148,7 +148,7 @@ async def test_failing_store_ends_the_round_but_an_unreadable_manifest_does_not(
 
 
 @in_virtual_time
-async def test_sweep_yields_to_the_event_loop_after_every_hundred_objects():
+async def test_sweep_yields_to_the_event_loop_after_each_slice():
     site, turns, readings = await created(), Turns(), Counter()
 
     def read_clock():
@@ -165,7 +165,7 @@ async def test_sweep_yields_to_the_event_loop_after_every_hundred_objects():
     with turns:
         await collector.run_due()
 
-    assert list(readings.values())[-3:] == [100, 100, 50]
+    assert max(readings.values()) <= 25
 
 
 # --- The store ---

@@ -10,7 +10,6 @@ import pytest
 from ottla.cluster.archive.archiver import (
     CHANGE_BYTES_MAX,
     CHANGE_SEGMENTS_MAX,
-    CHECKED_AT_ONCE,
     IDLE_PROCESS_MS,
     ROUND_INTERVAL_MS,
     Archiver,
@@ -257,12 +256,12 @@ async def test_upload_process_is_stopped_with_the_archiver(sizes):
 
 @in_virtual_time
 async def test_round_checks_a_bounded_number_of_partitions_in_each_turn_of_the_event_loop():
-    site = Site(partitions=2 * CHECKED_AT_ONCE + 1)
+    site = Site(partitions=100)
 
     with site.turns:
         await site.round()
 
-    assert max(Counter(turn for turn, _ in site.checked).values()) == CHECKED_AT_ONCE
+    assert max(Counter(turn for turn, _ in site.checked).values()) <= 25
 
 
 # --- The backlog ---

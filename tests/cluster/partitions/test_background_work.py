@@ -6,7 +6,6 @@ import errno
 import pytest
 
 from ottla.cluster.partitions.maintenance import REMOVAL_AGAIN_MS
-from ottla.cluster.partitions.replica_manager import ROLES_AT_ONCE_MAX
 from ottla.model.errors import DiskFullError, StorageError
 from ottla.model.ids import NO_BROKER, Offset, TopicPartition
 from ottla.model.limits import MIB
@@ -125,7 +124,7 @@ async def test_new_leader_knows_at_once_that_it_is_under_replicated(world):
 
 
 async def test_many_roles_are_given_within_a_few_turns_of_the_event_loop(world):
-    await world.create_topic("wide", partitions=ROLES_AT_ONCE_MAX)
+    await world.create_topic("wide", partitions=100)
 
     altering = asyncio.create_task(world.alter_topic("wide", retention_ms="1"))
     await turns()

@@ -46,7 +46,8 @@ async def test_new_partition_has_no_role_and_a_high_watermark_within_its_log(kno
     assert (hosted.high_watermark, hosted.removable_before) == (expected, 0)
     assert (hosted.is_leader, hosted.is_follower, hosted.is_truncating) == (False, False, False)
     assert (hosted.was_in_sync, hosted.had_unclean_election) == (False, False)
-    assert (hosted.apply_journaled(), repr(hosted)) == (0, "<Partition web-0 without a role>")
+    hosted.apply_journaled()
+    assert repr(hosted) == "<Partition web-0 without a role>"
 
 
 @ROLES
@@ -158,7 +159,8 @@ async def test_follower_appends_its_journaled_parts_on_request():
     assert following.accepts(part, 1, 0)
     following.journaled(part)
 
-    assert (lone.partition.apply_journaled(), lone.log.log_end_offset) == (1, 4)
+    lone.partition.apply_journaled()
+    assert lone.log.log_end_offset == 4
 
 
 @in_virtual_time

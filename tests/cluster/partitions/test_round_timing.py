@@ -14,7 +14,7 @@ from ottla.cluster.partitions.incoming_rounds import (
 from ottla.cluster.partitions.log_flushes import LogFlushes
 from ottla.cluster.partitions.outgoing_rounds import WAITING_BYTES_MAX, OutgoingRounds
 from ottla.cluster.partitions.readers import Readers, Watch, Watchlist
-from ottla.cluster.partitions.write_behind import STEPS_AT_ONCE_MAX, WRITE_BEHIND_BYTES, WriteBehind
+from ottla.cluster.partitions.write_behind import WRITE_BEHIND_BYTES, WriteBehind
 from ottla.model.errors import DiskFullError, StorageError, ThrottlingQuotaExceededError
 from ottla.model.limits import WRITE_BEHIND_INTERVAL_MS
 from ottla.runtime.purgatory import Outcome
@@ -233,8 +233,8 @@ async def test_log_whose_round_hangs_stays_in_the_passes(write_caching):
 
 
 @in_virtual_time
-async def test_pass_yields_after_each_share_of_steps_and_skips_logs_that_are_discarded_meanwhile():
-    logs, visited, yields = [Log() for _ in range(2 * STEPS_AT_ONCE_MAX + 2)], [], set()
+async def test_pass_yields_after_each_slice_and_skips_logs_that_are_discarded_meanwhile():
+    logs, visited, yields = [Log() for _ in range(100)], [], set()
 
     def other_work():
         yields.add(len(visited))
@@ -243,13 +243,13 @@ async def test_pass_yields_after_each_share_of_steps_and_skips_logs_that_are_dis
     def apply(log):
         visited.append(log)
         asyncio.get_running_loop().call_soon(other_work)
-        return 0
 
     behind, _ = await writing_behind(apply)
     behind.add_all(logs, WRITE_BEHIND_BYTES)
     await let_pass(1)
 
-    assert sorted(yields) == [STEPS_AT_ONCE_MAX, 2 * STEPS_AT_ONCE_MAX, len(logs) - 1]
+    assert len(yields) > 5
+    assert visited == logs[:-1]
 
 
 # --- Timers and waiters ---

@@ -73,10 +73,6 @@ async def test_cached_records_are_synced_after_flush_ms_unless_it_is_unlimited(
     assert synced == synced_at_ms
 
 
-def test_log_without_a_partition_has_no_parts_to_apply():
-    assert LogFlushes(Log(), None).apply_journaled() == 0
-
-
 # --- Writers ---
 
 

@@ -13,8 +13,8 @@ from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.settings import PartitionSettings
 from ottla.cluster.publish.gathering import LARGE_WAVE_MIN, PAUSES_MAX, QUIET_ITERATIONS
-from ottla.cluster.publish.pacer import UNITS_PER_ITERATION
 from ottla.cluster.publish.service import (
+    FIRST_SLICE_UNITS,
     GATHER_TIMEOUT_MIN_MS,
     SLICE_UNITS,
     UNGATHERED_MAX,
@@ -40,6 +40,7 @@ from ottla.model.limits import MIB
 from ottla.record.batch import RecordBatch
 from ottla.record.key_hash import partition_for_key
 from ottla.record.records import iterate_records
+from ottla.runtime.scheduler import SLICE_S, Scheduler
 from ottla.runtime.system_clock import SystemClock
 
 NOW_MS = 1_700_000_000_000
@@ -407,7 +408,8 @@ async def test_stream_waits_while_too_much_is_unacknowledged():
 
 async def test_topic_that_has_used_its_memory_waits_without_blocking_others():
     service, sent = new_service(bytes_max=100_000)
-    tasks = await begin(service, of(bytes(20_000)), of(b"waits"), of(b"other", to="three"))
+    tasks = await begin(service, of(bytes(20_000)))
+    tasks += await begin(service, of(b"waits"), of(b"other", to="three"))
 
     with pytest.raises(RequestTimedOutError, match="nothing was published"):
         await service.publish(of(b"a", timeout_ms=1))
@@ -422,6 +424,7 @@ async def test_topic_that_has_used_its_memory_waits_without_blocking_others():
 async def test_large_requests_together_decode_a_bounded_number_of_records_per_iteration():
     service, _ = new_service()
     decoded = [0]
+    Scheduler(asyncio.get_running_loop(), lambda: sum(decoded) * SLICE_S / SLICE_UNITS)
 
     def records():
         for _ in range(1_000):
@@ -435,7 +438,7 @@ async def test_large_requests_together_decode_a_bounded_number_of_records_per_it
     for task in tasks:
         task.cancel()
 
-    assert max(decoded) <= 2 * UNITS_PER_ITERATION + SLICE_UNITS
+    assert max(decoded) <= 2 * SLICE_UNITS + 8 * FIRST_SLICE_UNITS
 
 
 @pytest.mark.parametrize("quota", [{"producer_byte_rate": 100}, {"request_percentage": 0.0001}])

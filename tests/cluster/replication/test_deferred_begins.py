@@ -5,7 +5,6 @@ import pytest
 from ottla.cluster.partitions.outgoing_rounds import OutgoingRounds
 from ottla.cluster.replication.follower_stream import (
     DEFERRED_MS,
-    PARTITIONS_AT_ONCE_MAX,
     FollowerStream,
 )
 from ottla.cluster.replication.throttle import ByteRate
@@ -74,7 +73,7 @@ def test_number_of_deferred_requests_is_bounded():
 
 
 async def test_heartbeat_for_many_partitions_does_not_delay_the_next_message(leading):
-    count = PARTITIONS_AT_ONCE_MAX + 1
+    count = 100
     await leading.delete_topic("orders")
     await leading.put_orders(partitions=count)
     follower = leading.follower()

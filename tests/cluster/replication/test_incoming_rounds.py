@@ -1,13 +1,12 @@
 """A follower acknowledges a round from its journal, and appends it before anything needs it."""
 
-import asyncio
 import errno
 
 import pytest
 
 from ottla.cluster.api.services import PartitionToFetch
 from ottla.cluster.partitions.incoming_rounds import UNAPPLIED_BYTES_MAX, IncomingRounds
-from ottla.cluster.partitions.write_behind import STEPS_AT_ONCE_MAX, WriteBehind
+from ottla.cluster.partitions.write_behind import WriteBehind
 from ottla.model.errors import StorageError
 from ottla.model.ids import NO_BROKER, LeaderEpoch, TopicPartition
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX
@@ -262,21 +261,3 @@ async def test_no_more_parts_are_accepted_while_too_many_bytes_wait(pair):
     assert incoming.has_room
     behind.add(log, 1)
     assert not incoming.has_room
-
-
-async def test_applying_gives_other_work_its_turns(pair):
-    applied = []
-
-    def apply(log):
-        applied.append(log)
-        return STEPS_AT_ONCE_MAX
-
-    behind = WriteBehind(apply=apply, failed=None)
-    logs = [pair.two.partition("orders", number).log for number in range(2)]
-    behind.add_all(logs, UNAPPLIED_BYTES_MAX)
-    running = asyncio.create_task(behind.run())
-
-    await until(lambda: applied)
-    running.cancel()
-
-    assert applied == logs[:1]
