@@ -2,8 +2,8 @@
 
 Each process has its own loop, which gets a turn whenever an event for that process occurs: a timer,
 a message, or a completed disk operation. A turn runs everything that is ready, in asyncio's order,
-and takes no virtual time. Timers follow the process's clock. If timers of several processes fire in
-the same millisecond, the seed determines their order.
+and takes no virtual time, unless a callback spends some. Timers follow the process's clock. If
+timers of several processes fire in the same millisecond, the seed determines their order.
 
 Killing a process calls :meth:`~SimulatedLoop.close` on its loop: its tasks are cancelled, and
 anything that they still send is lost.
@@ -15,7 +15,6 @@ otherwise differ from run to run.
 from __future__ import annotations
 
 import asyncio
-import itertools
 import logging
 from collections import deque
 from collections.abc import Callable, Coroutine, Generator
@@ -68,7 +67,10 @@ class SimulatedLoop(asyncio.BaseEventLoop):
         self._ready: deque[asyncio.Handle] = deque()
         self._tasks: dict[asyncio.Task[Any], None] = {}
         self._closed = False
-        self.scheduler: Final = Scheduler(self, partial(next, itertools.count(0, STEP_S)))
+        self._stopwatch_s = 0.0
+        self._busy_ms = 0
+        self._is_busy = False
+        Scheduler(self, self._read_stopwatch)
 
     @property
     def name(self) -> str:
@@ -104,12 +106,27 @@ class SimulatedLoop(asyncio.BaseEventLoop):
     def _run_ready(self) -> None:
         ready = self._ready
         for _ in range(CALLBACKS_PER_TURN_MAX):
-            if not ready:
+            if self._busy_ms and not self._is_busy:
+                self._is_busy = True
+                self._process.after(self._busy_ms, "busy", self._continue)
+            if self._is_busy or not ready:
                 return
             handle = ready.popleft()
             if not handle.cancelled():
                 handle._run()  # noqa: SLF001 -- as every loop does
         raise AssertionError(f"{self._process.name} does not come to rest: {list(ready)[:5]}")
+
+    def spend(self, time_ms: int) -> None:
+        """Let the running callback take time: those that are or become ready wait for it."""
+        self._busy_ms += time_ms
+        self._stopwatch_s += time_ms / 1000
+
+    def _continue(self) -> None:
+        self._busy_ms, self._is_busy = 0, False
+
+    def _read_stopwatch(self) -> float:
+        self._stopwatch_s += STEP_S
+        return self._stopwatch_s
 
     def close(self) -> None:
         """Cancel everything, and drop all results."""

@@ -33,6 +33,7 @@ from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.image import PartitionImage
 from ottla.record.batch import split_batches
 from ottla.replication.leader import ACKS_ALL
+from ottla.runtime.scheduler import Work, scheduled
 from ottla.simulation.broker import SimulatedBroker
 from ottla.simulation.conversation import (
     Ask,
@@ -61,6 +62,8 @@ FETCH_WAIT_MS: Final = 100
 REQUEST_TIMEOUT_MS: Final = 1_000
 RESTART_MS: Final = (100, 500)
 """After which a supervisor starts a broker again that ended by itself."""
+
+_WORK: Final[dict[type, Work]] = {Produce: Work.WRITE, Fetch: Work.READ, AskGroup: Work.CONTROL}
 
 
 class BrokerMachine(Machine):
@@ -217,6 +220,10 @@ class BrokerProcess(Process):
         """Do something that takes time; within a turn of this process."""
         self._loop.create_task(work).add_done_callback(self._check)
 
+    def spend(self, time_ms: int) -> None:
+        """Keep the event loop busy."""
+        self._loop.spend(time_ms)
+
     def _check(self, task: asyncio.Task[None]) -> None:
         error = None if task.cancelled() else task.exception()
         if error is not None and not self.machine.disk.has_crashed:
@@ -239,7 +246,11 @@ class BrokerProcess(Process):
 
     def answer(self, request: object, respond: Callable[[object], None]) -> None:
         """Serve a call of a client."""
-        self.spawn(self._answer(request, respond))
+
+        async def serve() -> None:
+            await scheduled(self._answer(request, respond), _WORK.get(type(request), Work.REQUEST))
+
+        self.spawn(serve())
 
     async def _answer(self, request: object, respond: Callable[[object], None]) -> None:
         try:

@@ -17,6 +17,7 @@ from ottla.simulation import planted_in_rounds as rounds
 from ottla.simulation import planted_in_voters as voters
 from ottla.simulation.backups import BackupWorkload
 from ottla.simulation.changers import Changer, Eraser, Mover, Relay
+from ottla.simulation.crowds import UnscheduledCrowdWorkload
 from ottla.simulation.machine import Machinery
 from ottla.simulation.planted_fault import SMALL, PlantedFault
 from ottla.simulation.planted_in_archive import ARCHIVE_FAULTS
@@ -62,7 +63,7 @@ from ottla.simulation.planted_in_replication import (
 from ottla.simulation.planted_in_schedules import cancel_replacements, forget_cancellations
 from ottla.simulation.planted_queue_faults import QUEUE_FAULTS
 from ottla.simulation.publishers import PublishWorkload
-from ottla.simulation.scenario import BACKUPS, VOTERS
+from ottla.simulation.scenario import BACKUPS, OVERLOAD, VOTERS
 from ottla.simulation.schedules import ScheduleWorkload
 from ottla.simulation.schemas import NeverCatchesUp, SchemaWorkload
 from ottla.simulation.subscribers import SubscribeWorkload, commit_what_is_delivered
@@ -593,6 +594,13 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         ),
         found_by=frozenset({"CommittedOffsetIsKept", "OneOwner"}),
         seeds_max=40,
+    ),
+    "unscheduled": PlantedFault(
+        what="requests and heartbeats are served in order of arrival",
+        profile=replace(
+            OVERLOAD, services=((1.0, partial(UnscheduledCrowdWorkload, is_only_fault=True)),)
+        ),
+        found_by=frozenset({"BusyIsNotDead", "NoneStarves"}),
     ),
 }
 """By the names that ``ottla simulate --fault`` takes."""

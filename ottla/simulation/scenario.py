@@ -38,6 +38,7 @@ from ottla.simulation.clients import (
     SimulatedConsumer,
     SimulatedProducer,
 )
+from ottla.simulation.crowds import CrowdWorkload
 from ottla.simulation.drills import Drills
 from ottla.simulation.events import logged_to
 from ottla.simulation.groups import SimulatedCommitter
@@ -685,6 +686,24 @@ ARCHIVE: Final = replace(
 )
 """Segments move to a failing store within a second or two, and consumers lag behind that."""
 
+OVERLOAD: Final = replace(
+    RESTARTS,
+    weights={"preferred leaders": 1},
+    groups=1 / 2,
+    members=1 / 2,
+    services=(*RESTARTS.services, (1.0, partial(CrowdWorkload, is_only_fault=True))),
+)
+"""Crowds saturate all brokers while jobs run. Nothing fails."""
+
+CROWDS: Final = replace(
+    QUEUES,
+    members=1 / 3,
+    transactions=1 / 3,
+    services=(*QUEUES.services, (1.0, partial(CrowdWorkload, is_only_fault=False))),
+    hanging_disk_drill=1 / 6,
+)
+"""Faults on saturated brokers, where a request may wait for its turn at every step."""
+
 PROFILES: Final = {
     "usual": USUAL,
     "transactions": TRANSACTIONS,
@@ -697,6 +716,8 @@ PROFILES: Final = {
     "backups": BACKUPS,
     "voters": VOTERS,
     "archive": ARCHIVE,
+    "overload": OVERLOAD,
+    "crowds": CROWDS,
 }
 """By their names in ``ottla simulate --profile``."""
 
