@@ -19,7 +19,13 @@ from typing import TYPE_CHECKING
 import grpc
 
 from ottla.cluster.api.gate import StreamEnd
-from ottla.cluster.api.services import FetchFailed, FetchService, FetchStream, PartitionFetched
+from ottla.cluster.api.services import (
+    FetchFailed,
+    FetchLimits,
+    FetchService,
+    FetchStream,
+    PartitionFetched,
+)
 from ottla.grpc_api import convert
 from ottla.grpc_api.slow_readers import start_sending
 from ottla.grpc_api.structured import ANSWER_BYTES_MAX
@@ -47,10 +53,12 @@ async def serve_fetch_stream(
         return
     reservation = reserve(structured=first.structured)
     stream = service.open_stream(
-        max_wait_ms=first.max_wait_ms,
-        min_bytes=first.min_bytes,
-        max_bytes=first.max_bytes or ANSWER_BYTES_MAX,
-        reservation=reservation,
+        FetchLimits(
+            max_wait_ms=first.max_wait_ms,
+            min_bytes=first.min_bytes,
+            max_bytes=first.max_bytes or ANSWER_BYTES_MAX,
+            reservation=reservation,
+        )
     )
     try:
         _steer(stream, first)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final, cast
 
 from ottla.cluster.api.services import (
     EpochToFind,
+    FetchLimits,
     FirstFrom,
     OffsetToFind,
     Services,
@@ -188,12 +189,14 @@ class LogServicer(log_pb2_grpc.LogServicer):
     ) -> log_pb2.FetchResponse | bytes:
         results = await self._services.fetch.fetch(
             convert.to_fetch(request),
-            max_wait_ms=request.max_wait_ms,
-            min_bytes=request.min_bytes,
-            max_bytes=request.max_bytes
-            or convert.record_bytes_max(each.topic for each in request.partitions),
-            waited=call.leave_out,
-            reservation=reservation,
+            FetchLimits(
+                max_wait_ms=request.max_wait_ms,
+                min_bytes=request.min_bytes,
+                max_bytes=request.max_bytes
+                or convert.record_bytes_max(each.topic for each in request.partitions),
+                waited=call.leave_out,
+                reservation=reservation,
+            ),
         )
         if not request.structured:
             return convert.fetched(results)

@@ -200,6 +200,8 @@ class ServedApi(Struct, frozen=True, kw_only=True):
     handler: Handler
     advertised_min_version: int | None = None
     """Set if it differs from ``min_version``."""
+    takes_bytes: bool = False
+    """Whether the handler gets the body of a request undecoded."""
 
 
 ADVERTISED_FROM: Final = {ApiKey.PRODUCE: 0}
@@ -212,6 +214,8 @@ class Api(NamedTuple):
     key: ApiKey
     first: int
     last: int
+    takes_bytes: bool = False
+    """See :attr:`ServedApi.takes_bytes`."""
 
 
 class ApiHandler(Protocol):
@@ -236,6 +240,7 @@ def served(*handlers: ApiHandler) -> list[ServedApi]:
             max_version=handler.api.last,
             handler=handler,
             advertised_min_version=ADVERTISED_FROM.get(handler.api.key),
+            takes_bytes=handler.api.takes_bytes,
         )
         for handler in handlers
     ]

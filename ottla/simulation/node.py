@@ -17,6 +17,7 @@ from typing import Any, Final
 from ottla.cluster.api.gate import GateState
 from ottla.cluster.api.services import (
     FetchFailed,
+    FetchLimits,
     PartitionToAppend,
     PartitionToFetch,
 )
@@ -322,9 +323,7 @@ class BrokerProcess(Process):
                     without_aborted=request.without_aborted,
                 )
             ],
-            max_wait_ms=FETCH_WAIT_MS,
-            min_bytes=1,
-            max_bytes=FETCH_BYTES_MAX,
+            FetchLimits(max_wait_ms=FETCH_WAIT_MS, min_bytes=1, max_bytes=FETCH_BYTES_MAX),
         )
         if not isinstance(result, FetchFailed):
             if is_deleted:

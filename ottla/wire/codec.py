@@ -7,6 +7,7 @@ caller, because headers are checked first (:mod:`ottla.wire.frames`).
 
 No codec is handwritten, not even for Produce and Fetch: the generated code is what one would write
 by hand, and one tested path serves all messages (docs/design-decisions.md).
+:mod:`ottla.wire.fetch_layout` applies the same compilers to the parts of a Fetch.
 """
 
 from __future__ import annotations

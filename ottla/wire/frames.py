@@ -30,6 +30,8 @@ from ottla.wire.writer import Writer
 _REQUEST: Final = Struct(">hhih")  # kind, version, correlation id, bytes of the client's name
 _SIZE: Final = Struct(">i")
 _SIZE_AND_ID: Final = Struct(">ii")
+_WITH_THROTTLE_TIME: Final = {8: Struct(">iii"), 9: Struct(">iixi")}
+"""A response's header and its first field, by the size of the header."""
 
 _CORRELATION_ID_AT: Final = 4
 _CLIENT_ID_AT: Final = 8
@@ -47,6 +49,13 @@ class RequestHeader(msgspec.Struct, gc=False):
     correlation_id: int
     client_id: str
     """Empty if the client gave none."""
+
+
+class EncodedResponse(msgspec.Struct, gc=False):
+    """A response that begins with its throttle time, and whose other fields are encoded already."""
+
+    parts: list[Buffer]
+    throttle_time_ms: int = 0
 
 
 class UnsupportedRequestError(UnsupportedVersionError):
@@ -145,8 +154,16 @@ class RequestCodec:
         request, _ = read_with(self._reader, frame, self._body_at, WIRE_REQUEST_ELEMENTS_MAX)
         return read_correlation_id(frame), request
 
-    def write(self, correlation_id: int, response: Message) -> list[Buffer]:
+    def split(self, frame: memoryview) -> tuple[int, bytes]:
+        """Return the correlation id and the undecoded body."""
+        return read_correlation_id(frame), frame[self._body_at :].tobytes()
+
+    def write(self, correlation_id: int, response: Message | EncodedResponse) -> list[Buffer]:
         """Return a response as :func:`write_response_frame` does."""
+        if isinstance(response, EncodedResponse):
+            start = _WITH_THROTTLE_TIME[self._response_header_bytes]
+            size = start.size - _SIZE.size + sum(map(len, response.parts))
+            return [start.pack(size, correlation_id, response.throttle_time_ms), *response.parts]
         return _response_frame(self._writer, self._response_header_bytes, correlation_id, response)
 
 

@@ -8,7 +8,7 @@ from ottla.cluster.access.records import (
     AuthorizedFetchSession,
     AuthorizedFetchStream,
 )
-from ottla.cluster.api.services import FetchFailed, PartitionToFetch
+from ottla.cluster.api.services import FetchFailed, FetchLimits, PartitionToFetch
 from ottla.cluster.api.share import PartitionAcquired, PartitionToAcknowledge, PartitionToShare
 from ottla.model.errors import (
     GroupAuthorizationError,
@@ -19,7 +19,7 @@ from tests.access.checked_services import OPEN, SECRET, Cluster, Service, outcom
 from tests.cluster.services.test_authorized_produce import ann  # noqa: F401
 
 BOTH = ("read topic open", "read topic secret")
-LIMITS = {"max_wait_ms": 500, "min_bytes": 1, "max_bytes": 100}
+LIMITS = FetchLimits(max_wait_ms=500, min_bytes=1, max_bytes=100)
 
 # --- Fetches ---
 
@@ -41,7 +41,7 @@ class Fetching:
         for each in partitions:
             self.partitions.pop(each, None)
 
-    async def fetch(self, **_):
+    async def fetch(self, *_):
         return list(self.partitions.items())
 
     def end_of_credit(self):
@@ -54,7 +54,7 @@ class Fetching:
 async def fetched(session):
     return [
         (each.topic_partition, outcome(each.error)) if isinstance(each, FetchFailed) else each
-        for each in await session.fetch(**LIMITS)
+        for each in await session.fetch(LIMITS)
     ]
 
 
@@ -100,10 +100,10 @@ async def test_fetch_session_is_not_checked_again_while_the_rules_and_the_caller
 
 @pytest.mark.parametrize(("partitions", "wait_ms"), [([OPEN], 500), ([OPEN, SECRET], 0)])
 async def test_fetch_waits_for_records_unless_it_has_a_rejection_to_report(partitions, wait_ms):
-    inner = Service(fetch=lambda _, *, max_wait_ms, **__: [max_wait_ms])
+    inner = Service(fetch=lambda _, limits: [limits.max_wait_ms])
     service = AuthorizedFetchService(inner, Cluster("read topic open").authorizer)
 
-    results = await service.fetch([PartitionToFetch(each, 0) for each in partitions], **LIMITS)
+    results = await service.fetch([PartitionToFetch(each, 0) for each in partitions], LIMITS)
 
     assert results[0] == wait_ms
 

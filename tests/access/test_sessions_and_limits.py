@@ -11,7 +11,7 @@ from ottla.cluster.access.dead_letters import RESEND_TARGETS_MAX, batches_refusa
 from ottla.cluster.access.delivery import AuthorizedShareSession
 from ottla.cluster.access.records import AuthorizedFetchSession
 from ottla.cluster.api.access import CALLER
-from ottla.cluster.api.services import PartitionToFetch
+from ottla.cluster.api.services import FetchLimits, PartitionToFetch
 from ottla.model import dead_letters
 from ottla.model.acls import Resource, ResourceType
 from ottla.model.errors import GroupAuthorizationError, InvalidRecordError, UnknownTopicIdError
@@ -35,8 +35,8 @@ class Inner:
     def update(self, *_):
         pass
 
-    async def fetch(self, *, max_wait_ms, **_):
-        self.waited_ms = max_wait_ms
+    async def fetch(self, limits, _order):
+        self.waited_ms = limits.max_wait_ms
         return []
 
     def close(self, **options):
@@ -61,7 +61,10 @@ async def test_forbidden_partition_is_reported_at_once_until_the_session_forgets
     for partitions, forgotten in (([PartitionToFetch(WEB, 0)], []), ([], [WEB]), ([], [])):
         session.update(partitions, forgotten)
         seen.append(
-            (len(await session.fetch(max_wait_ms=5, min_bytes=0, max_bytes=0)), inner.waited_ms)
+            (
+                len(await session.fetch(FetchLimits(max_wait_ms=5, min_bytes=0, max_bytes=0))),
+                inner.waited_ms,
+            )
         )
         CALLER.set(CALLER.get()._replace(host=f"127.0.0.{len(seen)}"))
     session.close()

@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import (
     AsyncGenerator,
     AsyncIterator,
-    Callable,
     Collection,
     Mapping,
     Sequence,
@@ -177,20 +176,11 @@ class ListedLogs:
         return PartitionAppended(Offset(base), Offset(end), -1, Offset(0))
 
     async def fetch(
-        self,
-        partitions: Sequence[PartitionToFetch],
-        *,
-        max_wait_ms: int,
-        min_bytes: int,
-        max_bytes: int,
-        response_bytes_max: int = 0,
-        reservation=None,
-        waited: Callable[[float], None] = lambda _seconds: None,
+        self, partitions: Sequence[PartitionToFetch], limits
     ) -> list[PartitionFetched | FetchFailed]:
-        del max_wait_ms, min_bytes, response_bytes_max, reservation
-        waited(0.0)
-        if max_bytes < 0:
-            raise InvalidRequestError(f"max_bytes is {max_bytes}; it cannot be negative")
+        limits.waited(0.0)
+        if limits.max_bytes < 0:
+            raise InvalidRequestError(f"max_bytes is {limits.max_bytes}; it cannot be negative")
         return [self.read(part) for part in partitions]
 
     def read(self, part: PartitionToFetch) -> PartitionFetched | FetchFailed:
@@ -213,8 +203,7 @@ class ListedLogs:
             Offset(0),
         )
 
-    def open_stream(self, *, max_wait_ms: int, min_bytes: int, max_bytes: int, **_) -> ListedStream:
-        del max_wait_ms, min_bytes, max_bytes
+    def open_stream(self, _limits) -> ListedStream:
         return ListedStream(self)
 
     async def list_offsets(self, queries: Sequence[OffsetToFind]) -> list[Result[OffsetFound]]:

@@ -21,11 +21,12 @@ from collections.abc import (
     AsyncIterator,
     Awaitable,
     Callable,
+    Collection,
     Iterable,
     Sequence,
 )
 from enum import Enum
-from typing import Protocol, TypeVar
+from typing import Protocol, TypeAlias, TypeVar
 
 from msgspec import Struct, field
 
@@ -41,7 +42,7 @@ from ottla.controller.requests import CreatedTopic, NewPartitions, NewTopic
 from ottla.coordinator.requests import GroupListing, GroupRequest, ListGroups
 from ottla.metrics.history import History
 from ottla.model.administration import ArchiveStatus, BrokerDescription, RecentChange
-from ottla.model.errors import OttlaError, Result
+from ottla.model.errors import InvalidRequestError, OttlaError, Result
 from ottla.model.ids import (
     BrokerId,
     LeaderEpoch,
@@ -52,7 +53,13 @@ from ottla.model.ids import (
     TopicPartition,
 )
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
-from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
+from ottla.model.limits import (
+    ADMIN_TIMEOUT_DEFAULT_MS,
+    FETCH_RESPONSE_BYTES_DEFAULT,
+    FETCH_RESPONSE_BYTES_MAX,
+    FETCH_WAIT_MAX_MS,
+)
+from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, TimestampType
 from ottla.runtime.files import Buffer
 from ottla.runtime.response_memory import Reservation
@@ -213,6 +220,47 @@ class FetchFailed(Struct, frozen=True):
     error: OttlaError
 
 
+class FetchLimits(Struct, frozen=True, kw_only=True):
+    """How long a fetch may wait, and how much it may return. A size of 0 means the default."""
+
+    max_wait_ms: int
+    min_bytes: int
+    max_bytes: int
+    response_bytes_max: int = FETCH_RESPONSE_BYTES_MAX
+    """The largest ``max_bytes`` that a response of the server can hold."""
+    reservation: Reservation | None = None
+    """Records are read only as far as this gets memory for them; the caller releases it."""
+    waited: Callable[[float], None] = lambda _seconds: None
+    """Called with the seconds for which the request waited at the client's wish."""
+
+    def checked(self) -> FetchLimits:
+        """Return the limits with the defaults, and with a ``min_bytes`` that fits a response.
+
+        Raises :exc:`InvalidRequestError` if a number is out of range.
+        """
+        if not 0 <= self.max_wait_ms <= FETCH_WAIT_MAX_MS:
+            raise InvalidRequestError(
+                f"max_wait_ms is {self.max_wait_ms}; use 0 to {FETCH_WAIT_MAX_MS}"
+            )
+        if 0 < self.min_bytes <= self.max_bytes <= self.response_bytes_max:
+            return self
+        if self.min_bytes < 0:
+            raise InvalidRequestError(
+                f"min_bytes is {self.min_bytes}; use 0 (which means 1) or more"
+            )
+        if not 0 <= self.max_bytes <= self.response_bytes_max:
+            raise InvalidRequestError(
+                f"max_bytes is {self.max_bytes}; use 0 (which means "
+                f"{FETCH_RESPONSE_BYTES_DEFAULT}) to {self.response_bytes_max}"
+            )
+        max_bytes = self.max_bytes or FETCH_RESPONSE_BYTES_DEFAULT
+        return replace(self, min_bytes=min(self.min_bytes or 1, max_bytes), max_bytes=max_bytes)
+
+
+RequestOrder: TypeAlias = Callable[[Collection[TopicPartition]], Iterable[TopicPartition]]
+"""Puts some partitions of a request into the order in which the request lists them."""
+
+
 class FetchStream(Protocol):
     """A continuous read: the client steers it while results flow. See ``Log.FetchStream``."""
 
@@ -250,19 +298,15 @@ class FetchSession(Protocol):
         """
 
     async def fetch(
-        self,
-        *,
-        max_wait_ms: int,
-        min_bytes: int,
-        max_bytes: int,
-        response_bytes_max: int = ...,
-        waited: Callable[[float], None] = ...,
-        reservation: Reservation | None = None,
+        self, limits: FetchLimits, order: RequestOrder | None = None
     ) -> list[PartitionFetched | FetchFailed]:
         """Like :meth:`FetchService.fetch`, but leaves out partitions with nothing new.
 
         Those have no records and no error, and the offsets that the last result for them had.
         Partitions that gave records are read last the next time, so that none starves.
+
+        ``order`` is for a client that lists all its partitions in every request. The results are
+        then those of :meth:`FetchService.fetch` for that request.
         """
 
     def close(self) -> None:
@@ -273,22 +317,9 @@ class FetchService(Protocol):
     """Reads batches."""
 
     async def fetch(
-        self,
-        partitions: Sequence[PartitionToFetch],
-        *,
-        max_wait_ms: int,
-        min_bytes: int,
-        max_bytes: int,
-        response_bytes_max: int = ...,
-        waited: Callable[[float], None] = ...,
-        reservation: Reservation | None = None,
+        self, partitions: Sequence[PartitionToFetch], limits: FetchLimits
     ) -> list[PartitionFetched | FetchFailed]:
-        """Read once, waiting for ``min_bytes``; 0 means the default for each number but the wait.
-
-        ``response_bytes_max`` is the most that ``max_bytes`` may be, as far as a response of the
-        server goes. ``waited`` is called with the seconds in which the request waited as the
-        client wished. Records are read only as far as ``reservation`` gets memory for them; the
-        caller releases it.
+        """Read once, waiting for ``min_bytes``.
 
         Raises:
             InvalidRequestError: too many partitions, one named twice, a number out of range.
@@ -298,17 +329,10 @@ class FetchService(Protocol):
     def open_session(self) -> FetchSession:
         """Open a session without partitions; the caller must close it."""
 
-    def open_stream(
-        self,
-        *,
-        max_wait_ms: int,
-        min_bytes: int,
-        max_bytes: int,
-        reservation: Reservation | None = None,
-    ) -> FetchStream:
+    def open_stream(self, limits: FetchLimits) -> FetchStream:
         """Open a continuous read with no partition and no credit yet.
 
-        The caller releases ``reservation`` after each response, before it asks for the next.
+        The caller releases the reservation after each response, before it asks for the next.
         """
 
 

@@ -22,10 +22,10 @@ from collections import deque
 from collections.abc import AsyncIterator, Sequence
 
 from ottla.cluster.api.gate import Gate
-from ottla.cluster.api.services import FetchFailed, PartitionFetched, PartitionToFetch
+from ottla.cluster.api.services import FetchFailed, FetchLimits, PartitionFetched, PartitionToFetch
 from ottla.cluster.partitions.readers import Readers, Watchlist
 from ottla.cluster.services.produce import check_partitions
-from ottla.cluster.services.reading import ConsumerReader, Cursor, FetchLimits
+from ottla.cluster.services.reading import ConsumerReader, Cursor
 from ottla.model.errors import InvalidRequestError, OttlaError, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import (
@@ -34,7 +34,6 @@ from ottla.model.limits import (
     PARTITIONS_PER_REQUEST_MAX,
 )
 from ottla.runtime.clock import Clock
-from ottla.runtime.response_memory import Reservation
 
 Fetched = PartitionFetched | FetchFailed
 
@@ -50,10 +49,9 @@ class BrokerFetchStream:
         reads: Readers,
         clock: Clock,
         gate: Gate,
-        reservation: Reservation | None = None,
     ) -> None:
-        """The caller releases ``reservation`` after each response, before it asks for the next."""
-        self._reservation = reservation
+        """The caller releases the reservation after each response, before it asks for the next."""
+        self._reservation = limits.reservation
         self._reader = reader
         self._limits = limits
         self._watchlist: Watchlist[Cursor] = Watchlist(reads)

@@ -27,7 +27,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Executor
 from functools import partial
-from typing import Final, Self, TypeVar
+from typing import Final, TypeVar
 
 from msgspec import Struct
 
@@ -54,9 +54,6 @@ from ottla.model.ids import BrokerId, LeaderEpoch, Offset
 from ottla.model.image import ClusterImage
 from ottla.model.limits import (
     FETCH_PARTITION_BYTES_DEFAULT,
-    FETCH_RESPONSE_BYTES_DEFAULT,
-    FETCH_RESPONSE_BYTES_MAX,
-    FETCH_WAIT_MAX_MS,
     READ_AHEAD_BYTES_MIN,
 )
 from ottla.model.replacing import replace
@@ -507,46 +504,6 @@ def _check_follower(partition: Partition, leader_epoch: LeaderEpoch | None, offs
             f"this follower of {partition.topic_partition} has records below offset "
             f"{log_end_offset} only, and offset {offset} was requested; retry, or fetch from the "
             "leader"
-        )
-
-
-_MIN_BYTES_DEFAULT: Final = 1
-
-
-class FetchLimits(Struct, frozen=True, kw_only=True):
-    """The numbers of a fetch, checked, with the defaults that 0 stands for."""
-
-    max_wait_ms: int
-    min_bytes: int
-    """Never more than ``max_bytes``: waiting for more is useless, for it would not fit."""
-    max_bytes: int
-
-    @classmethod
-    def checked(
-        cls,
-        *,
-        max_wait_ms: int,
-        min_bytes: int,
-        max_bytes: int,
-        response_bytes_max: int = FETCH_RESPONSE_BYTES_MAX,
-    ) -> Self:
-        """Take the numbers of a request; :exc:`InvalidRequestError` if one is out of range."""
-        if not 0 <= max_wait_ms <= FETCH_WAIT_MAX_MS:
-            raise InvalidRequestError(f"max_wait_ms is {max_wait_ms}; use 0 to {FETCH_WAIT_MAX_MS}")
-        if min_bytes < 0:
-            raise InvalidRequestError(
-                f"min_bytes is {min_bytes}; use 0 (which means {_MIN_BYTES_DEFAULT}) or more"
-            )
-        if not 0 <= max_bytes <= response_bytes_max:
-            raise InvalidRequestError(
-                f"max_bytes is {max_bytes}; use 0 (which means {FETCH_RESPONSE_BYTES_DEFAULT}) to "
-                f"{response_bytes_max}"
-            )
-        max_bytes = max_bytes or FETCH_RESPONSE_BYTES_DEFAULT
-        return cls(
-            max_wait_ms=max_wait_ms,
-            min_bytes=min(min_bytes or _MIN_BYTES_DEFAULT, max_bytes),
-            max_bytes=max_bytes,
         )
 
 

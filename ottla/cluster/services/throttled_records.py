@@ -8,7 +8,7 @@ appended, so a client gains nothing by not waiting for its response. A read wait
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Iterable, Sequence
 from typing import Final, TypeVar
 
 from ottla.cluster.api.access import CALLER, CLIENT_ID
@@ -16,6 +16,7 @@ from ottla.cluster.api.services import (
     ClientByteRate,
     ClientRate,
     FetchFailed,
+    FetchLimits,
     FetchService,
     FetchSession,
     FetchStream,
@@ -28,9 +29,7 @@ from ottla.cluster.api.services import (
 )
 from ottla.model.errors import Result
 from ottla.model.ids import TopicPartition
-from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX
 from ottla.runtime.busy_time import measured
-from ottla.runtime.response_memory import Reservation
 from ottla.storage.log.producer_state import ProducerEntry
 
 T = TypeVar("T")
@@ -104,52 +103,24 @@ class ThrottledFetchService:
         self._quotas = quotas
 
     async def fetch(
-        self,
-        partitions: Sequence[PartitionToFetch],
-        *,
-        max_wait_ms: int,
-        min_bytes: int,
-        max_bytes: int,
-        response_bytes_max: int = FETCH_RESPONSE_BYTES_MAX,
-        waited: Callable[[float], None] = lambda _: None,
-        reservation: Reservation | None = None,
+        self, partitions: Sequence[PartitionToFetch], limits: FetchLimits
     ) -> list[PartitionFetched | FetchFailed]:
         results = await _timed(
-            self._inner.fetch(
-                partitions,
-                max_wait_ms=max_wait_ms,
-                min_bytes=min_bytes,
-                max_bytes=max_bytes,
-                response_bytes_max=response_bytes_max,
-                waited=waited,
-                reservation=reservation,
-            ),
+            self._inner.fetch(partitions, limits),
             self._quotas.time_rate(*caller_names()),
         )
         wait_ms = wait_after(self._quotas, results)
         if wait_ms:
             await asyncio.sleep(wait_ms / 1000)
-            waited(wait_ms / 1000)
+            limits.waited(wait_ms / 1000)
         return results
 
     def open_session(self) -> FetchSession:
         """Only Kafka's protocol has sessions, and it throttles its clients itself."""
         return self._inner.open_session()
 
-    def open_stream(
-        self,
-        *,
-        max_wait_ms: int,
-        min_bytes: int,
-        max_bytes: int,
-        reservation: Reservation | None = None,
-    ) -> FetchStream:
-        stream = self._inner.open_stream(
-            max_wait_ms=max_wait_ms,
-            min_bytes=min_bytes,
-            max_bytes=max_bytes,
-            reservation=reservation,
-        )
+    def open_stream(self, limits: FetchLimits) -> FetchStream:
+        stream = self._inner.open_stream(limits)
         return _ThrottledStream(stream, self._quotas)
 
 

@@ -13,6 +13,7 @@ from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.services import (
     EpochToFind,
     FetchFailed,
+    FetchLimits,
     OffsetToFind,
     PartitionToFetch,
     Services,
@@ -135,9 +136,11 @@ class RelaySession:
         while True:
             (read,) = await self._services.fetch.fetch(
                 [wanted],
-                max_wait_ms=min(deadline.left_ms, FETCH_WAIT_MAX_MS),
-                min_bytes=1,
-                max_bytes=call.max_bytes,
+                FetchLimits(
+                    max_wait_ms=min(deadline.left_ms, FETCH_WAIT_MAX_MS),
+                    min_bytes=1,
+                    max_bytes=call.max_bytes,
+                ),
             )
             if isinstance(read, FetchFailed):
                 raise read.error

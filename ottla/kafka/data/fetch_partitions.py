@@ -8,13 +8,18 @@ changes an option that applies to all partitions.
 from __future__ import annotations
 
 from collections.abc import Collection, Container, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 from uuid import UUID
 
 from ottla.cluster.api.services import FetchService, PartitionToFetch
 from ottla.model.ids import LeaderEpoch, Offset, TopicId, TopicPartition
 from ottla.model.image import ClusterImage
-from ottla.wire.messages.fetch import FetchPartition
+from ottla.wire.messages.fetch import FetchPartition, FetchRequest
+
+FOLLOWERS_FROM: Final = 11
+"""From this version on, a consumer can be redirected to a follower in its rack, and handles a
+follower's errors (KIP-392)."""
+_READ_COMMITTED: Final = 1
 
 TopicKey: TypeAlias = str | UUID
 """A topic's name, or its id from version 13 on."""
@@ -28,6 +33,18 @@ class ReadOptions(NamedTuple):
     read_committed: bool
     from_follower: bool
     rack: str
+
+    @classmethod
+    def of(cls, request: FetchRequest, version: int) -> ReadOptions:
+        """Return the options of a request."""
+        from_follower = version >= FOLLOWERS_FROM
+        rack = request.rack_id if from_follower else ""
+        return cls(request.isolation_level == _READ_COMMITTED, from_follower, rack)
+
+
+def replica_id_of(request: FetchRequest) -> int:
+    """Return the broker that sent a request; negative for a consumer."""
+    return request.replica_id if request.replica_state is None else request.replica_state.replica_id
 
 
 def name_of(key: TopicKey, image: ClusterImage) -> str | None:
@@ -61,7 +78,6 @@ class Translation:
 
     def add(self, named: Named) -> list[PartitionToFetch]:
         """Translate partitions; if one is listed twice, its last entry counts."""
-        read_committed, from_follower, rack = self.options
         wanted: dict[TopicPartition, PartitionToFetch] = {}
         for given, partitions in named:
             if not partitions:
@@ -72,23 +88,27 @@ class Translation:
                 numbers.update({each.partition: None for each in partitions})
                 continue
             key = self.keys.setdefault(name, given)  # always one object, which compares quickly
-            topic_id = TopicId(key) if isinstance(key, UUID) else None
             for each in partitions:
-                topic_partition = TopicPartition(name, each.partition)
-                epoch, last_epoch = each.current_leader_epoch, each.last_fetched_epoch
-                wanted[topic_partition] = PartitionToFetch(
-                    topic_partition,
-                    Offset(each.fetch_offset),
-                    each.partition_max_bytes if each.partition_max_bytes > 0 else 1,
-                    None if epoch < 0 else LeaderEpoch(epoch),
-                    from_follower,
-                    rack,
-                    goes_to_preferred=True,
-                    read_committed=read_committed,
-                    last_fetched_epoch=None if last_epoch < 0 else LeaderEpoch(last_epoch),
-                    topic_id=topic_id,
-                )
+                translated = self.to_fetch(name, key, each)
+                wanted[translated.topic_partition] = translated
         return list(wanted.values())
+
+    def to_fetch(self, name: str, key: TopicKey, partition: FetchPartition) -> PartitionToFetch:
+        """Translate one partition of a topic that was added before."""
+        read_committed, from_follower, rack = self.options
+        epoch, last_epoch = partition.current_leader_epoch, partition.last_fetched_epoch
+        return PartitionToFetch(
+            TopicPartition(name, partition.partition),
+            Offset(partition.fetch_offset),
+            partition.partition_max_bytes if partition.partition_max_bytes > 0 else 1,
+            None if epoch < 0 else LeaderEpoch(epoch),
+            from_follower,
+            rack,
+            goes_to_preferred=True,
+            read_committed=read_committed,
+            last_fetched_epoch=None if last_epoch < 0 else LeaderEpoch(last_epoch),
+            topic_id=TopicId(key) if type(key) is UUID else None,
+        )
 
     def forget(self, forgotten: Forgotten, remaining: Container[TopicKey]) -> list[TopicPartition]:
         """Translate partitions that leave a session, which keeps the topics ``remaining``."""

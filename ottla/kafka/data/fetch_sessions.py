@@ -43,7 +43,9 @@ without a session lists all its partitions in every fetch, and is otherwise serv
 """
 
 FETCH_SESSION_PARTITIONS_MAX: Final = 200_000
-"""Partitions in all fetch sessions of a broker together: about 60 MB."""
+"""Partitions in all fetch sessions of a broker together: about 60 MB. Implicit sessions may have
+half of them, so that they cannot keep other consumers from starting a session.
+"""
 
 FETCH_SESSION_EVICTED_AFTER_MS: Final = 120_000
 """A fetch session that was used within this time is not evicted, as in Kafka; the new consumer
@@ -193,6 +195,7 @@ class FetchSessions:
         self._partitions_max = partitions_max
         self._sessions: dict[int, Session] = {}
         self._partition_count = 0
+        self._implicit_count = 0
 
     def __len__(self) -> int:
         return len(self._sessions)
@@ -201,6 +204,17 @@ class FetchSessions:
     def partition_count(self) -> int:
         """How many partitions all sessions have together."""
         return self._partition_count
+
+    def resize_implicit(self, added: int) -> bool:
+        """Count more or fewer partitions for implicit sessions; return false if they do not fit."""
+        if added > 0 and (
+            self._partition_count + added > self._partitions_max
+            or self._implicit_count + added > self._partitions_max // 2
+        ):
+            return False
+        self._partition_count += added
+        self._implicit_count += added
+        return True
 
     def begin(self, request: SessionRequest, now_ms: int) -> Session | None:
         """Apply a request to its session, if it has or wants one; :meth:`release` must follow.

@@ -41,16 +41,17 @@ from ottla.storage.segment.tail import HeldBatches
 
 def append(
     state: LogState, batches: Sequence[RecordBatch], *, now_ms: int, leader_epoch: int | None = None
-) -> None:
-    """Append batches whose checksums were checked; see the module."""
+) -> bool:
+    """Append batches whose checksums were checked; return whether the tail holds them."""
     span, config = _check(state, batches, leader_epoch), state.config
     if span.size_bytes > config.segment_bytes and (leader_epoch is not None or len(batches) > 1):
         _append_in_runs(state, batches, now_ms=now_ms, is_leader=leader_epoch is not None)
-        return
+        return False
     is_held = state.writes_behind and span.size_bytes <= TAIL_APPEND_BYTES_MAX
     is_held &= not config.write_caching  # which promises that the page cache has it
     _write(state, batches, span, now_ms, leader_epoch, is_held=is_held)
     _record(state, batches, now_ms, leader_epoch, is_held=is_held)
+    return is_held
 
 
 def append_acknowledged(

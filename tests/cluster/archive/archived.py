@@ -4,7 +4,7 @@ import asyncio
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import aclosing
 
-from ottla.cluster.api.services import OffsetToFind, PartitionToFetch
+from ottla.cluster.api.services import FetchLimits, OffsetToFind, PartitionToFetch
 from ottla.cluster.archive.building import next_version
 from ottla.cluster.archive.cache import ChunkCache
 from ottla.cluster.archive.cutting import UploadJob, upload
@@ -147,7 +147,7 @@ class Archived(Sharing):
         requested = PartitionToFetch(where, offset, max_bytes, **options)
         async with asyncio.timeout(20):
             (result,) = await self.fetch.fetch(
-                [requested], max_wait_ms=wait_ms, min_bytes=0, max_bytes=0
+                [requested], FetchLimits(max_wait_ms=wait_ms, min_bytes=0, max_bytes=0)
             )
         return result
 

@@ -9,6 +9,7 @@ import pytest
 from ottla.cluster.api.services import (
     EpochToFind,
     FetchFailed,
+    FetchLimits,
     FirstFrom,
     PartitionAppended,
     PartitionToFetch,
@@ -236,7 +237,7 @@ async def test_downloads_run_side_by_side_and_hold_up_no_local_partition(world):
     world.held.is_open.clear()
     requested = [PartitionToFetch(each, 0) for each in partitions]
     fetch = asyncio.create_task(
-        world.fetch.fetch(requested, max_wait_ms=10_000, min_bytes=0, max_bytes=0)
+        world.fetch.fetch(requested, FetchLimits(max_wait_ms=10_000, min_bytes=0, max_bytes=0))
     )
     await until(lambda: world.held.in_progress == DOWNLOADS_AT_ONCE)
 
@@ -247,7 +248,10 @@ async def test_downloads_run_side_by_side_and_hold_up_no_local_partition(world):
 
 async def test_a_stream_continues_when_its_chunk_arrives(world):
     await world.fill(40)
-    stream, found = world.fetch.open_stream(max_wait_ms=0, min_bytes=0, max_bytes=0), []
+    stream, found = (
+        world.fetch.open_stream(FetchLimits(max_wait_ms=0, min_bytes=0, max_bytes=0)),
+        [],
+    )
     stream.add([PartitionToFetch(WEB, 0)])
     stream.grant(1 << 20)
 

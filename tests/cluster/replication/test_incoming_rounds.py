@@ -4,7 +4,7 @@ import errno
 
 import pytest
 
-from ottla.cluster.api.services import PartitionToFetch
+from ottla.cluster.api.services import FetchLimits, PartitionToFetch
 from ottla.cluster.partitions.incoming_rounds import UNAPPLIED_BYTES_MAX, IncomingRounds
 from ottla.cluster.partitions.write_behind import WriteBehind
 from ottla.model.errors import StorageError
@@ -119,7 +119,9 @@ async def test_reader_of_a_follower_finds_what_was_acknowledged(pair):
     await acknowledged(pair)
     requested = PartitionToFetch(TopicPartition("orders", 0), 0, from_follower=True)
 
-    await pair.two.fetch.fetch([requested], max_wait_ms=0, min_bytes=0, max_bytes=1_000)
+    await pair.two.fetch.fetch(
+        [requested], FetchLimits(max_wait_ms=0, min_bytes=0, max_bytes=1_000)
+    )
 
     assert pair.two.log_end("orders") == 2
 

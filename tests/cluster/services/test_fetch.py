@@ -7,7 +7,7 @@ from uuid import UUID
 
 import pytest
 
-from ottla.cluster.api.services import FetchFailed, PartitionFetched, PartitionToFetch
+from ottla.cluster.api.services import FetchFailed, FetchLimits, PartitionFetched, PartitionToFetch
 from ottla.model.errors import (
     DiskStalledError,
     FencedLeaderEpochError,
@@ -46,7 +46,7 @@ async def fetch(
     max_bytes: int = 0,
 ) -> list[PartitionFetched | FetchFailed]:
     return await world.fetch.fetch(
-        partitions, max_wait_ms=max_wait_ms, min_bytes=min_bytes, max_bytes=max_bytes
+        partitions, FetchLimits(max_wait_ms=max_wait_ms, min_bytes=min_bytes, max_bytes=max_bytes)
     )
 
 
@@ -87,7 +87,8 @@ async def test_response_may_be_as_large_as_the_server_allows(world: World) -> No
     too_large = FETCH_RESPONSE_BYTES_MAX + 1
 
     (result,) = await world.fetch.fetch(
-        [at(0)], max_wait_ms=0, min_bytes=0, max_bytes=too_large, response_bytes_max=too_large
+        [at(0)],
+        FetchLimits(max_wait_ms=0, min_bytes=0, max_bytes=too_large, response_bytes_max=too_large),
     )
 
     assert isinstance(result, PartitionFetched)
@@ -330,7 +331,7 @@ async def test_time_waited_is_reported(world: World) -> None:
     waits: list[float] = []
     poll = asyncio.create_task(
         world.fetch.fetch(
-            [at(0)], max_wait_ms=60_000, min_bytes=0, max_bytes=0, waited=waits.append
+            [at(0)], FetchLimits(max_wait_ms=60_000, min_bytes=0, max_bytes=0, waited=waits.append)
         )
     )
     await until(lambda: len(world.waiters.reads))

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from ottla.cluster.api.services import FetchFailed, PartitionFetched, PartitionToFetch
+from ottla.cluster.api.services import FetchFailed, FetchLimits, PartitionFetched, PartitionToFetch
 from ottla.cluster.services.fetch_stream import BrokerFetchStream
 from ottla.model.errors import (
     BrokerNotAvailableError,
@@ -32,7 +32,7 @@ class Reader:
 
     def __init__(self, world: World, **limits: int) -> None:
         self.stream: BrokerFetchStream = world.fetch.open_stream(
-            **{"max_wait_ms": 0, "min_bytes": 0, "max_bytes": 0, **limits}
+            FetchLimits(**{"max_wait_ms": 0, "min_bytes": 0, "max_bytes": 0, **limits})
         )
         self._responses: AsyncIterator[Response] = self.stream.responses()
         self._next: asyncio.Task[Response] | None = None

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from ottla.cluster.api.services import FetchFailed, PartitionFetched, PartitionToFetch
+from ottla.cluster.api.services import FetchFailed, FetchLimits, PartitionFetched, PartitionToFetch
 from ottla.model.errors import (
     FencedLeaderEpochError,
     NotLeaderOrFollowerError,
@@ -53,7 +53,7 @@ class Reading(Leading):
             rack=rack,
         )
         (result,) = await self.fetch.fetch(
-            [requested], max_wait_ms=max_wait_ms, min_bytes=0, max_bytes=0
+            [requested], FetchLimits(max_wait_ms=max_wait_ms, min_bytes=0, max_bytes=0)
         )
         return result
 

@@ -5,7 +5,7 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
-from ottla.cluster.api.services import PartitionToFetch
+from ottla.cluster.api.services import FetchLimits, PartitionToFetch
 from ottla.cluster.services.throttled_records import ThrottledFetchService, ThrottledProduceService
 from ottla.cluster.services.traced import TracedProduceService
 from ottla.model.ids import TopicPartition
@@ -70,7 +70,7 @@ async def test_fetch_session_reads_through_the_service_with_quotas(world):
     session = ThrottledFetchService(world.fetch, NoQuotas()).open_session()
     session.update([PartitionToFetch(WEB, 0)])
 
-    (fetched,) = await session.fetch(max_wait_ms=0, min_bytes=0, max_bytes=1_000)
+    (fetched,) = await session.fetch(FetchLimits(max_wait_ms=0, min_bytes=0, max_bytes=1_000))
     session.close()
 
     assert fetched.next_offset == 2

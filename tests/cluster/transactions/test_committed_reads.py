@@ -8,6 +8,7 @@ import random
 import pytest
 
 from ottla.cluster.api.services import (
+    FetchLimits,
     OffsetToFind,
     PartitionFetched,
     PartitionToFetch,
@@ -35,7 +36,7 @@ async def read(
         WEB_0, Offset(offset), read_committed=read_committed, without_aborted=without_aborted
     )
     (result,) = await world.fetch.fetch(
-        [requested], max_wait_ms=max_wait_ms, min_bytes=1, max_bytes=max_bytes
+        [requested], FetchLimits(max_wait_ms=max_wait_ms, min_bytes=1, max_bytes=max_bytes)
     )
     assert isinstance(result, PartitionFetched), result
     return result
@@ -150,7 +151,7 @@ async def test_transaction_that_outlives_its_records_holds_nothing_before_the_lo
 async def test_stream_of_committed_records_goes_on_after_each_transaction(
     world: TransactionalWorld,
 ) -> None:
-    stream = world.fetch.open_stream(max_wait_ms=0, min_bytes=1, max_bytes=1_000_000)
+    stream = world.fetch.open_stream(FetchLimits(max_wait_ms=0, min_bytes=1, max_bytes=1_000_000))
     stream.add([PartitionToFetch(WEB_0, Offset(0), read_committed=True, without_aborted=True)])
     stream.grant(1_000_000)
     responses = stream.responses()

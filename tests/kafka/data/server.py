@@ -30,6 +30,7 @@ from ottla.model.ids import BrokerEpoch, BrokerId, ProducerId
 from ottla.model.image import BrokerImage
 from ottla.model.replacing import replace
 from ottla.wire.codec import read_message, read_request, write_message
+from ottla.wire.frames import EncodedResponse
 from ottla.wire.messages.fetch import (
     FetchPartition,
     FetchRequest,
@@ -102,10 +103,10 @@ def address_of(broker: BrokerImage, connection: Connection) -> Address | None:
 class DataServer:
     """Handlers in front of a world; the topic ``web`` has two partitions."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: World, **session_limits: int) -> None:
         self.world = world
-        self.sessions = FetchSessions(new_id=self._new_id)
-        self.session_ids = 100
+        self.sessions = FetchSessions(new_id=self._new_id, **session_limits)
+        self.session_ids = self.connections = 100
         leaders = CurrentLeaders(world.metadata, address_of)
         self.quotas = BrokerQuotasService(
             world.metadata, windows=QuotaWindows(samples=2, size_ms=1_000), clock=world.clock
@@ -196,7 +197,7 @@ class DataServer:
     ) -> FetchResponse:
         """Fetch from partitions of topics; ``request`` are fields of the request."""
         by_id = version >= 13
-        request_sent = arrived(
+        body = write_message(
             FetchRequest(
                 topics=[
                     FetchTopic(topic=name, topic_id=self.topic_id(name), partitions=[partition])
@@ -214,9 +215,13 @@ class DataServer:
             ),
             version,
         )
-        response = await self.fetch_handler(context(version, principal=principal), request_sent)
-        assert isinstance(response, FetchResponse), response
-        return received(response, version)
+        self.connections += 1
+        on = replace(context(version), connection=connection(self.connections, principal))
+        try:
+            response = await self.fetch_handler(on, body)
+        finally:
+            disconnect(on.connection)
+        return read_message(FetchResponse, version, encoded(response, version))
 
     async def fetched(
         self,
@@ -292,6 +297,18 @@ def arrived(request: M, version: int) -> M:
     read = read_request(request.API_KEY, version, sent, 0)
     assert isinstance(read, type(request))
     return read
+
+
+def encoded(response, version):
+    """Return the body of a response."""
+    if isinstance(response, EncodedResponse):
+        return b"".join([response.throttle_time_ms.to_bytes(4), *response.parts])
+    return write_message(response, version)
+
+
+def disconnect(connection):
+    while connection.on_close:
+        connection.on_close.popitem()[1]()
 
 
 def received(response: M, version: int) -> M:

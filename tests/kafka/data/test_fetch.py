@@ -191,7 +191,7 @@ async def test_too_many_waiting_readers_are_throttled(kafka_server: DataServer) 
     reads = kafka_server.world.waiters.reads
     reads._waiters_max = 0
 
-    handled = await kafka_server.fetch_handler(
+    handled = await kafka_server.fetch_handler.handle_decoded(
         context(12),
         FetchRequest(
             max_wait_ms=500,

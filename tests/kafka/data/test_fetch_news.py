@@ -69,7 +69,7 @@ class Consumer:
 
     def send(self, request):
         with_memory = replace(context(FETCH_NEWEST), reservation=self.memory.reservation())
-        return self.server.fetch_handler(with_memory, request)
+        return self.server.fetch_handler.handle_decoded(with_memory, request)
 
     async def fetch(self, offsets=None, **fields):
         response = await self.send(self.request(offsets, **fields))
@@ -106,9 +106,9 @@ class Consumer:
         return calls
 
 
-def rule(operation=Operation.READ, *, host="*"):
+def rule(operation=Operation.READ, *, host="*", topic="*"):
     return Acl(
-        ResourceType.TOPIC, "*", PatternType.LITERAL, "User:*", host, operation, Permission.ALLOW
+        ResourceType.TOPIC, topic, PatternType.LITERAL, "User:*", host, operation, Permission.ALLOW
     )
 
 

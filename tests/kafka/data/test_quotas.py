@@ -63,7 +63,7 @@ async def fetched(
 ) -> FetchResponse | Throttled[FetchResponse]:
     partition = FetchPartition(fetch_offset=offset, partition_max_bytes=1 << 20)
     fields: dict[str, Any] = {"session_epoch": -1, "max_bytes": 1 << 20} | request
-    return await kafka_server.fetch_handler(
+    return await kafka_server.fetch_handler.handle_decoded(
         context(12),
         FetchRequest(topics=[FetchTopic(topic="web", partitions=[partition])], **fields),
     )
@@ -181,12 +181,16 @@ async def test_throttled_reader_keeps_its_session(kafka_server: DataServer) -> N
     await fetched(kafka_server)
 
     session_id = begun.session_id
-    throttled = await kafka_server.fetch_handler(context(12), within_session(session_id, 1))
+    throttled = await kafka_server.fetch_handler.handle_decoded(
+        context(12), within_session(session_id, 1)
+    )
     assert isinstance(throttled, Throttled)
     assert throttled.response.session_id == session_id
 
     kafka_server.world.clock.passed_ms += throttled.mute_ms
-    response = await kafka_server.fetch_handler(context(12), within_session(session_id, 2))
+    response = await kafka_server.fetch_handler.handle_decoded(
+        context(12), within_session(session_id, 2)
+    )
     assert isinstance(response, FetchResponse)
     assert len(response.responses[0].partitions[0].records or b"") == len(BATCH)
 
