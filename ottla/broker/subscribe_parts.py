@@ -24,7 +24,6 @@ from ottla.model.image import BrokerImage
 from ottla.model.replacing import replace
 from ottla.runtime.memory import memory_budget
 from ottla.runtime.tasks import TaskSupervisor
-from ottla.runtime.turns import Turns
 
 
 class _Tasks(TaskSupervisor):
@@ -80,9 +79,9 @@ class SubscribeParts:
     def add_to(self, services: Services, gate: Gate, settings: GroupSettings) -> Services:
         """Add the service to ``services``, which must not apply the caller's rights."""
         control, tasks = self._control, self._tasks
-        clock, turns = control.surroundings.clock, Turns(control.surroundings.stopwatch)
+        clock = control.surroundings.clock
         peers = Peers(control.metadata, services.groups, self.links.link_to, clock)
-        decoder = Decoder(turns, self._readers)
+        decoder = Decoder(self._readers)
         feeds = Feeds(peers, decoder, tasks, clock, bytes_max=memory_budget().subscription_bytes)
         host = Host(
             broker_id=control.broker_id,
@@ -100,7 +99,6 @@ class SubscribeParts:
                 peers=peers,
                 feeds=feeds,
                 decoder=decoder,
-                turns=turns,
                 tasks=tasks,
                 clock=clock,
                 quotas=services.quotas,

@@ -21,13 +21,13 @@ from ottla.model.limits import DECODED_RECORD_BYTES_MAX, KIB, MIB
 from ottla.record.batch import RecordBatch, split_batches
 from ottla.record.records import Record, iterate_records
 from ottla.runtime.memory import decompression_slots
-from ottla.runtime.turns import Turns
+from ottla.runtime.scheduler import give_way
 
 CHUNK_BYTES_MAX: Final = 8 * MIB
 """Decoded records of one read. The rest of a batch that expands further is read again."""
 
-TURN_BYTES: Final = 128 * KIB
-"""Decoded in one turn: some hundred small records, which take about a millisecond."""
+_STEP_BYTES: Final = 8 * KIB
+"""Decoded between two looks at the time: some twenty small records."""
 
 INLINE_DECOMPRESSED_BYTES_MAX: Final = 1 * MIB
 """A batch that expands further is decompressed on a thread, one at a time."""
@@ -89,8 +89,7 @@ class Chunk:
 class Decoder:
     """One for a broker."""
 
-    def __init__(self, turns: Turns, threads: Executor) -> None:
-        self._turns = turns
+    def __init__(self, threads: Executor) -> None:
         self._threads = threads
         self._large = asyncio.Lock()
 
@@ -102,10 +101,8 @@ class Decoder:
         Raises :exc:`InvalidRecordError` or :exc:`MessageTooLargeError` if the first one cannot be
         delivered. A later one only ends the chunk.
         """
-        decoding = _Decoding(self._turns, Chunk(offset), end_offset)
+        decoding = _Decoding(Chunk(offset), end_offset)
         chunk = decoding.chunk
-        if batches:
-            await self._turns.take()
         try:
             for batch in split_batches(batches):
                 header = batch.header
@@ -132,7 +129,7 @@ class Decoder:
             async with self._large:
                 loop = asyncio.get_running_loop()
                 records = await loop.run_in_executor(self._threads, _expanded, batch)
-                await self._turns.take()
+                await give_way()
                 return await decoding.add(records)
         return await decoding.add(records)
 
@@ -145,11 +142,10 @@ def _expanded(batch: RecordBatch) -> Iterator[Record]:
 class _Decoding:
     """One chunk that is being filled."""
 
-    def __init__(self, turns: Turns, chunk: Chunk, end_offset: int) -> None:
+    def __init__(self, chunk: Chunk, end_offset: int) -> None:
         self.chunk: Final = chunk
         self.end_offset: Final = end_offset
-        self._turns = turns
-        self._turn_bytes = 0
+        self._step_bytes = 0
 
     async def add(self, records: Iterator[Record]) -> bool:
         """Add the wanted records of one batch; return whether the chunk has room for more."""
@@ -169,8 +165,8 @@ class _Decoding:
                 room_bytes -= size_bytes
                 if room_bytes <= 0:
                     return False
-            self._turn_bytes += size_bytes
-            if self._turn_bytes >= TURN_BYTES:
-                self._turn_bytes = 0
-                await self._turns.take()
+            self._step_bytes += size_bytes
+            if self._step_bytes >= _STEP_BYTES:
+                self._step_bytes = 0
+                await give_way()
         return True

@@ -26,6 +26,7 @@ from ottla.model.limits import KIB, MIB, REQUEST_BYTES_MAX
 from ottla.record.subscription_ids import EARLIEST_OFFSET
 from ottla.runtime.clock import Clock
 from ottla.runtime.deadline_timer import DeadlineTimer
+from ottla.runtime.scheduler import Work, scheduled
 from ottla.runtime.tasks import TaskSupervisor
 
 WAITING_READ_BYTES: Final = 8 * KIB
@@ -138,8 +139,10 @@ class Feeds:
     async def _read(self, feed: Feed, offset: int) -> None:
         result: Chunk | OttlaError | None
         try:
-            is_bulk = feed.needs_bulk_read(offset)
-            result = await (self._read_bulk if is_bulk else self._read_waiting)(feed, offset)
+            if feed.needs_bulk_read(offset):
+                result = await scheduled(self._read_bulk(feed, offset), Work.BULK)
+            else:
+                result = await self._read_waiting(feed, offset)
         except OttlaError as error:
             result = error.with_traceback(None)
         if isinstance(result, Chunk):

@@ -38,6 +38,7 @@ from ottla.model.errors import (
 from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.limits import FETCH_WAIT_MAX_MS, KIB
 from ottla.record.subscription_ids import EARLIEST_OFFSET
+from ottla.runtime.scheduler import Work, turn
 
 T = TypeVar("T")
 
@@ -235,7 +236,7 @@ class RelaySession:
             )
             if parts or not deadline.left_ms:
                 return calls.Acquired(parts, session.lock_duration_ms)
-            await asyncio.sleep(0)
+            await turn(Work.READ)
             self._gate.check()
 
     async def _settle(self, call: calls.Settle) -> calls.Unsettled:

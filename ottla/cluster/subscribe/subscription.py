@@ -32,13 +32,17 @@ from ottla.cluster.subscribe.queue_setup import QueueSetup
 from ottla.model.errors import BrokerNotAvailableError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import TopicImage
+from ottla.model.limits import KIB
 from ottla.runtime.clock import Clock
 from ottla.runtime.response_memory import Reservation
+from ottla.runtime.scheduler import Work, give_way, turn
 from ottla.runtime.tasks import TaskSupervisor
-from ottla.runtime.turns import Turns
 
 OFFSET_LOOKUPS_AT_ONCE: Final = 50
 """Partitions whose start one subscription looks up at the same time."""
+
+LIVE_DELIVERY_BYTES_MAX: Final = 64 * KIB
+"""A subscription that gets more at once is catching up, which is bulk work."""
 
 _RECORD_COST_US: Final = 5
 _RECORD_OVERHEAD_BYTES: Final = size_of((0, 0, None, None, ()))  # type: ignore[arg-type]
@@ -51,7 +55,6 @@ class Shared(Struct, frozen=True, kw_only=True):
     peers: Peers
     feeds: Feeds
     decoder: Decoder
-    turns: Turns
     tasks: TaskSupervisor
     clock: Clock
     quotas: QuotasService
@@ -105,6 +108,8 @@ class BaseSubscription(ABC):
         self._tasks: dict[asyncio.Task[None], None] = {}
         self._is_confirmed = False
         self._wanted = 0
+        self._is_behind = False
+        """Whether the last delivery was large, and the subscription has not waited since."""
 
     @abstractmethod
     async def open(self) -> None:
@@ -175,11 +180,14 @@ class BaseSubscription(ABC):
                 self.check()
                 if self._next_bytes():
                     max_bytes = min(max_bytes, DELIVERY_BYTES_MAX)
-                    if parts := await self._take_in_turn(max_bytes, reservation):
+                    parts, size_bytes = await self._take_in_turn(max_bytes, reservation)
+                    if parts:
+                        self._is_behind = size_bytes > LIVE_DELIVERY_BYTES_MAX
                         return self.delivery(parts)
                 elif self._has_news():
                     return self.delivery()
                 else:
+                    self._is_behind = False
                     await woken
         finally:
             self.is_receiving, self._wanted = False, 0
@@ -187,25 +195,25 @@ class BaseSubscription(ABC):
 
     async def _take_in_turn(
         self, max_bytes: int, reservation: Reservation | None
-    ) -> list[DeliveredRecords]:
-        await self._shared.turns.take()
+    ) -> tuple[list[DeliveredRecords], int]:
+        await (turn(Work.BULK) if self._is_behind else give_way(Work.READ))
         self.check()
         first_bytes = self._next_bytes()
         max_bytes = max(max_bytes, first_bytes)
         if reservation is None:
-            return self._take(self._wanted, max_bytes)[0]
+            return self._take(self._wanted, max_bytes)
         size_bytes = 0
         try:
             if reservation.available(first_bytes) < first_bytes:
                 await reservation.wait(first_bytes)
-                await self._shared.turns.take()
+                await give_way(Work.READ)
                 self.check()
             held_bytes = reservation.held_bytes
             granted_bytes = held_bytes + reservation.take(max_bytes - held_bytes)
             parts, size_bytes = self._take(self._wanted, granted_bytes)
         finally:
             reservation.keep(size_bytes)
-        return parts
+        return parts, size_bytes
 
     def check(self) -> None:
         """Raise what has ended the subscription."""
