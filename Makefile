@@ -209,8 +209,11 @@ mutants: $(MUTANTS)  ## do the tests notice small mistakes? SEED=1 COUNT=100 PAC
 bench: $(READY)      ## append, fetch and end-to-end figures, with the machine's limits beside them
 	@$(PY) -m benchmarks.run
 
-bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=ordinary,secured,curve,wide,queues,bulk ROUNDS=3 SYSTEMS=ottla,kafka QUICK=1 DOCS=1
-	@$(PY) -m benchmarks.peers $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
+SHARING = $(if $(NEIGHBOURS),--neighbours $(NEIGHBOURS)) $(if $(SHAPES),--shapes $(SHAPES)) $(if $(PROBES),--probes $(PROBES)) \
+  $(if $(DURATION),--duration $(DURATION)) $(if $(CROWD),--crowd $(CROWD)) $(if $(LOGS),--logs "$(LOGS)")
+
+bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=ordinary,secured,curve,wide,queues,neighbours,overload,bulk ROUNDS=3 SYSTEMS=ottla,kafka QUICK=1 DOCS=1
+	@$(PY) -m benchmarks.peers $(SHARING) $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 	  $(if $(SYSTEMS),--systems $(SYSTEMS)) $(if $(WARM),--warm $(WARM)) $(if $(SCALE),--scale $(SCALE)) \
 	  $(if $(QUICK),--quick) $(if $(DOCS),--docs)
 
@@ -224,7 +227,7 @@ bench-tables: $(READY) ## topics to Arrow, pandas and SQL, beside confluent-kafk
 
 .PHONY: bench-compare
 bench-compare: $(BENCH) ## two versions in turns; BASE=COMMIT|DIRECTORY NEW=. ONLY=waiting,lone ROUNDS=3 BASE_PYTHON= NEW_PYTHON=
-	@$(PY) -m benchmarks.compare --base "$(or $(BASE),HEAD)" $(if $(NEW),--new "$(NEW)") $(if $(ONLY),--only $(ONLY)) \
+	@$(PY) -m benchmarks.compare $(SHARING) --base "$(or $(BASE),HEAD)" $(if $(NEW),--new "$(NEW)") $(if $(ONLY),--only $(ONLY)) \
 	  $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SCALE),--scale $(SCALE)) \
 	  $(if $(BASE_PYTHON),--base-python "$(BASE_PYTHON)") $(if $(NEW_PYTHON),--new-python "$(NEW_PYTHON)")
 

@@ -5,11 +5,12 @@ from __future__ import annotations
 import contextlib
 import os
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
 _TICKS_PER_S: Final = os.sysconf("SC_CLK_TCK")
+_CAP_SYS_NICE: Final = 23
 
 
 def cpu_s(pids: Iterable[int]) -> float:
@@ -58,9 +59,44 @@ def others_s(pids: Iterable[int]) -> float:
     That is time in user mode, and what a hypervisor took. The kernel's time is left out, because
     its threads also work for those that are measured.
     """
-    machine = [int(word) for word in Path("/proc/stat").read_text().split()[1:9]]
-    ticks = machine[0] + machine[1] + machine[7]
+    ticks = _machine_ticks()
     for pid in (*pids, os.getpid()):
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
         ticks -= int(fields[11]) + int(fields[13])
     return ticks / _TICKS_PER_S
+
+
+def strangers_s() -> float:
+    """Like :func:`others_s`, for all but this process and its descendants, running or ended."""
+    ours = sum(int(fields[11]) + int(fields[13]) for fields in _family([os.getpid()]))
+    return (_machine_ticks() - ours) / _TICKS_PER_S
+
+
+def family_cpu_s(pids: Iterable[int]) -> float:
+    """Processor time of these and their descendants, running or ended."""
+    return sum(int(ticks) for fields in _family(pids) for ticks in fields[11:15]) / _TICKS_PER_S
+
+
+def may_raise_priority() -> bool:
+    """Whether this process has ``CAP_SYS_NICE``, which root in a container may lack."""
+    capabilities = Path("/proc/self/status").read_text().partition("CapEff:")[2].split()[0]
+    return bool(int(capabilities, 16) >> _CAP_SYS_NICE & 1)
+
+
+def _machine_ticks() -> int:
+    machine = [int(word) for word in Path("/proc/stat").read_text().split()[1:9]]
+    return machine[0] + machine[1] + machine[7]
+
+
+def _family(pids: Iterable[int]) -> Iterator[list[str]]:
+    """Yield the fields of ``/proc/PID/stat`` after the name, for these and their descendants."""
+    stats = {}
+    for path in Path("/proc").iterdir():
+        if path.name.isdigit():
+            with contextlib.suppress(OSError):
+                stat = (path / "stat").read_text(errors="replace")
+                stats[int(path.name)] = stat.rpartition(")")[2].split()
+    generation = stats.keys() & pids
+    while generation:
+        yield from (stats[pid] for pid in generation)
+        generation = {pid for pid, fields in stats.items() if int(fields[1]) in generation}

@@ -4,13 +4,14 @@ make bench-compare                            # the working tree against HEAD
 make bench-compare BASE=f327bea ONLY=waiting  # against a commit, at one workload
 make bench-compare BASE=../old NEW=HEAD~1     # either side is a directory or a commit
 make bench-compare ROUNDS=6 SCALE=2           # more rounds, and longer ones
+make bench-compare ONLY=neighbours NEIGHBOURS=idle,replay PROBES=kafka DURATION=4 LOGS=build/logs
 make bench-compare BASE=. NEW_PYTHON=/opt/venv-3.14/bin/python
 make bench-compare BASE=. NEW_PYTHON="PYTHONMALLOC=malloc .venv/bin/python"
 
 Every turn starts a new cluster and stops it again, so the other version's brokers use nothing, and
 a lucky placement of leaders lasts for one round only. The load programs are those of the working
 tree; they import the ottla.client of the version that they measure. Both versions use the packages
-that are installed for their interpreter.
+that are installed for their interpreter. Only for "neighbours" do both versions keep their brokers.
 
 The status is 1 if a measurement failed, and 77 if a load is not available here.
 """
@@ -33,6 +34,8 @@ from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers import ordinary, queues, scenarios
 from benchmarks.peers.bench import Bench, say
 from benchmarks.peers.results import Results
+from benchmarks.sharing.options import add_choices, choices_of
+from benchmarks.systems.system import System
 from compat.verdict import NotAvailableError, SetupFailedError, conclude, status_of
 
 _SCENARIOS: Final = {
@@ -42,6 +45,7 @@ _SCENARIOS: Final = {
     "worker": partial(queues.workers, 16),
 }
 _GROUPS: Final = {**scenarios.GROUPS, "bulk": ["one", "three"], "memory": ["start"]}
+_TAKE_OWN_TURNS: Final = ("neighbours", "overload")
 _LEAD_IN_S: Final = 1.0
 """It replaces the warm-up, which only a JVM needs."""
 
@@ -60,18 +64,14 @@ def main() -> int:
             scale=options.scale,
             warm_up_max_s=0,
             lead_in_s=_LEAD_IN_S,
+            choices=choices_of(options),
         )
         base = ottla_of("base", options.base, options.base_python, directory)
         new = ottla_of("new", options.new, options.new_python, directory)
         try:
             for bench.scenario in options.only:
                 say(f"{bench.scenario}, after {time.monotonic() - began_s:.0f} s")
-                for number in range(options.rounds):
-                    for kind in (new, base) if number % 2 else (base, new):
-                        bench.kinds = [kind]
-                        with bench.attempt(kind.name):
-                            _SCENARIOS[bench.scenario](bench)
-                        bench.stop()
+                _take_turns(bench, base, new, options.rounds)
         finally:
             bench.stop()
             print(f"\nbase: {base.version}\nnew:  {new.version}")
@@ -80,6 +80,20 @@ def main() -> int:
     for failure in bench.failures:
         say(f"FAILED {failure}")
     return conclude(has_failed=bool(bench.failures), not_run=sorted(set(bench.not_run)))
+
+
+def _take_turns(bench: Bench, base: type[System], new: type[System], rounds: int) -> None:
+    if bench.scenario in _TAKE_OWN_TURNS:
+        bench.kinds, bench.rounds = [base, new], rounds
+        with bench.attempt("both versions"):
+            _SCENARIOS[bench.scenario](bench)
+        return
+    for number in range(rounds):
+        for kind in (new, base) if number % 2 else (base, new):
+            bench.kinds, bench.rounds = [kind], 1
+            with bench.attempt(kind.name):
+                _SCENARIOS[bench.scenario](bench)
+            bench.stop()
 
 
 def _options() -> argparse.Namespace:
@@ -102,6 +116,7 @@ def _options() -> argparse.Namespace:
     add("--rounds", type=int, default=3, help="of each version at each workload")
     add("--scale", type=float, default=1.0, help="multiplies the duration of rounds")
     add("--data", type=Path, help="a directory on the disk to measure")
+    add_choices(parser)
     options = parser.parse_args()
     if options.rounds < 1 or options.scale < 0.01:
         parser.error("--rounds is 1 or more, --scale 0.01 or more")

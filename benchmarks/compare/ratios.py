@@ -58,7 +58,7 @@ def _rows(work: str, pairs: Sequence[tuple[Round, Round]]) -> Iterator[tuple[str
             continue
         values = [(base.figures[figure], new.figures[figure]) for base, new in pairs]
         medians = (short(statistics.median(side)) for side in zip(*values, strict=True))
-        ratios = [new / base for base, new in values if base]
+        ratios = [new / base for base, new in values if base > 0]
         ratio = f"{statistics.median(ratios):.2f}" if ratios else ""
         spread = f"{min(ratios):.2f} to {max(ratios):.2f}" if len(ratios) > 1 else ""
         yield (work, _TITLES.get(figure, figure), *medians, ratio, spread, note)

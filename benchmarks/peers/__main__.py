@@ -4,6 +4,8 @@ make bench-peers                        # everything
 make bench-peers ONLY=ordinary          # many clients with default settings; also curve, wide, bulk
 make bench-peers ONLY=secured           # three of those works with TLS, SCRAM and access rules
 make bench-peers ONLY=queues            # workers and scheduled records
+make bench-peers ONLY=neighbours        # a probe beside other applications; NEIGHBOURS=idle,replay
+make bench-peers ONLY=overload          # hundreds of clients start at once; SHAPES=rollout
 make bench-peers ONLY=lone,commit       # single works of it
 make bench-peers ONLY=secure ROUNDS=5   # some scenarios again; the results of the others stay
 make bench-peers SYSTEMS=ottla,kafka    # some of ottla, kafka, nats, limit
@@ -13,8 +15,7 @@ make bench-peers QUICK=1                # whether it works, with Ottla; the figu
 
 The status is 1 if a measurement or an installation failed, whatever the figures are. Otherwise it
 is 77 if a system or a load is not available here; the rest is measured. DOCS=1 writes the parts
-(ordinary, secured, curve, wide, queues, bulk) that ONLY touches, each only if all its rounds were
-measured at one commit, in an unmodified checkout.
+that ONLY touches, each only if all its rounds were measured at one commit, in an clean checkout.
 """
 
 from __future__ import annotations
@@ -33,6 +34,7 @@ from benchmarks.peers import ordinary, page, plots
 from benchmarks.peers.bench import Bench, install, say
 from benchmarks.peers.results import Results, Round
 from benchmarks.peers.scenarios import GROUPS, SCENARIOS, some_of
+from benchmarks.sharing.options import add_choices, choices_of
 from benchmarks.systems.apache_kafka import ApacheKafka
 from benchmarks.systems.bare_brokers import BareBrokers
 from benchmarks.systems.jetstream import JetStream
@@ -50,6 +52,8 @@ _PART_OF: Final = {
     **dict.fromkeys(ordinary.SECURED_WORKS, page.SECURED),
     "curve": page.CURVE,
     "wide": page.WIDE,
+    "neighbours": page.NEIGHBOURS,
+    "overload": page.OVERLOAD,
     "queues": page.QUEUES,
 }
 """Other scenarios are in the part with the bulk figures."""
@@ -122,7 +126,10 @@ def _measure(options: argparse.Namespace, results: Results) -> tuple[list[str], 
             rounds=options.rounds,
             scale=options.scale,
             warm_up_max_s=options.warm,
+            choices=choices_of(options),
         )
+        if options.crowd != 1:
+            bench.commit = None  # so that these rounds are never published
         began_s = time.monotonic()
         try:
             for bench.scenario in options.only if options.rounds and kinds else ():
@@ -153,16 +160,19 @@ def _options() -> argparse.Namespace:
     )
     add("--data", type=Path, help="a directory on the disk to measure")
     add("--out", type=Path, help="where rounds, report and plots are kept")
+    add_choices(parser)
     either = parser.add_mutually_exclusive_group()
     either.add_argument("--quick", action="store_true", help="only see that it works")
     either.add_argument("--docs", action="store_true", help=f"write into {MANUAL.name}")
     if parser.parse_args().quick:
-        parser.set_defaults(**_QUICK, out=_BUILD / "bench-peers-quick")
+        parser.set_defaults(**_QUICK, crowd=0.05, out=_BUILD / "bench-peers-quick")
     else:
         parser.set_defaults(**_FULL, out=_BUILD / "bench-peers")
     options = parser.parse_args()
     if options.rounds < 0 or options.scale < 0.01:
         parser.error("--rounds is 0 or more, --scale 0.01 or more")
+    if options.docs and options.crowd != 1:
+        parser.error("the manual describes the full numbers of clients; omit --crowd or --docs")
     return options
 
 

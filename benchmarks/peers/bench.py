@@ -19,6 +19,7 @@ from typing import Final, TypeVar
 from benchmarks import machine, processes
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers.results import Results, Round
+from benchmarks.sharing.choices import Choices
 from benchmarks.systems.system import System
 from compat.checkout import commit_if_clean
 from compat.installation import ROOT
@@ -65,15 +66,21 @@ class Meter:
 
     def doubts(self, *, must_be_warm: bool = True) -> list[str]:
         """Return why what was measured meanwhile cannot be trusted."""
-        others_s = processes.others_s(self._system.pids) - self._others_s - _TICKS_S
-        shares = {"other processes": others_s / self.seconds() / _CORES}
-        if must_be_warm:
-            shares["the JVM's compilers"] = self.compiling_s() / self.seconds() / _CORES
-        return [
-            f"{who} took {share:.0%} of the cores"
-            for who, share in shares.items()
-            if share > DISTURBED_SHARE
-        ]
+        return doubts_about(
+            self.seconds(),
+            others_s=processes.others_s(self._system.pids) - self._others_s,
+            compiling_s=self.compiling_s() if must_be_warm else 0,
+        )
+
+
+def doubts_about(seconds: float, *, others_s: float, compiling_s: float) -> list[str]:
+    """Return why a measurement cannot be trusted, given the processor time that others took."""
+    taken_s = {"other processes": others_s - _TICKS_S, "the JVM's compilers": compiling_s}
+    return [
+        f"{who} took {share:.0%} of the cores"
+        for who, each_s in taken_s.items()
+        if (share := each_s / seconds / _CORES) > DISTURBED_SHARE
+    ]
 
 
 @dataclass(slots=True, kw_only=True)
@@ -92,6 +99,7 @@ class Bench:
     """How long ordinary traffic runs before it is measured."""
     commit: str | None = field(default_factory=lambda: commit_if_clean(ROOT))
     """At the start of the run; a round names it only if the checkout is still the same."""
+    choices: Choices = field(default_factory=Choices)
     scenario: str = ""
     failures: list[str] = field(default_factory=list)
     not_run: list[str] = field(default_factory=list)
@@ -153,10 +161,10 @@ class Bench:
         self.wait_for_quiet()
         return Meter(system)
 
-    def wait_for_quiet(self) -> None:
+    def wait_for_quiet(self, systems: Sequence[System] = ()) -> None:
         """Wait, for a short time at most, until no broker is busy."""
         os.sync()
-        pids = [pid for each in self._running for pid in each.pids]
+        pids = [pid for each in systems or self._running for pid in each.pids]
         for _ in range(int(10 * self.scale)):
             before_s = processes.cpu_s(pids)
             time.sleep(0.15)
@@ -171,8 +179,10 @@ class Bench:
         figures: Mapping[str, float],
         doubts: Sequence[str],
         curve: Sequence[float] = (),
+        *,
+        is_separate: bool = False,
     ) -> None:
-        """Keep a round, and show it."""
+        """Keep a round, and show it. A separate work stays when its scenario runs without it."""
         found = Round(
             work=work,
             system=system.name,
@@ -184,7 +194,7 @@ class Bench:
             date=datetime.now(UTC).date().isoformat(),
             commit=self.commit if commit_if_clean(ROOT) == self.commit else None,
         )
-        self.results.add(self.scenario, found)
+        self.results.add(f"{self.scenario}, {work}" if is_separate else self.scenario, found)
         say(f"  {found}")
 
 

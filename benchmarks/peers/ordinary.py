@@ -45,13 +45,18 @@ def franz_go(bench: Bench, flags: Flags) -> Run:
     program = str(programs.build_applications(bench.directory))
 
     def run(system: System, load: Load) -> Figures:
-        target = _target(load) | {"partitions": load.partitions}
-        login = {_LOGIN[key]: value for key, value in load.settings.items() if key in _LOGIN}
-        if login:
+        target = franz_go_target(load)
+        if "user" in target:
             target["lead-in"] = _SECURED_LEAD_IN_S
-        return _run_windowed(bench, system, [program], target | login | dict(flags))
+        return _run_windowed(bench, system, [program], target | dict(flags))
 
     return run
+
+
+def franz_go_target(load: Load) -> dict[str, object]:
+    """Return the flags that connect the franz-go load to a topic."""
+    login = {_LOGIN[key]: value for key, value in load.settings.items() if key in _LOGIN}
+    return _target(load) | {"partitions": load.partitions} | login
 
 
 @contextmanager

@@ -6,8 +6,9 @@ one can be measured again while the others stay.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
 from typing import Final
 
 from benchmarks.load.tool import BenchmarkError
@@ -16,6 +17,7 @@ from benchmarks.peers.bench import DISTURBED_SHARE
 from benchmarks.peers.curve import BUFFERED_RECORDS
 from benchmarks.peers.results import Round
 from benchmarks.peers.table import SECTIONS, Sections, table
+from benchmarks.sharing import neighbours, overload, tables
 from benchmarks.systems.kafka_protocol import RULES
 
 
@@ -26,7 +28,10 @@ class Part:
     heading: str
     command: str
     method: str
-    sections: Sections
+    sections: Sections = field(default_factory=dict)
+    own_table: Callable[..., str] | None = None
+    """Renders the rounds of ``own_works``, in place of sections."""
+    own_works: Collection[str] = ()
 
     @property
     def begin(self) -> str:
@@ -41,7 +46,7 @@ class Part:
     def select(self, rounds: Sequence[Round]) -> list[Round]:
         """Return the rounds of its works."""
         works = {row.work for rows in self.sections.values() for row in rows}
-        return [each for each in rounds if each.work in works]
+        return [each for each in rounds if each.work in works or each.work in self.own_works]
 
 
 ORDINARY: Final = Part(
@@ -91,6 +96,32 @@ One broker. One franz-go producer with a linger of 5 ms sends 500-byte records w
 one consumer reads all partitions. Latency counts from when a record was due.
 """,
 )
+NEIGHBOURS: Final = Part(
+    heading="Neighbours",
+    command="make bench-peers ONLY=neighbours",
+    own_table=tables.neighbours_table,
+    own_works=tables.NEIGHBOUR_WORKS,
+    method=f"""\
+One broker has its own core, and no quotas. A probe writes and reads {neighbours.RATE} records/s
+without linger, beside one neighbour at a time. Each pair of figures is the probe's **median write /
+end-to-end p99**, as the median of its rounds. The probe is franz-go, or `ottla.client` in that
+column. Added CPU is the share of the broker's core beyond that for the probe alone, including child
+processes. Ottla syncs before it acknowledges; Apache Kafka, by default, does not.
+""",
+)
+OVERLOAD: Final = Part(
+    heading="Overload",
+    command="make bench-peers ONLY=overload",
+    own_table=tables.overload_table,
+    own_works=tables.OVERLOAD_WORKS,
+    method=f"""\
+Three brokers share one core, and {overload.RATE} records/s are written to a topic that every
+consumer reads. In `rollout`, 200 librdkafka consumers of 132 partitions each start at once; in
+`fivefold`, 1,000. `mixed` has 150 with both group protocols and narrow, wide and pattern
+subscriptions, 50 consumers of `ottla.client`, and 50 workers. Losses are those of the worst round,
+and other figures are medians. Sessions and in-sync sets are observed only on Ottla.
+""",
+)
 QUEUES: Final = Part(
     heading="Queues",
     command="make bench-peers ONLY=queues",
@@ -118,7 +149,7 @@ The machine's limit is a program that takes turns with them and does only what n
 out: it receives a batch, passes it on by plain TCP, writes and syncs it, and reads with `sendfile`.
 """,
 )
-PARTS: Final = (ORDINARY, SECURED, CURVE, WIDE, QUEUES, BULK)
+PARTS: Final = (ORDINARY, SECURED, CURVE, WIDE, NEIGHBOURS, OVERLOAD, QUEUES, BULK)
 """In the order of the page."""
 
 _MARKS: Final = f"""\
@@ -134,7 +165,8 @@ def report(
     machines = " and on ".join(sorted({each.machine for each in rounds}))
     origins = " and ".join(sorted({_origin(each) for each in rounds}))
     method = f"Measured by `{part.command}` on {machines},\n{origins}.\n{part.method}"
-    texts = [method, table(rounds, part.sections, with_goals=with_goals)]
+    render = part.own_table or partial(table, sections=part.sections)
+    texts = [method, render(rounds, with_goals=with_goals)]
     if any(each.doubts for each in rounds):
         texts.append(_MARKS)
     return "\n".join([*texts, *(f"![{title}]({file})\n" for file, title in plots.items())])

@@ -16,6 +16,7 @@ from benchmarks.peers import (
     start,
     throughput,
 )
+from benchmarks.sharing import neighbours, overload
 
 SCENARIOS: Final = {
     **ordinary.WORKS,
@@ -23,6 +24,8 @@ SCENARIOS: Final = {
     "curve": curve.measure,
     "wide": ordinary.wide,
     "queues": queues.measure,
+    "neighbours": neighbours.measure,
+    "overload": overload.measure,
     "secure": throughput.secured,
     "authorization": authorization.measure,
     "one": throughput.one_broker,

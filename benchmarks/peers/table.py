@@ -87,13 +87,26 @@ def table(rounds: Sequence[Round], sections: Sections, *, with_goals: bool) -> s
     systems = [system for system in (*SYSTEMS, LIMIT) if system in versions]
     head = ["", *(f"{system} {versions[system]}".strip() for system in systems), "Ottla / Kafka"]
     head += ["goal"] * with_goals
-    lines = [head, ["---", *["--:"] * (len(head) - 1)]]
+    lines = [head]
     for title, rows in sections.items():
         measured = [row for row in rows if any(each.work == row.work for each in rounds)]
         if measured:
             lines.append([f"**{title}**", *[""] * (len(head) - 1)])
             lines += [_cells(row, rounds, systems)[: len(head)] for row in measured]
-    return "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
+    return markdown(lines)
+
+
+def markdown(lines: Sequence[Sequence[str]]) -> str:
+    """Return a table of a head and rows; all columns but the first are aligned to the right."""
+    head, *rows = lines
+    rule = ["---", *["--:"] * (len(head) - 1)]
+    return "".join(f"| {' | '.join(cells)} |\n" for cells in (head, rule, *rows))
+
+
+def doubt_mark(rounds: Sequence[Round], work: str, system: str) -> str:
+    """Return the mark of a figure for which some rounds, or all, are doubted."""
+    doubts = [each.doubts for each in rounds if (each.work, each.system) == (work, system)]
+    return "" if not any(doubts) else " ‡" if all(doubts) else " †"
 
 
 def short(value: float) -> str:
@@ -115,8 +128,7 @@ def _cells(row: Row, rounds: Sequence[Round], systems: Sequence[str]) -> list[st
             continue
         values = [each.figures[row.figure] for each in found]
         medians[system] = statistics.median(values)
-        made = sum((each.work, each.system) == (work, system) for each in rounds)
-        marks[system] = " ‡" if found[0].doubts else " †" if len(found) < made else ""
+        marks[system] = doubt_mark(rounds, work, system)
         spread = f" ({short(min(values))} – {short(max(values))})" if len(values) > 1 else ""
         cells.append(f"{short(medians[system])}{spread}{marks[system]}")
     ratio = medians[OTTLA] / medians[KAFKA] if OTTLA in medians and medians.get(KAFKA) else None

@@ -7,8 +7,8 @@ whom one of many rules allows its topics. The first listener is the administrato
 from __future__ import annotations
 
 import secrets
-from collections.abc import Iterator, Mapping
-from concurrent.futures import Future
+from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import Future, wait
 from functools import cached_property
 from pathlib import Path
 from typing import Any, Final, Self
@@ -33,6 +33,8 @@ class KafkaProtocolSystem(System):
         """``security`` is ``SASL_SSL`` or ``SASL_PLAINTEXT``; both turn rules on."""
         super().__init__(directory, size)
         self.security = security
+        self.settings: dict[str, object] = {}
+        """Further settings of every broker; add them before the start."""
         self._secured_ports = [free_port() for _ in range(size)]
         self._password = secrets.token_hex()
 
@@ -67,6 +69,30 @@ class KafkaProtocolSystem(System):
         resource = admin.ConfigResource("group", group, incremental_configs=changes)
         _wait(self._admin.incremental_alter_configs([resource]))
 
+    def create_topics(
+        self,
+        topics: Sequence[str],
+        partitions: int,
+        configs: Mapping[str, str],
+        *,
+        only_on: int | None,
+    ) -> None:
+        """Create topics in one request, with a replica on every broker or only on one."""
+        placement: dict[str, Any] = {"replication_factor": self.size}
+        if only_on is not None:
+            placement = {"replica_assignment": [[only_on]] * partitions}
+        wanted = [
+            admin.NewTopic(each, partitions, config=dict(configs), **placement) for each in topics
+        ]
+        _wait(self._admin.create_topics(wanted, request_timeout=PATIENCE_S))
+        self.wait_in_sync(topics[-1])
+
+    def delete_topics_containing(self, text: str) -> None:
+        """Delete the topics that have a text in their names."""
+        self.check_alive()
+        if topics := [each for each in self._list_topics() if text in each]:
+            wait(self._admin.delete_topics(topics).values(), PATIENCE_S)  # some may be gone by now
+
     def _prepare(self) -> None:
         authority = Authority.create("benchmark", days=400)
         (self.home / "ca.pem").write_bytes(authority.credential.certificate)
@@ -91,6 +117,7 @@ class KafkaProtocolSystem(System):
             "log.segment.delete.delay.ms": 100,  # not in the middle of a later round
             "group.initial.rebalance.delay.ms": 0,  # or every round of a group would wait for it
             **(secured if self.security else {}),
+            **self.settings,
         }
 
     @cached_property
@@ -108,11 +135,14 @@ class KafkaProtocolSystem(System):
         del partitions
         _wait(self._admin.delete_topics([topic]))
 
-    def _partitions(self, topic: str) -> Mapping[int, admin.PartitionMetadata]:
+    def _list_topics(self) -> Mapping[str, admin.TopicMetadata]:
         try:
-            found = self._admin.list_topics(timeout=5).topics  # asking for one would create it
+            return self._admin.list_topics(timeout=5).topics
         except KafkaException:
             return {}
+
+    def _partitions(self, topic: str) -> Mapping[int, admin.PartitionMetadata]:
+        found = self._list_topics()  # asking for one would create it
         return found[topic].partitions if topic in found else {}
 
     def _is_in_sync(self, topic: str) -> bool:

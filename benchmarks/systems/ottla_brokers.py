@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cached_property
 from importlib import metadata
 
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
 from benchmarks.systems.system import HOST
 from ottla.config.listeners import REPLICATION_LISTEN
 from ottla.security.broker_secret import create_secret_file
+from ottla.testing.broker_process import free_port
 
 
 class Ottla(KafkaProtocolSystem):
@@ -20,13 +22,18 @@ class Ottla(KafkaProtocolSystem):
     has_replication_port = True
     """Whether this version has the setting."""
 
+    @cached_property
+    def http_ports(self) -> list[int]:
+        """The HTTP port of each broker."""
+        return [free_port() for _ in range(self.size)]
+
     def _command(self, broker: int) -> Sequence[str]:
         return [*self.python, "-m", "ottla", *self._arguments(broker)]
 
     def _arguments(self, broker: int) -> Sequence[str]:
         settings = self._common_settings(broker) | {
             "grpc.listen": f"{HOST}:{self.peer_ports[broker]}",
-            "http.listen": f"{HOST}:0",
+            "http.listen": f"{HOST}:{self.http_ports[broker]}",
         }
         if self.security:
             settings["authorizer.enable"] = "true"

@@ -42,6 +42,10 @@ class System(ABC):
         self.home = Path(tempfile.mkdtemp(dir=directory))
         self.ports = [free_port() for _ in range(size)]
         self.peer_ports = [free_port() for _ in range(size)]
+        self.launchers: Mapping[int, Sequence[str]] = {}
+        """The prefix of a broker's command, such as ``taskset``; set it before the start."""
+        self.log_directory = self.home
+        """Where the brokers' output goes; set it before the start."""
         self.start_s = 0.0
         """How long it took from the first ``exec`` until all served."""
         self._processes: dict[int, subprocess.Popen[bytes]] = {}
@@ -64,15 +68,15 @@ class System(ABC):
     @property
     def pids(self) -> list[int]:
         """Of the brokers that run."""
-        return [process.pid for process in self._processes.values()]
+        return [process.pid for process in self._processes.values() if process.returncode is None]
 
     def start(self) -> None:
         """Start those that do not run, and wait until all serve."""
         began_s = time.monotonic()
-        for broker in set(range(self.size)) - self._processes.keys():
+        for broker in sorted(set(range(self.size)) - self._processes.keys()):
             with self._output(broker).open("wb") as output:
                 self._processes[broker] = subprocess.Popen(
-                    self._command(broker),
+                    [*self.launchers.get(broker, ()), *self._command(broker)],
                     stdin=subprocess.DEVNULL,
                     stdout=output,
                     stderr=output,
@@ -100,17 +104,21 @@ class System(ABC):
         name = next(self._topics)
         self._create(name, partitions, replicas or min(3, self.size), configs or {})
         self.wait_in_sync(name)
-        addresses, settings = self._reach(name)
-        yield Load(
+        yield self.load_for(name, partitions, record_bytes)
+        if len(self._processes) == self.size:
+            self._delete(name, partitions)
+
+    def load_for(self, topic: str, partitions: int, record_bytes: int = 100) -> Load:
+        """Return the load tool for an existing topic."""
+        addresses, settings = self._reach(topic)
+        return Load(
             program=self.program,
             addresses=addresses,
-            topic=name,
+            topic=topic,
             partitions=partitions,
             record_bytes=record_bytes,
             settings=settings,
         )
-        if len(self._processes) == self.size:
-            self._delete(name, partitions)
 
     def wait_in_sync(self, topic: str) -> None:
         """Wait until a topic has leaders, and no replica is behind."""
@@ -120,17 +128,26 @@ class System(ABC):
         """Raise :exc:`BenchmarkError` if it takes too long, or a broker ends meanwhile."""
         began_s = time.monotonic()
         while not condition():
-            for broker, process in self._processes.items():
-                if process.poll() is not None:
-                    said = self._output(broker).read_text(errors="replace")[-2_000:]
-                    raise BenchmarkError(f"broker {broker} of {self.name} has ended:\n{said}")
+            self.check_alive()
             waited_s = time.monotonic() - began_s
             if waited_s > PATIENCE_S:
                 raise BenchmarkError(f"{self.name}: waited {waited_s:.0f} s in vain until {what}")
             time.sleep(0.01 + waited_s / 100)
 
+    def check_alive(self) -> None:
+        """Raise :exc:`BenchmarkError` if a broker has ended by itself."""
+        for broker, process in self._processes.items():
+            if process.poll() is not None:
+                said = self._output(broker).read_text(errors="replace")[-2_000:]
+                raise BenchmarkError(f"broker {broker} of {self.name} has ended:\n{said}")
+
+    def count_in_logs(self, text: str) -> int:
+        """Return how often the brokers have logged a text."""
+        logs = (self._output(broker).read_text(errors="replace") for broker in range(self.size))
+        return sum(log.count(text) for log in logs)
+
     def _output(self, broker: int) -> Path:
-        return self.home / f"output-{broker}"
+        return self.log_directory / f"output-{broker}"
 
     def _all_said(self, words: bytes) -> bool:
         return all(words in self._output(broker).read_bytes() for broker in range(self.size))

@@ -1,0 +1,1 @@
+"""Many applications on one cluster: the scenarios ``neighbours`` and ``overload``."""

@@ -1,0 +1,38 @@
+"""The command-line options that ``benchmarks.peers`` and ``benchmarks.compare`` share."""
+
+from __future__ import annotations
+
+import argparse
+from pathlib import Path
+
+from benchmarks.peers.scenarios import some_of
+from benchmarks.sharing.catalogue import NEIGHBOURS, SHAPES
+from benchmarks.sharing.choices import PROBES, Choices
+
+
+def add_choices(parser: argparse.ArgumentParser) -> None:
+    """Add the options."""
+    add = parser.add_argument_group("neighbours and overload").add_argument
+    for flag, names in (("--neighbours", NEIGHBOURS), ("--shapes", SHAPES), ("--probes", PROBES)):
+        add(flag, type=some_of(names, {}), default=list(names), help=", ".join(names))
+    add("--duration", type=_positive, help="seconds per measurement (neighbours: 6, overload: 60)")
+    add("--crowd", type=_positive, default=1.0, help="multiplies clients, topics and records")
+    add("--logs", type=Path, help="a directory in which the brokers' logs are kept")
+
+
+def choices_of(options: argparse.Namespace) -> Choices:
+    """Return the parsed options."""
+    return Choices(
+        neighbours=options.neighbours,
+        shapes=options.shapes,
+        probes=options.probes,
+        window_s=options.duration,
+        crowd=options.crowd,
+        logs=options.logs,
+    )
+
+
+def _positive(text: str) -> float:
+    if not (number := float(text)) >= 0.01:
+        raise argparse.ArgumentTypeError(f"{text} is too small; specify 0.01 or more")
+    return number
