@@ -24,6 +24,7 @@ _METHODS: Final = {
         "Cluster/GetMetadata",
         "Cluster/WatchMetadata",
         "Cluster/DescribeCluster",
+        "Cluster/DescribeBroker",
         "Groups/FindCoordinator",
         "Groups/FetchOffsets",
         "Log/ListOffsets",

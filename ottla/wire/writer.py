@@ -11,10 +11,10 @@ that receives finished buffers and records. It returns the buffer that is curren
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import cache
 from struct import Struct, pack
-from typing import Final, TypeAlias
+from typing import Final, TypeAlias, TypeVar
 
 from ottla.wire.plan import FORMATS, Step, make_plan
 from ottla.wire.schema import NO_UUID, Buffer, Message
@@ -29,6 +29,18 @@ BY_REFERENCE_BYTES_MIN: Final = 2_048
 _SHORT_ARRAY_END: Final = 32
 _ENDING_FIELDS_MIN: Final = 2
 _MINUS_ONE: Final = b"\xff\xff\xff\xff"
+
+M = TypeVar("M")
+
+
+class ConstantList(list[M]):
+    """Structures without records that many responses share; encoded once per version."""
+
+    __slots__ = ("encoded",)
+
+    def __init__(self, elements: Iterable[M]) -> None:
+        super().__init__(elements)
+        self.encoded: dict[int, bytearray] = {}
 
 
 @cache
@@ -47,6 +59,7 @@ class _WriterCompiler:
         self._version = version
         self._flexible = flexible
         self._source = Source(
+            ConstantList=ConstantList,
             NO_UUID=NO_UUID,
             pack=pack,
             put_tags=put_tags,
@@ -214,9 +227,15 @@ class _WriterCompiler:
                 source(f"o += pack(f'>{{{count}}}{letter}', *{value})")
             return
         self._count(count, "i")
-        element = source.variable("x")
-        with source.block(f"for {element} in {value}:"):
-            self._element(element, step._replace(array=False))
+        element, start = source.variable("x"), source.variable("start")
+        source(f"{start} = len(o) if type({value}) is ConstantList else None")
+        with source.block(f"if {start} is not None and {self._version} in {value}.encoded:"):
+            source(f"o += {value}.encoded[{self._version}]")
+        with source.block("else:"):
+            with source.block(f"for {element} in {value}:"):
+                self._element(element, step._replace(array=False))
+            with source.block(f"if {start} is not None:"):
+                source(f"{value}.encoded[{self._version}] = o[{start}:]")
 
     def _element(self, value: str, step: Step) -> None:
         source = self._source

@@ -36,6 +36,7 @@ from ottla.runtime.garbage_collection import collect_after_growth, freeze_surviv
 from ottla.runtime.logging import Event, Format, Severity, configure, emit
 from ottla.runtime.memory import keep_freed_memory
 from ottla.runtime.posix import raise_open_files_limit
+from ottla.runtime.scheduler import SWITCH_INTERVAL_S
 
 if TYPE_CHECKING:
     from ottla.cli.server.secure import Administrator
@@ -70,6 +71,7 @@ def serve(
     )
     keep_freed_memory()
     freeze_survivors()
+    sys.setswitchinterval(SWITCH_INTERVAL_S)
     raise_open_files_limit()
     for one in config.listeners.grpc_listeners:
         check_port(Endpoint("gRPC", one.listen, by_flags=by_flags, listener=one.name))

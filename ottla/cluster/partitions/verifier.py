@@ -20,6 +20,7 @@ from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import MIB
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.scheduler import paced
 from ottla.storage.segment.damage import DamagedLogError
 
 DAMAGE_FOUND: Final = Event("replica.damage_found", Severity.ERROR)
@@ -58,7 +59,7 @@ class Verifier:
             began_ms = self._clock.now_ms()
             damaged = 0
             names = sorted(self._hosted.partitions)
-            for name in names:
+            async for name in paced(names):
                 damaged += not await self._is_sound(name)
             took_ms = self._clock.now_ms() - began_ms
             emit(VERIFIED, partitions=len(names), damaged=damaged, took_ms=took_ms)

@@ -15,6 +15,7 @@ from ottla.model.errors import LeaderNotAvailableError, ReplicaNotAvailableError
 from ottla.model.ids import NO_BROKER, BrokerId
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
 from ottla.wire.messages.metadata import MetadataResponsePartition
+from ottla.wire.writer import ConstantList
 
 _FIRST_VERSION: Final = 0
 """Knows no offline replicas: they are left out, and their absence is an error."""
@@ -45,10 +46,10 @@ class TopicPartitions:
         found = kept.get(topic.name)
         if found is not None and found[0] is topic:
             return found[1]
-        partitions = [
+        partitions = ConstantList(
             _described(number, partition, reachable, view.version)
             for number, partition in enumerate(topic.partitions)
-        ]
+        )
         kept[topic.name] = topic, partitions
         return partitions
 
