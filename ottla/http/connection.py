@@ -129,6 +129,8 @@ class Connection:
             if is_last and end >= len(body):
                 data += self._http.send(h11.EndOfMessage())
             self._write(data)
+            if not self._writer.transport.get_write_buffer_size():
+                continue
             try:
                 async with asyncio.timeout(HTTP_RESPONSE_TIMEOUT_S):
                     await self._writer.drain()

@@ -26,6 +26,7 @@ from ottla.model.errors import InvalidRequestError, OffsetOutOfRangeError, Ottla
 from ottla.model.ids import NO_OFFSET, BrokerId, LeaderEpoch, Offset
 from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, ORDINARY_REQUEST_BYTES
 from ottla.model.replacing import replace
+from ottla.record.batch import read_header
 from ottla.replication.leader import FollowerFetched, IsrMember, PartitionLeader
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.segment.damage import DamagedLogError
@@ -91,6 +92,7 @@ class SendProgress:
         "_sent_log_start",
         "_sent_replicated_offset",
         "awaited",
+        "batch_bytes",
         "changes",
         "cold_read",
         "fetch",
@@ -133,6 +135,8 @@ class SendProgress:
         self.cold_read: asyncio.Future[LogRead | None] | None = None
         """The running or finished read of the next batches from the disk."""
         self._round = slot
+        self.batch_bytes: int | None = None
+        """The size of the first batch in the last read from a segment."""
         self._large: PiecesToSend | None = None
         """The next batch, if a piece of it was sent."""
         self.leadership: PartitionLeader | None = None
@@ -387,10 +391,13 @@ class SendProgress:
         if read is not None:
             sent.records = read.records
             if self._large is not None:
+                self.batch_bytes = FOLLOW_MESSAGE_BYTES_MAX
                 sent.rest_bytes = self._large.rest_bytes
                 if sent.rest_bytes:
                     return
                 self._large = None
+            elif isinstance(read, LogRead):
+                self.batch_bytes = read_header(read.records).size_bytes
             self.next_offset = Offset(read.next_offset)
 
 

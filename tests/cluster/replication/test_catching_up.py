@@ -215,10 +215,8 @@ async def test_follower_that_joins_during_a_read_from_the_disk_is_not_throttled(
     assert follower.end_offset() == 0
 
     busy.end()
-    await asyncio.wrap_future(leading.readers.submit(lambda: None))  # runs after the read
-    await turns()
 
-    assert follower.end_offset() == 3
+    await follower.has(3)
 
 
 @pytest.mark.parametrize("is_in_sync", [True, False])

@@ -3,6 +3,7 @@
 import asyncio
 from types import SimpleNamespace
 
+from ottla.cluster.replication.catch_up_slices import CatchUpSlices
 from ottla.cluster.replication.send_queue import (
     ROUND_UPDATES_DELAY_MS,
     UPDATES_DELAY_MS,
@@ -40,7 +41,10 @@ class Progress:
 
 async def sent(*steps):
     """Take steps of (after milliseconds, what is new); return messages with their times."""
-    queue, progress = SendQueue(readers=None, failed=None, catch_up_rate=ByteRate()), Progress()
+    queue, progress = (
+        SendQueue(readers=None, failed=None, catch_up_rate=ByteRate(), slices=CatchUpSlices()),
+        Progress(),
+    )
     queue.grant(1_000)
     began_ms, messages = now_ms(), []
 
@@ -83,7 +87,9 @@ def test_high_watermark_of_a_round_waits_longer_for_records():
 
 def test_high_watermark_goes_with_the_records_of_another_partition():
     async def scenario():
-        queue = SendQueue(readers=None, failed=None, catch_up_rate=ByteRate())
+        queue = SendQueue(
+            readers=None, failed=None, catch_up_rate=ByteRate(), slices=CatchUpSlices()
+        )
         queue.grant(1_000)
         committed, appended = Progress(), Progress()
         committed.has_updates, appended.log.log_end_offset = True, 1

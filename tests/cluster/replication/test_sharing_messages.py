@@ -5,9 +5,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from ottla.cluster.replication.catch_up_slices import BATCH_COST_BYTES, SLICE_BYTES, CatchUpSlices
 from ottla.cluster.replication.send_progress import SendProgress
 from ottla.cluster.replication.send_queue import (
     FOLLOW_PARTITIONS_PER_MESSAGE_MAX,
+    GATHER_MS_MAX,
     ColdReads,
     SendQueue,
 )
@@ -17,6 +19,8 @@ from ottla.replication.leader import IsrMember
 from ottla.simulation.loop import let_pass, run_in_virtual_time
 from ottla.v1.replication_pb2 import FollowPartition
 from tests.cluster.world import OTHER, batch
+
+WHOLE = SimpleNamespace(bytes_max=lambda: FOLLOW_MESSAGE_BYTES_MAX, sent=lambda _: None)
 
 
 class Replica:
@@ -28,12 +32,14 @@ class Replica:
     def __init__(self, name, *, batch_bytes, batches=1_000):
         self.name = name
         self.is_catching_up = name == "catching up"
-        self._batch_bytes = batch_bytes
+        self.batch_bytes = batch_bytes
         self.next_offset = 0
         self.fetch = SimpleNamespace(fetch_offset=0)
         log = SimpleNamespace(log_end_offset=batches * batch_bytes)  # an offset per byte
         self.leadership = SimpleNamespace(awaited=self.awaited)
-        self.partition = SimpleNamespace(log=log, leadership=self.leadership)
+        self.partition = SimpleNamespace(
+            log=log, directory=SimpleNamespace(written_bytes=0), leadership=self.leadership
+        )
 
     @property
     def has_more(self):
@@ -43,9 +49,9 @@ class Replica:
         return self.is_catching_up
 
     def read(self, *, max_bytes, minimum_one):
-        batches = max(max_bytes // self._batch_bytes, minimum_one)
+        batches = max(max_bytes // self.batch_bytes, minimum_one)
         left_bytes = self.partition.log.log_end_offset - self.next_offset
-        return SimpleNamespace(size_bytes=min(batches * self._batch_bytes, left_bytes))
+        return SimpleNamespace(size_bytes=min(batches * self.batch_bytes, left_bytes))
 
     def put(self, response, read):
         self.has_updates = False
@@ -54,7 +60,9 @@ class Replica:
         response.append((self.name, size_bytes))
 
 
-def messages(*replicas, credit_bytes=3 * FOLLOW_MESSAGE_BYTES_MAX, rate=None):
+def messages(
+    *replicas, credit_bytes=3 * FOLLOW_MESSAGE_BYTES_MAX, rate=None, slices=WHOLE, rounds=()
+):
     """What is sent within a second, as lists of names and sizes."""
     sent = []
 
@@ -63,9 +71,11 @@ def messages(*replicas, credit_bytes=3 * FOLLOW_MESSAGE_BYTES_MAX, rate=None):
             sent.append(await queue.next_response())
 
     async def scenario():
-        queue = SendQueue(readers=None, failed=None, catch_up_rate=ByteRate())
+        queue = SendQueue(readers=None, failed=None, catch_up_rate=ByteRate(), slices=slices)
         queue.limit_catch_up(rate)
         queue.grant(credit_bytes)
+        for message in rounds:
+            queue.add_round(message, size_bytes=0)
         for replica in replicas:
             queue.changes.add(replica)
         sending = asyncio.create_task(send(queue))
@@ -127,7 +137,7 @@ def test_any_positive_credit_begins_a_message():
 
 def test_empty_queue_keeps_its_writer_waiting():
     async def scenario():
-        queue = SendQueue(readers=None, failed=None, catch_up_rate=ByteRate())
+        queue = SendQueue(readers=None, failed=None, catch_up_rate=ByteRate(), slices=WHOLE)
         waiting = asyncio.create_task(queue.next_response())
         await let_pass(1_000)
         return not waiting.done()
@@ -210,3 +220,42 @@ async def test_read_from_the_disk_is_sent_if_it_fits_or_is_first_in_its_message(
 
     assert len(read.records) == (len(batch()) if is_sent else 0)
     assert progress.holds_read is not is_sent
+
+
+def slices_of(replica, **options):
+    sent = messages(replica, slices=CatchUpSlices(), **options)
+    return [message[0][1] for message in sent if isinstance(message, list)]
+
+
+def test_small_batches_catch_up_in_messages_of_few_batches():
+    sizes = slices_of(Replica("catching up", batch_bytes=256))
+
+    assert sum(sizes) == 256_000
+    assert max(sizes) // 256 <= SLICE_BYTES // BATCH_COST_BYTES
+
+
+def test_large_batches_catch_up_in_messages_of_nearly_a_slice():
+    sizes = slices_of(Replica("catching up", batch_bytes=MIB // 8))
+
+    assert SLICE_BYTES * 3 // 4 < sizes[-1] <= SLICE_BYTES
+
+
+def test_replica_gains_on_a_producer_that_writes_more_than_a_slice_per_message():
+    slices, replica = CatchUpSlices(), Replica("catching up", batch_bytes=256)
+    slices.sent(replica)
+
+    replica.partition.directory.written_bytes += SLICE_BYTES
+
+    assert slices.bytes_max() > 2 * SLICE_BYTES
+
+
+@pytest.mark.parametrize("rounds", [(), (b"round",)])
+def test_slices_wait_for_acknowledgements_only_on_a_stream_with_rounds(rounds):
+    class Silent(Replica):
+        def put(self, response, read):
+            super().put(response, read)
+            self.fetch.fetch_offset = 0
+
+    sizes = slices_of(Silent("catching up", batch_bytes=256, batches=10_000), rounds=rounds)
+
+    assert (len(sizes) <= 1 + 1_000 // GATHER_MS_MAX) == bool(rounds)
