@@ -88,8 +88,8 @@ class JsonSchema:
                 resources[name] = graph.add_document(load(dependency.text, allow_nan=False))
         try:
             registry = _registry(schema, root, resources)
-            resolver = registry.resolver_with_root(root)
-            self.root = graph.build(root.contents, resolver)
+            self.resolver: _Resolver = registry.resolver_with_root(root)
+            self.root = graph.build(root.contents, self.resolver)
         except ValueError as error:
             raise InvalidSchemaError(
                 f"an $id or the name of a reference is not a valid URI: {abbreviated(str(error))}"

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import numpy as np
 import pyarrow as pa
+import pyarrow.compute as pc
 
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
 from ottla.model.limits import MIB, RECORDS_PER_BATCH_MAX
@@ -19,7 +20,7 @@ from ottla.record import batch
 from ottla.record.checksum import crc32c
 from ottla.record.records import record_bytes
 from ottla.record.tabular import HEADERS, KEY, OFFSET, RAW_VALUE, TIMESTAMP
-from ottla.record.varint import read_varint
+from ottla.record.varint import encode, read_varint
 
 RAW_BYTES_MAX: Final = 8 * MIB
 """After this much decompressed data, the rest of a response goes into another table."""
@@ -55,6 +56,22 @@ def raw_tables(content: bytes) -> Iterator[pa.Table]:
             raise InvalidRecordError("a record is incomplete") from None
         if table is not None:
             yield table
+
+
+def header_values(headers: pa.Array, name: str) -> pa.Array:
+    """Return the value of a header from the undecoded headers of each record, or null."""
+    label = encode(len(name)) + name.encode()
+    # The pattern ends with the value's length, which is thus complete.
+    pattern = "".join(f"\\x{byte:02x}" for byte in label) + r"[\x80-\xff]{0,3}[\x00-\x7f]"
+    found = pc.find_substring_regex(headers, pattern).fill_null(-1).to_numpy()
+    if not len(rows := np.flatnonzero(found >= 0)):
+        return pa.nulls(len(headers), headers.type)
+    _, offsets, buffer = headers.buffers()
+    edges = np.frombuffer(offsets, np.int64, len(headers) + 1, 8 * headers.offset)
+    lengths, at = np.full(len(headers), -1), edges[:-1].copy()
+    starts = at[rows] + found[rows] + len(label)
+    lengths[rows], at[rows] = _varints(np.frombuffer(buffer, np.uint8), starts)
+    return _slices(buffer, at, np.where(at + lengths <= edges[1:], lengths, -1))
 
 
 def _walk(content: bytes, position: int) -> tuple[bytes, list[int], list[int], int]:

@@ -130,11 +130,13 @@ class Cluster(BlockingClient):
             ) from error
         return any("compact" in (entry.value or "") for entry in found[resource])
 
-    async def offsets(self, name: str, numbers: Iterable[int], question: int) -> dict[int, int]:
+    async def offsets(
+        self, name: str, numbers: Iterable[int], question: int, *, is_committed: bool = True
+    ) -> dict[int, int]:
         """Look up an offset in each partition; -1 if no record is as new as a timestamp."""
         session = self.session
         lookup = OffsetLookup(
-            session.connections, session.metadata, session.settings, read_committed=True
+            session.connections, session.metadata, session.settings, read_committed=is_committed
         )
         found = await lookup.find({TopicPartition(name, each): question for each in numbers})
         return {partition.partition: each.offset for partition, each in found.items()}

@@ -7,9 +7,10 @@ and anything to JSON text, which holds every value.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections import defaultdict
+from collections.abc import Callable, Collection
 from decimal import Decimal
-from functools import lru_cache, partial
+from functools import lru_cache, partial, reduce
 from typing import Any, Final, TypeAlias
 
 import msgspec
@@ -32,6 +33,11 @@ DEPTH_MAX: Final = 20
 FIELDS_MAX: Final = 1_000
 """Anything deeper or wider becomes JSON text: an object whose keys are data would grow for ever."""
 
+SPARSE_FIELDS_MIN: Final = 64
+SPARSE_RATIO: Final = 12
+"""A struct of so many like fields is a map if it takes this many times the size of a record."""
+
+_NOT_FINITE: Final = ("NaN", "Infinity", "-Infinity")
 _SCALARS: Final = (pa.bool_(), pa.string(), pa.int64(), pa.float64(), BIG_INTEGER)
 _encode: Final = msgspec.json.Encoder(decimal_format="number").encode
 
@@ -79,23 +85,62 @@ def united(one: pa.DataType, other: pa.DataType) -> pa.DataType:  # noqa: PLR091
     return pa.binary() if set(pair) == {pa.string(), pa.binary()} else JSON
 
 
-def widened(kind: pa.DataType, value: object, depth: int = 0) -> pa.DataType:
-    """Return a type that holds ``value`` too. It may no longer hold a very large integer."""
-    if fits(kind, value):
+def widened(kind: pa.DataType, values: list[Any], depth: int = 0) -> pa.DataType:
+    """Return a type that holds ``values`` too. It may no longer hold a very large integer."""
+    values = [each for each in values if each is not None]
+    if kind == JSON or not values:
         return kind
-    if depth < DEPTH_MAX and isinstance(value, dict) and (kind == NULL or types.is_struct(kind)):
-        fields = {} if kind == NULL else fields_of(kind)
-        for name, item in value.items():
-            fields[name] = widened(fields.get(name, NULL), item, depth + 1)
-        return pa.struct(fields) if len(fields) <= FIELDS_MAX else JSON
-    if depth < DEPTH_MAX and isinstance(value, list) and (kind == NULL or types.is_list(kind)):
+
+    def are_all(python: type, is_a: Callable[[pa.DataType], bool]) -> bool:
+        is_possible = depth < DEPTH_MAX and (kind == NULL or is_a(kind))
+        return is_possible and all(isinstance(each, python) for each in values)
+
+    if are_all(dict, types.is_struct):
+        fields, items = {} if kind == NULL else fields_of(kind), defaultdict(list)
+        for value in values:
+            for name, item in value.items():
+                items[name].append(item)
+        if len(fields.keys() | items.keys()) > max(FIELDS_MAX, len(fields)):
+            return JSON
+        wider = {n: widened(fields.get(n, NULL), some, depth + 1) for n, some in items.items()}
+        return pa.struct(fields | wider)
+    if are_all(list, types.is_list):
         inner = NULL if kind == NULL else kind.value_type
-        for item in value:
-            inner = widened(inner, item, depth + 1)
-        return pa.list_(inner)
-    candidates = _SCALARS if type(value) in (bool, str, int) else (pa.float64(),)
-    wider = united(kind, next((each for each in candidates if fits(each, value)), JSON))
-    return wider if fits(wider, value) else JSON
+        return pa.list_(widened(inner, [item for each in values for item in each], depth + 1))
+    return _widened_scalar(kind, values)
+
+
+def _widened_scalar(kind: pa.DataType, values: list[Any]) -> pa.DataType:
+    fit = fitter(kind)
+    for value in values:
+        try:
+            fit(value)
+        except SchemaMismatchError:
+            candidates = _SCALARS if type(value) in (bool, str, int) else (pa.float64(),)
+            kind = united(kind, next((each for each in candidates if fits(each, value)), JSON))
+            if kind == JSON or not fits(kind, value):
+                return JSON
+            fit = fitter(kind)
+    return kind
+
+
+def with_maps(fields: pa.StructType, record_bytes: float, named: Collection[str]) -> pa.StructType:
+    """Return the fields with maps for objects whose keys are data, such as article numbers.
+
+    An object stays a struct if a key is ``named`` in another case, which only a struct ignores.
+    """
+
+    def change(kind: pa.DataType) -> pa.DataType:
+        if not types.is_struct(kind) or len(kind) < SPARSE_FIELDS_MIN:
+            return kind
+        if {n.lower() for n in {*named} - {*kind.names}} & {n.lower() for n in kind.names}:
+            return kind
+        item = reduce(united, (field.type for field in kind))
+        is_sparse = 8 * len(inner_types(kind)) > SPARSE_RATIO * record_bytes
+        is_alike = JSON not in inner_types(item) or all(field.type == item for field in kind)
+        return pa.map_(pa.string(), item) if is_sparse and is_alike else kind
+
+    return pa.struct({field.name: _mapped(field.type, change) for field in fields})
 
 
 def fits(kind: pa.DataType, value: object) -> bool:
@@ -112,7 +157,7 @@ def fitter(kind: pa.DataType, *, is_strict: bool = True) -> Fit:
     """Return the function that prepares a decoded value for :func:`array_of`.
 
     It raises :exc:`SchemaMismatchError` if the value would change. Unless ``is_strict``, it omits
-    the fields that a struct lacks.
+    the fields that a struct lacks, and takes NaN and infinity as text.
     """
     inner = partial(fitter, is_strict=is_strict)
     fit: Fit
@@ -122,6 +167,8 @@ def fitter(kind: pa.DataType, *, is_strict: bool = True) -> Fit:
         fit = partial(_map, inner(kind.item_type))
     elif _is_list(kind):
         fit = partial(_list, inner(kind.value_type))
+    elif types.is_floating(kind) and not is_strict:
+        fit = partial(_float_or_word, kind)
     else:
         fit = _scalar(kind)
     return lambda value: None if value is None else fit(value)
@@ -206,11 +253,20 @@ def _float(kind: pa.DataType, value: Any) -> object:
     return float(value) if is_fraction else _fail(kind, value)
 
 
+def _float_or_word(kind: pa.DataType, value: Any) -> object:
+    return float(value) if value in _NOT_FINITE else _float(kind, value)
+
+
 def _converted(kind: pa.DataType, value: object) -> object:
     """Return a time or a decimal. It may be given as text, and a time as a count of its unit."""
     try:
         if type(value) is str:
-            return pa.scalar(value).cast(kind)
+            # Change capture also ends dates and times without a zone with a Z.
+            has_no_zone = types.is_temporal(kind) and not getattr(kind, "tz", None)
+            text = value.removesuffix("Z") if has_no_zone else value
+            if types.is_time(kind):
+                return pa.scalar(f"1970-01-01T{text}").cast(pa.timestamp(kind.unit)).cast(kind)
+            return pa.scalar(text).cast(kind)
         if type(value) not in (bool, float) and (
             type(value) is not Decimal or types.is_decimal(kind)
         ):

@@ -9,11 +9,11 @@ until the parts are small, and only those that still fail are decoded value by v
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
-from functools import lru_cache
-from typing import Any, Final, Literal, NamedTuple, TypeAlias
+from functools import lru_cache, partial
+from typing import Any, Final, Literal, TypeAlias
 
 import numpy as np
 import pyarrow as pa
@@ -35,18 +35,36 @@ from ottla.tables.batches import TIME
 from ottla.tables.cluster import Cluster
 from ottla.tables.column_types import JSON, array_of, fields_of, fitter, united
 from ottla.tables.errors import ColumnMismatchError
-from ottla.tables.formats import NO_FIELDS, Format, Json, struct_of
+from ottla.tables.formats import (
+    NO_FIELDS,
+    TYPE,
+    Format,
+    Json,
+    Malformed,
+    Named,
+    Text,
+    WideJson,
+    struct_of,
+)
+from ottla.tables.natural_types import Groups, NaturalTypes, Records
 
 OnError: TypeAlias = Literal["fail", "keep", "skip"]
 
 ONE_BY_ONE_MAX: Final = 128
 """Values that are decoded one by one instead of being halved again."""
 
+SPARSE_ROWS_MAX: Final = 2_000
+"""Values that are learned at once if their columns are far larger than they are."""
+
 UNKNOWN_IDS_MAX: Final = 20
 """Binary data that only looks framed claims ever new ids. After so many, it is taken as binary."""
 
 STRUCTURED_RATIO: Final = 0.1
 """If more of the sample are JSON objects or have a schema, the other values are malformed."""
+
+FREQUENT_RATIO: Final = 0.05
+FREQUENT_FIELDS_MAX: Final = 200
+"""Of too many fields, those that this share of the sample has are still columns."""
 
 RECORD_TYPES: Final = {
     tabular.PARTITION: pa.int32(),
@@ -65,45 +83,25 @@ _FIELD_NAMES: Final = {f"{VALUE}.{name}": name for name in RECORD_TYPES}
 """The columns of fields that are named like a column of the record."""
 
 
-class _Text:
-    """The format of values that are not parsed."""
-
-    kind = pa.struct({VALUE: pa.string()})
-
-    def row(self, body: bytes) -> dict[str, Any]:
-        with suppress(UnicodeDecodeError):
-            return {VALUE: body.decode()}
-        return {VALUE: body}
-
-    def rows(self, bodies: pa.Array, wanted: pa.StructType, _: object) -> pa.StructArray | None:
-        if all(f.name == VALUE and f.type in (pa.string(), pa.binary()) for f in wanted):
-            with suppress(pa.ArrowInvalid):
-                return struct_of([bodies.cast(f.type) for f in wanted], wanted, len(bodies))
-        return None
-
-
-class _Malformed(NamedTuple):
-    """The format of values whose schema cannot be used."""
-
-    reason: str
-    kind: pa.StructType = NO_FIELDS
-
-    def row(self, _: bytes) -> dict[str, Any]:
-        raise SchemaMismatchError(self.reason)
-
-    def rows(self, *_: object) -> None:
-        return None
-
-
 _Group: TypeAlias = tuple[Any, Any, pa.Array]
 """A format, the numbers of its rows, and their bodies."""
 
 
 class Decoder:
-    """See above. With ``schema``, it takes those fields and learns only the format."""
+    """See above. With ``schema``, it takes those fields and learns only the format.
 
-    def __init__(self, cluster: Cluster, topic: str, schema: pa.Schema | None) -> None:
-        self._cluster, self._topic = cluster, topic
+    ``named`` has the columns that the reader names.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        topic: str,
+        schema: pa.Schema | None,
+        natural: NaturalTypes,
+        named: Collection[str],
+    ) -> None:
+        self._cluster, self._topic, self._natural, self._named = cluster, topic, natural, named
         given = {} if schema is None else fields_of(schema)
         self._given = None if schema is None else pa.struct(_fields(given))
         self._has_given_key = KEY in given
@@ -113,32 +111,53 @@ class Decoder:
         self._versions = lru_cache(maxsize=1_000)(self._load_versions)
         self._key_codec = lru_cache(maxsize=1_000)(self._load_key_codec)
         self._unknown_key_ids = 0
+        self._sample: pa.Table | None = None
+        self._record_bytes = 0.0
+        self._may_be_text = False
+        self._usable = (NO_FIELDS, True, NO_FIELDS)
+        self.allows_maps = True
+        """Whether an object whose keys are data may be a map instead of a struct."""
         self.has_tombstones = False
         self.needs_all_fields = True
-        """Whether a new field is a mismatch when all known ones are selected."""
+        """Whether a new field is a mismatch, whichever columns are decoded."""
 
     @property
     def columns(self) -> dict[str, pa.DataType]:
         """The type of every column: first the value's fields, then those of the record."""
-        fields = {
-            f"{VALUE}.{field.name}" if field.name in RECORD_TYPES else field.name: field.type
-            for field in self._fields
-        }
+        fields = {column_name(field.name): field.type for field in self.fields}
         return fields | RECORD_TYPES | {KEY: self._key_type}
 
     @property
-    def _fields(self) -> pa.StructType:
+    def fields(self) -> pa.StructType:
+        """The value's fields, with the types of their columns."""
+        return self._natural.shown(self._stored)
+
+    @property
+    def has_numbers(self) -> bool:
+        """Whether a field has numbers without quotes, which the records of a CSV file have not."""
+        return any(
+            each in (pa.int64(), pa.float64()) for each in column_types.inner_types(self._learned)
+        )
+
+    @property
+    def _stored(self) -> pa.StructType:
         if self._given is not None:
             return self._given
-        return column_types.usable(self._learned)
+        if self._usable[:2] != (self._learned, self.allows_maps):
+            fields = self._learned
+            if self.allows_maps and self._record_bytes:
+                fields = column_types.with_maps(fields, self._record_bytes, self._named)
+            self._usable = (self._learned, self.allows_maps, column_types.usable(fields))
+        return self._natural.stored(self._usable[2])
 
     # --- Learning ---
 
     def learn_sample(self, raw: pa.Table) -> None:
         """Choose the format of values that name no schema, and learn the columns."""
-        self.has_tombstones = raw[RAW_VALUE].null_count > 0
+        self._sample = raw
+        self._record_bytes = pc.mean(pc.binary_length(_values_of(raw))).as_py() or 0
         if not self._is_structured(raw):
-            self._plain = _Text()
+            self._plain = Text()
         before = None
         while before != (before := self.columns):  # a wider type may not hold an earlier value
             self.learn(raw)
@@ -147,11 +166,12 @@ class Decoder:
         """Take the columns of the topic's latest schema, if it has one."""
         with suppress(*_UNKNOWN, SchemaMismatchError):
             latest = self._cluster.run(self._cluster.registry.version, f"{self._topic}-value")
-            if not isinstance(versions := self._versions(latest.id), _Malformed):
-                self._learned = versions.format(versions.path_of(b"\0")).kind
+            if not isinstance(versions := self._versions(latest.id), Malformed):
+                self._learned = self._format(versions, versions.path_of(b"\0")).kind
 
     def learn(self, raw: pa.Table) -> None:
         """Widen the columns, so that they hold all valid records of ``raw``."""
+        self.has_tombstones |= _array(raw[DELETED]).true_count > 0
         if (
             not self._has_given_key
             and self._key_type == pa.string()
@@ -161,37 +181,67 @@ class Decoder:
         if self._given is not None:
             return
         for kind, _, bodies in self._groups(raw):
+            if (other := self._learn_group(kind, bodies)) is not None:
+                self._plain, self._learned, self._may_be_text = other, NO_FIELDS, False
+                for each in (raw,) if self._sample is None else (self._sample, raw):
+                    self.learn(each)
+                return
+
+    def observe(self, raw: pa.Table) -> None:
+        """Collect the evidence for natural types from records that have been learned."""
+        before = None
+        while self._given is None and before != (before := self._stored):
+            if len(wanted := self._natural.relevant(before, raw)):
+                values, groups = self._values(raw, wanted, lambda *_, **__: None)
+                self._natural.observe(values, Records(raw, groups))
+
+    def _learn_group(self, kind: Format, bodies: pa.Array) -> Format | None:
+        """Return another format if that is needed for the values without a schema."""
+        if isinstance(kind, Text):
+            own = pa.struct({VALUE: pa.binary()}) if _is_binary(bodies) else kind.kind
+            self._learned = united(self._learned, own)
+            return None
+        if not isinstance(kind, Json):  # JSON's columns are in the order of its records
             self._learned = united(self._learned, kind.kind)
-            if isinstance(kind, _Text):
-                binary = pa.struct({VALUE: pa.binary()})
-                self._learned = binary if _is_binary(bodies) else self._learned
-                continue
-            for part in _parts(bodies, lambda b, k=kind: k.rows(b, self._learned, self._learned)):
-                for body in part if isinstance(part, list) else ():
-                    with suppress(SchemaMismatchError):
-                        self._learned = column_types.widened(self._learned, kind.row(body))
-                    if self._learned == JSON:  # too many fields
-                        self._plain, self._learned = _Text(), NO_FIELDS
-                        self.learn(raw)
-                        return
+            self.allows_maps &= kind is self._plain or not len(kind.kind)
+        for part in _parts(bodies, lambda some: self._known_rows(kind, some)):
+            if isinstance(part, list):
+                rows = _valid_rows(kind, part)
+                if self._may_be_text and kind is self._plain and len(rows) < len(part):
+                    return Text()
+                if (wider := column_types.widened(self._learned, rows)) == JSON:  # too many fields
+                    return self._wide_format() if kind is _JSON else Text()
+                self._learned = wider
+        self._learned = united(self._learned, kind.kind)
+        return None
+
+    def _known_rows(self, kind: Format, bodies: pa.Array) -> pa.StructArray | None:
+        cells = len(bodies) * len(column_types.inner_types(self._learned))
+        is_sparse = cells > bodies.nbytes and len(bodies) > SPARSE_ROWS_MAX
+        return None if is_sparse else kind.rows(bodies, self._learned, self._learned)
+
+    def _wide_format(self) -> Format:
+        bodies = [] if self._sample is None else _values_of(self._sample).drop_null().to_pylist()
+        counts = Counter(name for row in _valid_rows(_JSON, bodies) for name in row)
+        most = counts.most_common(FREQUENT_FIELDS_MAX)
+        frequent = {name.lower() for name, count in most if count >= FREQUENT_RATIO * len(bodies)}
+        return WideJson({*frequent, *map(str.lower, self._named)})
 
     def _is_structured(self, raw: pa.Table) -> bool:
-        values = raw[RAW_VALUE].drop_null()
+        values = _values_of(raw).drop_null()
         count = pc.sum(pc.match_substring_regex(values, r'^\s*\{\s*["}]'), min_count=0).as_py()
         frames, misses = self._frames(raw), 0
         for schema_id in sorted(frames, key=lambda each: -len(frames[each][0])):
             if misses < UNKNOWN_IDS_MAX and schema_id is not None:
-                is_unknown = isinstance(self._versions(schema_id), _Malformed)
+                is_unknown = isinstance(self._versions(schema_id), Malformed)
                 misses += is_unknown
                 count += 0 if is_unknown else len(frames[schema_id][0])
         if count > STRUCTURED_RATIO * len(values):
             return True
         if self._given is not None:  # the columns tell
             return fields_of(self._given).get(VALUE) not in (pa.string(), pa.binary())
-        try:
-            return all(_JSON.row(each.as_py()) is not None for each in values)
-        except SchemaMismatchError:
-            return False
+        self._may_be_text = all(map(_is_json, values.to_pylist()))  # lines that are numbers so far
+        return self._may_be_text
 
     # --- Decoding ---
 
@@ -207,21 +257,30 @@ class Decoder:
         """Return columns of :attr:`columns`. With ``may_learn``, a mismatch is always raised."""
         errors: dict[int, str] = {}
 
-        def report(row: int, error: SchemaMismatchError, *, is_valid: bool) -> None:
-            is_learnable = is_valid and (self._given is None or error.field == KEY)
+        def report(
+            row: int, error: SchemaMismatchError, *, is_valid: bool, is_told: bool = False
+        ) -> None:
+            is_valid |= self._may_be_text and may_learn and on_error == "fail"
+            is_learnable = is_valid and not is_told and (self._given is None or error.field == KEY)
             if on_error == "fail" or (is_learnable and (may_learn or on_error == "skip")):
                 raise _error(partition, raw[OFFSET][row].as_py(), error, is_valid, is_learnable)
             errors[row] = str(error)
 
         # What is skipped or kept as an error must not depend on the selected columns.
         columns = fields_of(schema) if on_error == "fail" else self.columns | fields_of(schema)
-        wanted = pa.struct(_fields(columns))
-        is_decoded = len(wanted) or on_error != "fail"
-        values = self._values(raw, wanted, report) if is_decoded else None
+        shown, values = _fields(columns), {}
+        if shown or on_error != "fail":
+            values = self._natural_values(raw, shown, report)
+        for name, kind in _fields(fields_of(schema)).items():
+            if values[name].type != kind:
+                reason = f"it or a later record needs {values[name].type} instead of {kind}"
+                obstacles = (e.obstacle for p, e in self._natural.watched.items() if p[0] == name)
+                error = SchemaMismatchError(next(filter(None, obstacles), reason), name)
+                raise _error(
+                    partition, raw[OFFSET][0].as_py(), error, is_valid=True, is_learnable=True
+                )
         keys = self._key_column(raw, columns[KEY], report) if KEY in columns else None
         others: dict[str, Callable[[], pa.Array]] = {
-            tabular.PARTITION: lambda: pa.repeat(pa.scalar(partition.partition), len(raw)),
-            DELETED: raw[RAW_VALUE].is_null,
             ERROR: lambda: pa.array(map(errors.get, range(len(raw))), pa.string()),
             HEADERS: lambda: pa.array(_headers(raw), RECORD_TYPES[HEADERS]),
         }
@@ -230,27 +289,50 @@ class Decoder:
             if name == KEY:
                 return _array(keys).cast(columns[KEY])
             if name not in RECORD_TYPES:
-                assert values is not None
-                return values.field(_FIELD_NAMES.get(name, name))
+                return values[_FIELD_NAMES.get(name, name)]
             return _array(others[name]() if name in others else raw[name]).cast(columns[name])
 
         rows = struct_of(list(map(column, schema.names)), pa.struct(schema), len(raw))
         if errors and on_error == "skip":
             rows = rows.take(np.setdiff1d(np.arange(len(raw)), list(errors)))
-        return pa.RecordBatch.from_struct_array(rows)
+        return pa.RecordBatch.from_struct_array(rows).replace_schema_metadata(schema.metadata)
 
-    def _values(self, raw: pa.Table, wanted: pa.StructType, report: Callable[..., None]) -> Any:
-        fields, is_strict = self._fields, self._given is None
-        is_whole = is_strict and self.needs_all_fields and len(wanted) == len(fields)
+    def _natural_values(
+        self, raw: pa.Table, shown: dict[str, pa.DataType], report: Callable[..., None]
+    ) -> dict[str, pa.Array]:
+        """Return fields in the types that they have now, which these records may have changed."""
+        stored = fields_of(self._stored)
+        wanted = pa.struct({name: stored.get(name, kind) for name, kind in shown.items()})
+        values, groups = self._values(raw, wanted, report)
+        result = dict(zip(wanted.names, values.flatten(), strict=True))
+        if self._given is None and len(relevant := self._natural.relevant(wanted, raw)):
+            some = struct_of([result[name] for name in relevant.names], relevant, len(raw))
+            self._natural.observe(some, Records(raw, groups))
+            if fields_of(self._stored) != stored:  # floats have rounded a decimal
+                return self._natural_values(raw, shown, report)
+            some = self._natural.convert(some, partial(report, is_valid=True, is_told=True))
+            result.update(zip(relevant.names, some.flatten(), strict=True))
+        return result
+
+    def _values(
+        self, raw: pa.Table, wanted: pa.StructType, report: Callable[..., None]
+    ) -> tuple[pa.StructArray, Groups]:
+        fields, is_strict = self._stored, self._given is None
+        is_whole = is_strict and self.needs_all_fields
         is_nested = any(map(pa.types.is_struct, column_types.inner_types(wanted)[1:]))
         known = fields if is_whole or (is_strict and is_nested) else None
         fit, names = fitter(wanted, is_strict=is_strict), set(wanted.names)
+        unwanted = set(fields.names) - names
 
         def one(kind: Format, body: bytes, row: int) -> object:
             is_valid = False
             try:
                 value, is_valid = kind.row(body), True
-                return fit(value if is_whole else {n: v for n, v in value.items() if n in names})
+                if not is_whole:
+                    return fit({n: v for n, v in value.items() if n in names})
+                return fit(
+                    {n: v for n, v in value.items() if n not in unwanted} if unwanted else value
+                )
             except (SchemaMismatchError, RecursionError) as error:
                 if isinstance(error, RecursionError):
                     error, is_valid = SchemaMismatchError("the value is nested too deeply"), False
@@ -258,7 +340,9 @@ class Decoder:
                 return None
 
         parts, places, count = [], np.full(len(raw), -1), 0
+        groups: Groups = []
         for kind, rows, bodies in self._groups(raw):
+            groups.append((kind, rows))
             done = 0
             for part in _parts(bodies, lambda some, k=kind: k.rows(some, wanted, known)):
                 if isinstance(part, list):
@@ -271,12 +355,12 @@ class Decoder:
         result = parts[0] if len(parts) == 1 else pa.concat_arrays([pa.nulls(0, wanted), *parts])
         if not np.array_equal(places, np.arange(len(raw))):
             result = result.take(pa.array(places, mask=places < 0))
-        return struct_of(result.flatten(), wanted, len(raw))
+        return struct_of(result.flatten(), wanted, len(raw)), groups
 
     def _groups(self, raw: pa.Table) -> Iterator[_Group]:
         """Group the values that are not null by format."""
-        if isinstance(self._plain, _Text):
-            values = _array(raw[RAW_VALUE])
+        if isinstance(self._plain, Text):
+            values = _values_of(raw)
             yield self._plain, np.flatnonzero(values.is_valid()), values.drop_null()
             return
         for schema_id, (rows, framed) in self._frames(raw).items():
@@ -288,16 +372,21 @@ class Decoder:
             while len(left):  # once per Protobuf message
                 try:
                     path = versions.path_of(bodies[0].as_py())
-                    kind, is_its = versions.format(path), pc.starts_with(bodies, path)
+                    kind, is_its = self._format(versions, path), pc.starts_with(bodies, path)
                 except SchemaMismatchError as error:
-                    path, kind, is_its = b"", _Malformed(str(error)), pc.equal(bodies, bodies[0])
+                    path, kind, is_its = b"", Malformed(str(error)), pc.equal(bodies, bodies[0])
                 mask = is_its.to_numpy(zero_copy_only=False)
                 yield kind, left[mask], _without(bodies.filter(is_its), len(path))
                 left, bodies = left[~mask], bodies.filter(~mask)
 
+    def _format(self, versions: Any, path: bytes) -> Format:
+        kind: Format = versions.format(path)
+        is_named = TYPE in map(str.lower, self._named)
+        return Named(kind) if is_named and TYPE not in kind.kind.names else kind
+
     def _frames(self, raw: pa.Table) -> dict[SchemaId | None, tuple[Any, pa.Array]]:
         """Return the rows and bodies by the schema that they name."""
-        values = _array(raw[RAW_VALUE])
+        values = _values_of(raw)
         if _has_id_headers(raw, "value"):
             found: dict[SchemaId | None, list[tuple[int, bytes]]] = defaultdict(list)
             for row, (value, headers) in enumerate(
@@ -335,7 +424,7 @@ class Decoder:
         try:
             own, *newer = self._cluster.run(self._cluster.versions, self._topic, schema_id)
         except _UNKNOWN as error:
-            return _Malformed(f"the value names schema {schema_id}: {error}")
+            return Malformed(f"the value names schema {schema_id}: {error}")
         return Versions(own, newer)
 
     # --- Keys ---
@@ -345,7 +434,7 @@ class Decoder:
             return raw[KEY]
         keys = self._keys(raw)
         if not _is_text(keys):
-            rows = [_Text().row(key or b"")[VALUE] for key in keys.to_pylist()]
+            rows = [Text().row(key or b"")[VALUE] for key in keys.to_pylist()]
             is_binary = np.array([isinstance(each, bytes) for each in rows])
             for row in np.flatnonzero(is_binary).tolist():
                 report(row, SchemaMismatchError("it is not valid UTF-8", KEY), is_valid=True)
@@ -374,6 +463,26 @@ class Decoder:
                 return self._cluster.run(self._cluster.registry.codec, schema_id)
             self._unknown_key_ids += 1
         return self._cluster.registry.cached_codec(schema_id)
+
+
+def column_name(field: str) -> str:
+    """Return the name of the column for a field of the value."""
+    return f"{VALUE}.{field}" if field in RECORD_TYPES else field
+
+
+def _values_of(raw: pa.Table) -> pa.Array:
+    """Return the values, with null for every deletion."""
+    values, is_deleted = _array(raw[RAW_VALUE]), _array(raw[DELETED])
+    is_exact = is_deleted.true_count == values.null_count
+    return values if is_exact else pc.if_else(is_deleted, None, values)
+
+
+def _valid_rows(kind: Format, bodies: list[bytes]) -> list[dict[str, Any]]:
+    rows = []
+    for body in bodies:
+        with suppress(SchemaMismatchError):
+            rows.append(kind.row(body))
+    return rows
 
 
 def _fields(columns: dict[str, pa.DataType]) -> dict[str, pa.DataType]:
@@ -446,8 +555,11 @@ def _error(
         )
     kind = ColumnMismatchError if is_valid else DeserializationError
     failure = "does not fit the columns" if is_valid else "cannot be decoded"
-    return kind(
+    result = kind(
         f"the record of {partition} at offset {offset} {failure}: {error}; {remedy}",
         topic_partition=partition,
         offset=offset,
     )
+    if isinstance(result, ColumnMismatchError):
+        result.is_learnable = is_learnable
+    return result

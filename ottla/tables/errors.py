@@ -16,3 +16,6 @@ class ColumnMismatchError(DeserializationError):
     """A valid record has a field that the columns lack, or a value that its column cannot hold."""
 
     name = "COLUMN_MISMATCH"
+
+    is_learnable = False
+    """Whether inferring the columns from this record too would make it fit."""

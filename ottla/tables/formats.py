@@ -1,4 +1,4 @@
-"""The interface of a format of values, and the format JSON.
+"""The interface of a format of values, and the formats that need no schema.
 
 A format decodes one value at a time, which defines the result. It may also decode many at once with
 a native library, but only where that is known to give the same.
@@ -6,8 +6,11 @@ a native library, but only where that is known to give the same.
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
+from collections.abc import Collection
+from contextlib import suppress
 from decimal import Decimal
-from typing import Any, Final, Protocol
+from typing import Any, Final
 
 import msgspec
 import numpy as np
@@ -19,22 +22,34 @@ from pyarrow import types
 from ottla.record.tabular import VALUE
 from ottla.schemas.codec.base import SchemaMismatchError
 from ottla.tables.column_types import EXACT_FLOAT_MAX, NULL, inner_types
+from ottla.tables.leaves import Path
 
 NO_FIELDS: Final = pa.struct([])
+
+TYPE: Final = "_type"
+"""The column with the name of a value's record or message, unless it has such a field."""
 
 _NATIVE: Final = (NULL, pa.bool_(), pa.int32(), pa.int64(), pa.float64(), pa.string())
 _parse: Final = msgspec.json.Decoder(float_hook=Decimal).decode
 
 
-class Format(Protocol):
+class Format(ABC):
     """Decodes values that have the same schema, or none."""
 
-    kind: pa.StructType
+    kind: pa.StructType = NO_FIELDS
     """The fields that the schema declares."""
+    name: str | None = None
+    """The name of the schema's record or message."""
 
+    def declared(self, path: Path) -> str | None:  # noqa: ARG002
+        """Return the type that the schema declares for the text of a field."""
+        return None
+
+    @abstractmethod
     def row(self, body: bytes) -> dict[str, Any]:
         """Return the fields of a value; raises :exc:`SchemaMismatchError` if it is malformed."""
 
+    @abstractmethod
     def rows(
         self, bodies: pa.Array, wanted: pa.StructType, known: pa.StructType | None
     ) -> pa.StructArray | None:
@@ -44,10 +59,8 @@ class Format(Protocol):
         """
 
 
-class Json:
+class Json(Format):
     """See :class:`Format`. Arrow always gets the types, because it would infer times from text."""
-
-    kind = NO_FIELDS
 
     def row(self, body: bytes) -> dict[str, Any]:
         try:
@@ -83,6 +96,84 @@ class Json:
         columns = [table[field.name].combine_chunks() for field in wanted]
         if len(table) != len(bodies) or any(map(_may_be_rounded, columns)):
             return None
+        return struct_of(columns, wanted, len(bodies))
+
+
+class Text(Format):
+    """The format of values that are not parsed."""
+
+    kind = pa.struct({VALUE: pa.string()})
+
+    def row(self, body: bytes) -> dict[str, Any]:
+        with suppress(UnicodeDecodeError):
+            return {VALUE: body.decode()}
+        return {VALUE: body}
+
+    def rows(self, bodies: pa.Array, wanted: pa.StructType, _: object) -> pa.StructArray | None:
+        if all(f.name == VALUE and f.type in (pa.string(), pa.binary()) for f in wanted):
+            with suppress(pa.ArrowInvalid):
+                return struct_of([bodies.cast(f.type) for f in wanted], wanted, len(bodies))
+        return None
+
+
+class Malformed(Format):
+    """The format of values whose schema cannot be used."""
+
+    def __init__(self, reason: str) -> None:
+        self._reason = reason
+
+    def row(self, _: bytes) -> dict[str, Any]:
+        raise SchemaMismatchError(self._reason)
+
+    def rows(self, *_: object, **__: object) -> None:
+        return None
+
+
+class WideJson(Json):
+    """JSON with too many different fields: the ``kept`` ones, and all its text as ``value``."""
+
+    kind = Text.kind
+
+    def __init__(self, kept: Collection[str]) -> None:
+        self._kept = kept
+
+    def row(self, body: bytes) -> dict[str, Any]:
+        fields = {}
+        with suppress(SchemaMismatchError):
+            fields = super().row(body)
+        return {n: v for n, v in fields.items() if n.lower() in self._kept} | Text().row(body)
+
+    def rows(
+        self, bodies: pa.Array, wanted: pa.StructType, known: pa.StructType | None
+    ) -> pa.StructArray | None:
+        if known is not None:
+            return None
+        return (Text() if VALUE in wanted.names else Json()).rows(bodies, wanted, None)
+
+
+class Named(Format):
+    """A format with the further field :data:`TYPE`."""
+
+    def __init__(self, inner: Format) -> None:
+        self._inner = inner
+        self.kind = pa.struct([*inner.kind, pa.field(TYPE, pa.string())])
+
+    def declared(self, path: Path) -> str | None:
+        return self._inner.declared(path)
+
+    def row(self, body: bytes) -> dict[str, Any]:
+        return {TYPE: self._inner.name} | self._inner.row(body)
+
+    def rows(
+        self, bodies: pa.Array, wanted: pa.StructType, known: pa.StructType | None
+    ) -> pa.StructArray | None:
+        rows = self._inner.rows(bodies, wanted, known)
+        if rows is None or (index := wanted.get_field_index(TYPE)) < 0:
+            return rows
+        columns = rows.flatten()
+        if columns[index].type != pa.string():
+            return None
+        columns[index] = columns[index].fill_null(self._inner.name)
         return struct_of(columns, wanted, len(bodies))
 
 

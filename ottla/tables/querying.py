@@ -1,53 +1,47 @@
 """``sql``: DuckDB queries in which topics are tables.
 
-DuckDB asks a ``pyarrow.dataset.Dataset`` for a scanner with the needed columns and a condition,
-which the scanner must apply. Conditions on the partition, the offset and a lower bound of the
-timestamp also narrow the offsets that are fetched. An upper bound cannot, because producers set
-timestamps in any order.
-
 DuckDB runs in a thread of its own, so that Ctrl-C always finds the caller waiting in Python.
 """
 
 from __future__ import annotations
 
-import json
 import re
-from bisect import bisect_left
-from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from functools import partial
 from tempfile import TemporaryDirectory
-from types import SimpleNamespace
 from typing import Any, Final, TypeVar, Unpack
 
 import duckdb
 import pyarrow as pa
-import pyarrow.dataset as ds
 import pyarrow.fs
+from msgspec.structs import replace
 
 from ottla.client.settings import BOOTSTRAP_DEFAULT, SchemaOptions, SchemaSettings, read_settings
-from ottla.model.errors import OttlaError
 from ottla.model.wording import named
-from ottla.record.tabular import OFFSET, PARTITION, RECORD_COLUMNS, TIMESTAMP
-from ottla.tables.batches import TIME
 from ottla.tables.cluster import Cluster
 from ottla.tables.decoding import OnError
+from ottla.tables.engine import connect
 from ottla.tables.errors import TableError
-from ottla.tables.reading import SKIPPED, TABLE_BYTES_MAX, collected, log_skipped
-from ottla.tables.topic import RestartError, Selection, Topic, restarting
+from ottla.tables.planning import Planner
+from ottla.tables.reading import SKIPPED, TABLE_BYTES_MAX, collected, log_note, log_skipped
+from ottla.tables.results import distinct_names, with_json
+from ottla.tables.statements import statement_of
+from ottla.tables.syntax import Syntax
+from ottla.tables.topic import RestartError, Selection, Topic, check_types, restart_for, restarting
 
 T = TypeVar("T")
 
 RESULT_BATCH_ROWS: Final = 20_000
 
-_OFFSET_END: Final = 2**62
-_TIME_END_MS: Final = 2**44
-_CONFIG: Final[dict[str, Any]] = {
-    "autoinstall_known_extensions": False,
-    "autoload_known_extensions": False,
-    "python_enable_replacements": False,
-}
+CANDIDATES_MAX: Final = 5
+"""Signatures in the error for a function's arguments. The operator + has dozens."""
+
+_ABOUT_TYPES: Final = re.compile(
+    "(Binder|Conversion|Invalid Input|Out of Range|Mismatch Type) Error"
+)
+"""The errors of DuckDB that other types of columns may prevent."""
 
 
 def sql(
@@ -57,6 +51,8 @@ def sql(
     latest: bool | None = None,
     on_error: OnError = "fail",
     infer_all: bool = False,
+    typed: bool = False,
+    types: Mapping[str, str] | None = None,
     max_bytes: int = TABLE_BYTES_MAX,
     bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
     **options: Unpack[SchemaOptions],
@@ -67,7 +63,9 @@ def sql(
     :func:`read`, and apply to every topic. Raises its errors, and :exc:`TableError` if the query is
     invalid. A query can read any file that this process can, so do not run untrusted SQL.
     """
-    selection = Selection(latest=latest, on_error=on_error, infer_all=infer_all)
+    selection = Selection(
+        latest=latest, on_error=on_error, infer_all=infer_all, typed=typed, types=types
+    )
     with Cluster(read_settings(SchemaSettings, bootstrap_servers, options)) as cluster:
         table, skipped = run_query(
             cluster,
@@ -90,204 +88,122 @@ def run_query(
     *,
     parameters: object = None,
     advance: Callable[[int, int], None] = lambda *_: None,
+    note: Callable[[str], None] = log_note,
 ) -> tuple[T, int]:
     """Return what ``consume`` makes of the result, and the number of skipped records.
 
     If the batches raise :exc:`RestartError`, it is called again. The cluster is closed at the end.
+    ``note`` gets what the user must know about the result.
     """
     with ExitStack() as stack:
         spill = stack.enter_context(TemporaryDirectory(prefix="ottla-sql-"))
-        database = stack.enter_context(duckdb.connect(config=_CONFIG | {"temp_directory": spill}))
-        database.execute("set TimeZone = 'UTC'; set enable_progress_bar = false")
+        database = stack.enter_context(connect(temp_directory=spill))
+        syntax = Syntax(stack.enter_context(database.cursor()))
         existing = cluster.run(cluster.admin.list_topics)
-        names, columns = _names_in(database, query, existing)
-        topics = [Topic(cluster, name, selection, advance) for name in names]
+        statement = statement_of(syntax, query, existing)
+        if not statement.has_tree:  # it cannot be rewritten
+            selection = replace(selection, typed=True)
+        told = selection.type_names()
+        topics = [
+            Topic(cluster, name, selection, advance, statement.columns) for name in statement.topics
+        ]
+        check_types(topics, told)
+        planner = Planner(syntax, statement, topics, parameters)
         thread = stack.enter_context(ThreadPoolExecutor(1, "ottla-sql"))
         stack.callback(cluster.stop)
         stack.callback(database.interrupt)
-
-        def attempt() -> T:
-            failures: list[BaseException] = []
-
-            def call(function: Callable[..., Any], *arguments: object) -> Any:
-                try:
-                    result = thread.submit(function, *arguments).result()
-                except (duckdb.Error, pa.ArrowException, OSError) as error:
-                    if not failures:
-                        raise TableError(_explained(error, existing, topics)) from error
-                if failures:  # DuckDB keeps only their text
-                    raise failures[0]
-                return result
-
-            def batches() -> Iterator[pa.RecordBatch]:
-                while (batch := call(next, reader, None)) is not None:
-                    yield pa.record_batch(batch.columns, schema=schema)
-                for topic in topics:
-                    topic.finish()
-
-            for topic in topics:
-                call(database.register, topic.name, _Dataset(topic, columns, failures))
-            relation = call(lambda: database.sql(query, params=parameters))
-            are_json = [str(each) == "JSON" for each in relation.types]
-            reader = call(relation.to_arrow_reader, RESULT_BATCH_ROWS)
-            fields = zip(reader.schema, are_json, strict=True)
-            schema = pa.schema(f.with_type(pa.json_()) if is_json else f for f, is_json in fields)
-            return consume(schema, batches())
-
-        return restarting(attempt), sum(topic.skipped for topic in topics)
+        explain = partial(_explained, existing=existing, topics=topics)
+        execution = _Execution(database, thread, planner, explain)
+        result = restarting(partial(execution.attempt, consume, selection))
+        for each in planner.notes():
+            note(each)
+        return result, sum(topic.skipped for topic in topics)
 
 
-class _Dataset(ds.Dataset):
-    """A topic for DuckDB. Errors of reading it are appended to ``failures``."""
+class _Execution:
+    """Runs the plans of one query in DuckDB's thread."""
 
     def __init__(
-        self, topic: Topic, requested: Collection[str], failures: list[BaseException]
+        self,
+        database: Any,
+        thread: ThreadPoolExecutor,
+        planner: Planner,
+        explain: Callable[[Exception], str],
     ) -> None:
-        self._topic, self._failures = topic, failures
-        self._own = topic.schema(requested)
-        # SQL ignores case, so fields that differ only in it are numbered: a_1 and A_2.
-        counts, seen = Counter(name.lower() for name in self._own.names), Counter[str]()
-        self._names: dict[str, str] = {}
-        for name in self._own.names:
-            shown = name or "_"
-            while name not in RECORD_COLUMNS and counts[shown.lower()] > (shown == name):
-                seen[name.lower()] += 1
-                shown = f"{name}_{seen[name.lower()]}"
-            self._names[shown] = name
-        self._schema = pa.schema(zip(self._names, self._own.types, strict=True))
+        self._database, self._thread = database, thread
+        self._planner, self._explain = planner, explain
+        self._first_failure: TableError | None = None
 
-    @property
-    def schema(self) -> pa.Schema:
-        return self._schema
-
-    def scanner(self, columns: list[str] | None = None, filter: Any = None) -> object:  # noqa: A002
-        """``columns`` lacks those that only the filter needs."""
-        columns = self._schema.names if columns is None else columns
-        schema = pa.schema(map(self._schema.field, columns))
-        # Scanner.from_batches would read far ahead, and abort the process after a LIMIT.
-        reader = pa.RecordBatchReader.from_batches(schema, self._batches(columns, filter))
-        return SimpleNamespace(to_reader=lambda: reader)
-
-    def _batches(self, columns: list[str], condition: Any) -> Iterator[pa.RecordBatch]:
+    def attempt(
+        self,
+        consume: Callable[[pa.Schema, Iterator[pa.RecordBatch]], T],
+        selection: Selection,
+    ) -> T:
+        """Make a plan and run it. Raises :exc:`RestartError` if another one is needed."""
+        planner, call = self._planner, self._call
+        planner.plan()
+        for topic, dataset in zip(planner.topics, planner.datasets, strict=True):
+            call(self._database.register, topic.name, dataset)
+        relation = call(lambda: self._database.sql(planner.text, params=planner.parameters))
+        kinds, reader = relation.types, call(relation.to_arrow_reader, RESULT_BATCH_ROWS)
+        names = distinct_names(reader.schema.names) if selection.typed else reader.schema.names
+        schema = pa.schema(map(pa.Field.with_name, map(with_json, reader.schema, kinds), names))
+        schema = schema.with_metadata(selection.metadata if planner.topics else {})
         try:
-            used = [name for name in self._names if self._uses(condition, name)]
-            names = list(dict.fromkeys([*columns, *used, OFFSET]))
-            schema = pa.schema(self._own.field(self._names[name]) for name in names)
-            for batch in self._topic.batches(
-                schema, self._ranges(condition, used), may_restart=True
-            ):
-                table = pa.table(batch.columns, names)
-                yield from (
-                    (table if condition is None else table.filter(condition))
-                    .select(columns)
-                    .to_batches()
-                )
-        except (OttlaError, RestartError) as error:
-            self._failures.append(error)
+            return consume(schema, self._batches(reader, schema))
+        except RestartError:
+            self._thread.submit(reader.close).result()
             raise
 
-    def _uses(self, condition: Any, name: str) -> bool:
-        if condition is None:
-            return False
-        try:
-            others = self._schema.remove(self._schema.get_field_index(name))
-            ds.Scanner.from_dataset(ds.InMemoryDataset([], others), filter=condition)
-        except pa.ArrowInvalid:
-            return True
-        return False
-
-    def _ranges(self, condition: Any, used: list[str]) -> dict[int, range]:
-        """Return the offsets that can match. Arrow tests each guess, so nothing is parsed here."""
-        schema = pa.schema(map(self._schema.field, used))
-
-        def is_possible(name: str, compare: str, value: int, kind: pa.DataType) -> bool:
-            if name not in used:
-                return True
-            guess = getattr(ds.field(name), compare)(pa.scalar(value, kind))
-            files = ds.FileSystemDataset.from_paths(  # the file is never opened
-                ["-"], schema, ds.IpcFileFormat(), pyarrow.fs.LocalFileSystem(), partitions=[guess]
+    def _batches(self, reader: Any, schema: pa.Schema) -> Iterator[pa.RecordBatch]:
+        while (batch := self._call(next, reader, None)) is not None:
+            self._planner.check()
+            pairs = zip(batch.columns, schema.types, strict=True)
+            yield pa.record_batch(
+                [c if c.type == t else c.view(t) for c, t in pairs], schema=schema
             )
-            return any(True for _ in files.get_fragments(condition))
+        self._planner.check()
+        for topic in self._planner.topics:
+            topic.finish()
 
-        def first(end: int, test: Callable[[int], bool]) -> int:
-            return bisect_left(range(end), x=True, key=test)
+    def _call(self, function: Callable[..., Any], *arguments: object) -> Any:
+        try:
+            result = self._thread.submit(function, *arguments).result()
+        except (duckdb.Error, pa.ArrowException, OSError) as error:
+            if not self._planner.failures:
+                raise self._failure(error) from error
+        if self._planner.failures:
+            raise self._planner.failures[0]
+        return result
 
-        since_ms = first(_TIME_END_MS, lambda ms: is_possible(TIMESTAMP, "__le__", ms, TIME))
-        start = first(_OFFSET_END, lambda n: is_possible(OFFSET, "__le__", n, pa.int64()))
-        stop = first(_OFFSET_END, lambda n: not is_possible(OFFSET, "__ge__", n, pa.int64()))
-        ranges = {
-            number: range(max(start, offsets.start), min(stop, offsets.stop))
-            for number, offsets in self._topic.ranges.items()
-            if is_possible(PARTITION, "__eq__", number, pa.int32())
-        }
-        return self._topic.since({n: each for n, each in ranges.items() if each}, since_ms)
-
-
-def _names_in(database: Any, query: str, topics: Sequence[str]) -> tuple[list[str], set[str]]:
-    """Return the topics that a query reads, and the names of its columns in lower case."""
-    ((text,),) = database.execute("select json_serialize_sql(?::varchar)", [query]).fetchall()
-    tree = json.loads(text)
-    if tree.get("error_type") == "parser":
-        raise TableError(
-            f"the query is not valid SQL: {tree['error_message']}{_quotes(query, topics)}"
-        )
-    if tree["error"] or len(tree["statements"]) != 1:
-        raise TableError("the query is not a single SELECT statement; specify one")
-    found: dict[str, str] = {}
-    columns: set[str] = set()
-    for node in _nodes(tree):
-        columns.update(name.lower() for name in node.get("column_names", ()))
-        if node.get("show_type") == "SHOW_SPECIAL":  # it would list nothing
-            raise TableError(f"SHOW does not list topics; they are {named(topics) or 'none'}")
-        if node.get("type") == "BASE_TABLE":
-            name = ".".join(path := node["qualified_name"]["path"])
-            same = [name] if name in topics else [t for t in topics if t.lower() == name.lower()]
-            if same and len(path) > 1:
-                raise TableError(f'write the name of the topic in double quotes: "{same[0]}"')
-            if same and (len(same) > 1 or found.setdefault(name.lower(), same[0]) != same[0]):
-                twins = [each for each in topics if each.lower() == name.lower()]
-                raise TableError(
-                    f"SQL ignores case, so {name} could be any of the topics {named(twins)}; use "
-                    "only one of them in a query, with its exact name"
-                )
-    return list(found.values()), columns
-
-
-def _nodes(tree: object) -> Iterator[dict[str, Any]]:
-    found = [tree]
-    for node in found:
-        if isinstance(node, dict):
-            yield node
-            found += node.values()
-        elif isinstance(node, list):
-            found += node
-
-
-def _quotes(query: str, topics: Sequence[str]) -> str:
-    """Return advice if a query that does not parse names a topic without quotes."""
-    words = re.findall(r"\b(?:from|join)\s+([\w.-]+)", query, re.IGNORECASE)
-    keywords = {
-        start for start, kind in duckdb.tokenize(query) if kind == duckdb.token_type.keyword
-    }
-    for word in words:
-        is_keyword = any(query.startswith(word, start) for start in keywords)
-        if word in topics and (is_keyword or not word.isidentifier()):
-            return f'; write the name of the topic in double quotes: "{word}"'
-    return ""
+    def _failure(self, error: Exception) -> Exception:
+        planner, text = self._planner, self._explain(error)
+        is_about_types = _ABOUT_TYPES.search(str(error))
+        if is_about_types and planner.learn_all():
+            return restart_for(text)
+        if not planner.is_as_written:  # the excerpt would only confuse
+            text = re.sub(r"\s*\nLINE \d+:.*\n *\^+", "", text)
+        notes = planner.notes(has_failed=True)
+        first = self._first_failure = self._first_failure or TableError("\n".join([text, *notes]))
+        return RestartError(first) if is_about_types and planner.try_another() else first
 
 
 def _explained(error: Exception, existing: Sequence[str], topics: Sequence[Topic]) -> str:
-    text = str(error).strip()
+    text = re.sub(r"\n\tCandidate functions:(\n\t.*)*\n?", _few_candidates, str(error)).strip()
+    text = text.replace("\t", "  ")
     if missing := re.match(r"Catalog Error: Table with name \"?(.+?)\"? does not exist", text):
         return (
             f"there is no topic {missing[1]!r}; the topics are {named(existing) or 'none'}, and a "
             "file needs its extension"
         )
-    if re.match(
-        r"Binder Error: .*(Referenced column|does not have a column|find key)", text, re.DOTALL
-    ):
-        if empty := [topic.name for topic in topics if topic.is_empty]:
-            return f"{text}\n{named(empty)} has no records, so its fields are unknown"
-        if any(not topic.selection.infer_all for topic in topics):
-            return f"{text}\nColumns come from a sample; for a rare field, specify infer_all=True"
+    unknown = r"(?s)Binder Error: .*(Referenced column|does not have a column|find key)"
+    empty = [topic.name for topic in topics if not len(topic.decoder.fields)]
+    if empty and re.match(unknown, text):
+        return f"{text}\n{named(empty)} has no records with values yet, so its fields are unknown"
     return text
+
+
+def _few_candidates(found: re.Match[str]) -> str:
+    lines = found[0].rstrip().split("\n")
+    shown = 2 + CANDIDATES_MAX
+    return "\n".join(lines[:shown] + [f"\tand {len(lines) - shown} more"] * (len(lines) > shown))

@@ -21,7 +21,7 @@ from ottla.tables.cluster import Cluster
 from ottla.tables.column_types import NULL, fields_of
 from ottla.tables.decoding import OnError
 from ottla.tables.errors import TableError
-from ottla.tables.topic import Selection, Topic, restarting
+from ottla.tables.topic import Selection, Topic, check_types, restarting
 
 Time: TypeAlias = str | int | datetime | timedelta
 
@@ -46,6 +46,8 @@ class ScanOptions(SchemaOptions, total=False):
     latest: bool | None
     on_error: OnError
     infer_all: bool
+    typed: bool
+    types: Mapping[str, str] | None
     bootstrap_servers: str | Iterable[str]
 
 
@@ -67,16 +69,17 @@ class Scan:
     @property
     def schema(self) -> pa.Schema:
         """The columns of every batch."""
+        metadata = self._topic.selection.metadata
         if self._columns is None:
-            return self._topic.schema()
+            return self._topic.schema().with_metadata(metadata)
         known = fields_of(self._topic.schema(self._columns))
         unknown = [repr(name) for name in self._columns if name not in known]
         if unknown and not self._topic.is_empty:
             raise TableError(
                 f"topic {self._topic.name!r} has no column {named(unknown)}, but "
-                f"{', '.join(known):.1000}; for a rare field, specify schema or infer_all=True"
+                f"{', '.join(known):.1000}; for a field that no record has yet, specify schema"
             )
-        return pa.schema({name: known.get(name, NULL) for name in self._columns})
+        return pa.schema({name: known.get(name, NULL) for name in self._columns}, metadata)
 
     @property
     def position(self) -> str:
@@ -133,6 +136,8 @@ def scan(
     latest: bool | None = None,
     on_error: OnError = "fail",
     infer_all: bool = False,
+    typed: bool = False,
+    types: Mapping[str, str] | None = None,
     bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
     **options: Unpack[SchemaOptions],
 ) -> Scan:
@@ -141,7 +146,8 @@ def scan(
     Args:
         topic: the topic's name.
         columns: the default is the value's fields, ``_partition``, ``_offset``, ``_timestamp`` and
-            ``_key``. There are also ``_headers``, ``_value``, ``_error`` and ``_deleted``.
+            ``_key``. There are also ``_headers``, ``_value``, ``_error``, ``_deleted`` and
+            ``_type``.
         after: the position of an earlier read, to get only the records since then.
         since: the lowest timestamp: a duration ago (``"1d"`` or a ``timedelta``), ISO 8601 (UTC
             unless it has a zone), a ``datetime`` with a zone, or milliseconds since 1970.
@@ -151,10 +157,12 @@ def scan(
         limit: the maximum number of rows.
         schema: the value's fields and their types, instead of inferring them. Others are ignored.
         latest: whether to return only the latest record of each key and partition. The default is
-            true for a compacted topic. It needs memory for those records of one partition.
+            true for a compacted topic. A large partition goes through a temporary file.
         on_error: what a malformed record does: ``"fail"``, ``"keep"`` it with the reason in
             ``_error``, or ``"skip"`` and count it.
         infer_all: infer the columns from all records instead of a sample, by reading them first.
+        typed: give numbers and times that JSON holds as text their natural types.
+        types: the SQL types of some fields, such as ``{"total": "decimal(12,2)", "zip": "text"}``.
         bootstrap_servers: ``host:port`` of one broker or several, by their gRPC ports.
         **options: the settings of :class:`~ottla.client.settings.SchemaSettings`.
 
@@ -164,12 +172,6 @@ def scan(
         TableError: an argument is invalid, or the position belongs to another topic.
         OttlaError: a partition or the schema registry stays unavailable, or access is denied.
     """
-    if isinstance(columns, str) or (
-        columns is not None and not 0 < len({*columns}) == len(columns)
-    ):
-        raise TableError(f"columns is {columns!r}; specify a list of different names")
-    if limit is not None and (not isinstance(limit, int) or limit < 0):
-        raise TableError(f"limit is {limit!r}; specify a number of rows")
     selection = Selection(
         after=after,
         since_ms=_time_ms("since", since),
@@ -180,11 +182,33 @@ def scan(
         latest=latest,
         on_error=on_error,
         infer_all=infer_all,
+        typed=typed,
+        types=types,
     )
+    settings = read_settings(SchemaSettings, bootstrap_servers, options)
+    return _opened(settings, topic, selection, columns, limit)
+
+
+def _opened(
+    settings: SchemaSettings,
+    topic: str,
+    selection: Selection,
+    columns: Sequence[str] | None,
+    limit: int | None,
+) -> Scan:
+    if isinstance(columns, str) or (
+        columns is not None and not 0 < len({*columns}) == len(columns)
+    ):
+        raise TableError(f"columns is {columns!r}; specify a list of different names")
+    if limit is not None and (not isinstance(limit, int) or limit < 0):
+        raise TableError(f"limit is {limit!r}; specify a number of rows")
     with ExitStack() as undo:
-        cluster = Cluster(read_settings(SchemaSettings, bootstrap_servers, options))
-        undo.enter_context(cluster)
-        result = Scan(cluster, Topic(cluster, topic, selection), columns, limit)
+        cluster = undo.enter_context(Cluster(settings))
+        source = Topic(cluster, topic, selection, columns=columns or ())
+        if selection.infer_all or not source.decoder.columns.keys() >= set(columns or ()):
+            source.learn_all()
+        check_types([source], selection.types or ())
+        result = Scan(cluster, source, columns, limit)
         undo.pop_all()
     return result
 
@@ -199,8 +223,6 @@ def read(
     """
     with scan(topic, **options) as stream:
         source, limit = stream._topic, options.get("limit")  # noqa: SLF001
-        if not source.decoder.columns.keys() >= set(options.get("columns") or ()):
-            source.learn_all()
 
         def attempt() -> pa.Table:
             schema = stream.schema
@@ -248,7 +270,7 @@ def collected(
         if pa.types.is_integer(column.type) and column.null_count
     ]
     pandas = {"index_columns": [], "column_indexes": [], "columns": columns}
-    return table.replace_schema_metadata({"pandas": json.dumps(pandas)})
+    return table.replace_schema_metadata((schema.metadata or {}) | {"pandas": json.dumps(pandas)})
 
 
 def _batches(
@@ -257,12 +279,19 @@ def _batches(
     yield from topic.batches(schema, topic.ranges, may_restart=may_restart, limit=limit)
     topic.finish()
     log_skipped(topic.skipped)
+    for note in topic.notes(schema.names):
+        log_note(note)
+
+
+def log_note(note: str) -> None:
+    """Warn that a result may not be what it seems."""
+    logging.getLogger(__package__).warning("%s", note)
 
 
 def log_skipped(count: int) -> None:
     """Warn of omitted records, if there are any."""
     if count:
-        logging.getLogger(__package__).warning("skipped %s", counted(count, "malformed record"))
+        log_note(f"skipped {counted(count, 'malformed record')}")
 
 
 def _time_ms(name: str, moment: Time | None) -> int | None:

@@ -34,8 +34,11 @@ from ottla.schemas.codec.schema_types import Array, Map, Record, Symbols, Type, 
 from ottla.schemas.codec.shapes import unchanged
 from ottla.schemas.model import ResolvedSchema, SchemaType
 from ottla.tables.column_types import JSON, NULL, fields_of, inner_types, united
+from ottla.tables.evidence import TEXT
 from ottla.tables.evolution import column_of
-from ottla.tables.formats import Format, Json, joined, struct_of
+from ottla.tables.formats import Format, joined, struct_of
+from ottla.tables.json_schemas import DescribedJson
+from ottla.tables.leaves import Path
 
 _END: Final = 0x2F6B_91D4_07A3_C85E
 """Follows each Avro value as a further field, because pyruhvro ignores surplus bytes."""
@@ -59,7 +62,7 @@ class Versions:
         """Return the format of the data after ``path``; raises :exc:`SchemaMismatchError`."""
         if path not in self._formats:
             make = {SchemaType.AVRO: self._avro, SchemaType.PROTOBUF: self._protobuf}.get(self.type)
-            self._formats[path] = make(path) if make else Json()
+            self._formats[path] = make(path) if make else DescribedJson(self._schemas)
         return self._formats[path]
 
     def _avro(self, path: bytes) -> Format:
@@ -93,7 +96,7 @@ class Versions:
 _Decode = Callable[[pa.Array], pa.StructArray]
 
 
-class _Typed:
+class _Typed(Format):
     """See :class:`~ottla.tables.formats.Format`."""
 
     def __init__(
@@ -104,6 +107,10 @@ class _Typed:
         self._has_fields = pa.types.is_struct(column.kind)
         self.kind = column.kind if self._has_fields else pa.struct({VALUE: column.kind})
         self._decode = decoder() if column.native and isinstance(roots[0], Record) else None
+        self.name = roots[-1].name if isinstance(roots[-1], Record) else None
+
+    def declared(self, _: Path) -> str:
+        return TEXT
 
     def row(self, body: bytes) -> dict[str, Any]:
         value = self._codec.decode(self._path + body)

@@ -8,10 +8,12 @@ caught up with the partition.
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
-from itertools import islice
+from functools import partial
+from itertools import chain, islice
 from typing import Final, TypeVar
 
 import numpy as np
@@ -24,13 +26,28 @@ from ottla.client.schemas.errors import SchemaRegistryError
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import KIB, MIB
-from ottla.model.wording import named
-from ottla.record.tabular import DELETED, ERROR, HEADERS, KEY, OFFSET, RAW_VALUE, TIMESTAMP
-from ottla.tables.batches import EPOCH, RAW_BYTES_MAX, TIME, raw_tables
+from ottla.model.wording import counted, named
+from ottla.record.tabular import (
+    DELETED,
+    ERROR,
+    HEADERS,
+    OFFSET,
+    PARTITION,
+    RAW_VALUE,
+    TIMESTAMP,
+    UNTYPED,
+    VALUE,
+)
+from ottla.tables.batches import EPOCH, TIME, raw_tables
 from ottla.tables.cluster import Cluster, Fetched, Log
-from ottla.tables.decoding import Decoder, OnError
+from ottla.tables.decoding import Decoder, OnError, column_name
 from ottla.tables.errors import ColumnMismatchError, TableError
+from ottla.tables.evidence import Evidence
+from ottla.tables.latest import has_null_text, is_deletion, latest_of
+from ottla.tables.leaves import Path, leaves_of
+from ottla.tables.natural_types import NaturalTypes, doubt_about
 from ottla.tables.position import Mark, Position, marks_of
+from ottla.tables.text_types import type_name
 
 T = TypeVar("T")
 
@@ -45,7 +62,7 @@ CATCH_UP_FETCHES_MAX: Final = 1_000
 """Fetches beyond the end of a compacted partition, after which its producers are too fast."""
 
 QUICK_RESTARTS: Final = 2
-RESTARTS_MAX: Final = 8
+RESTARTS_MAX: Final = 24
 """The first restarts learn only from the response with the mismatch, the others from all."""
 
 
@@ -61,10 +78,35 @@ class Selection(Struct, kw_only=True):
     latest: bool | None = None
     on_error: OnError = "fail"
     infer_all: bool = False
+    typed: bool = False
+    types: Mapping[str, str] | None = None
+
+    @property
+    def metadata(self) -> dict[bytes, bytes]:
+        """For a result's schema: whether its text may be numbers, and must not be declared text."""
+        return {} if self.typed or self.schema is not None else {UNTYPED: b"true"}
+
+    def type_names(self) -> dict[str, str]:
+        """Return the specified types by column; raises :exc:`TableError`."""
+        if not isinstance(told := self.types or {}, Mapping):
+            raise TableError(f"types is {told!r}; specify a dictionary of types by column")
+        if told and self.schema is not None:
+            raise TableError("schema already has the type of every column; omit types or schema")
+        return {column: type_name(column, given) for column, given in told.items()}
 
 
 class RestartError(Exception):
-    """The columns have been widened for a record that did not fit, which is the ``__cause__``."""
+    """The columns have changed. ``failure`` is the error for a caller that cannot restart."""
+
+    def __init__(self, failure: Exception) -> None:
+        super().__init__()
+        self.failure = failure
+
+
+def restart_for(reason: str) -> RestartError:
+    """Return the error for something that the sample did not show."""
+    remedy = "the columns were inferred from a sample; specify infer_all=True to use all records"
+    return RestartError(TableError(f"{reason}; {remedy}"))
 
 
 def restarting(attempt: Callable[[], T]) -> T:
@@ -75,11 +117,14 @@ def restarting(attempt: Callable[[], T]) -> T:
     try:
         return attempt()
     except RestartError as restart:
-        raise restart.__cause__ or restart from None
+        raise restart.failure from None
 
 
 class Topic:
-    """See above. ``advance`` is called with the records and bytes of each response."""
+    """See above. ``advance`` is called with the records and bytes of each response.
+
+    ``columns`` has the names that the reader uses, some of which exist only on request.
+    """
 
     def __init__(
         self,
@@ -87,21 +132,34 @@ class Topic:
         name: str,
         selection: Selection,
         advance: Callable[[int, int], None] = lambda *_: None,
+        columns: Collection[str] = (),
     ) -> None:
         if selection.on_error not in ("fail", "keep", "skip"):
             raise TableError(f"on_error is {selection.on_error!r}; use 'fail', 'keep' or 'skip'")
         self.name, self.selection = name, selection
         self.skipped = 0
+        self.natural = NaturalTypes(name, selection.type_names(), is_typed=selection.typed)
+        self.learning = threading.RLock()
+        """Held while the columns may change: a query can scan in several threads."""
+        self._current: pa.Table | None = None
+        """The part of the sample that no later record replaces."""
+        self._null_value: str | None = None
+        """The place of a latest record that may be meant as a deletion."""
+        self._fully_watched: set[Path] | None = None
         self._cluster, self._advance, self._restarts = cluster, advance, 0
         leaders = cluster.run(cluster.topic, name)
         self._id, count = leaders.topic_id, len(leaders.partitions)
         numbers = self._numbers(count)
+        self._written = cluster.run(
+            partial(cluster.offsets, is_committed=False), name, numbers, LATEST
+        )
         starts, ends = (cluster.run(cluster.offsets, name, numbers, q) for q in (EARLIEST, LATEST))
         self._logs = {
             n: Log(cluster, TopicPartition(name, n), self._id, starts[n], ends[n]) for n in numbers
         }
         self._is_compacted = selection.latest is None and cluster.run(cluster.is_compacted, name)
         self._is_latest = bool(selection.latest or self._is_compacted)
+        self._expects_deletions = self._is_latest or selection.latest is False
         after = selection.after
         self._marks: list[Mark | None] = (
             [None] * count if after is None else marks_of(after, name, self._id, count)
@@ -110,7 +168,8 @@ class Topic:
         for number, offsets in self.ranges.items():
             if (mark := self._marks[number]) is None or mark.offset != offsets.start:
                 self._marks[number] = Mark(offsets.start)
-        self.decoder = Decoder(cluster, name, selection.schema)
+        names = {str(each) for each in (*columns, *(selection.types or ()))}
+        self.decoder = Decoder(cluster, name, selection.schema, self.natural, names)
         self.is_empty = not self._learn()
 
     @property
@@ -127,7 +186,7 @@ class Topic:
         """Return the usual columns, and those that are ``requested``."""
         selection = self.selection
         hides_tombstones = self._is_latest and selection.after is None
-        may_have_them = self._is_latest or selection.latest is False or self.decoder.has_tombstones
+        may_have_them = self._expects_deletions or self.decoder.has_tombstones
         is_shown = {
             DELETED: may_have_them and not hides_tombstones,
             ERROR: selection.on_error == "keep",
@@ -156,23 +215,18 @@ class Topic:
         limit: int | None = None,
     ) -> Generator[pa.RecordBatch]:
         """Yield columns of :meth:`schema`; with ``may_restart``, raise :exc:`RestartError`."""
-        first_marks, on_error = list(self._marks), self.selection.on_error
-        skipped = 0
+        first_marks, skipped = list(self._marks), 0
         tables = self._tables(ranges, moves_marks=ranges is self.ranges)
         for number, whole in tables if limit != 0 else ():
             left = whole
             while len(left) and limit != 0:
                 raw, left = left[:limit], left[len(left[:limit]) :]
-                partition = self._logs[number].partition
                 try:
-                    batch = self.decoder.decode(
-                        partition, raw, schema, on_error, may_learn=may_restart
-                    )
-                except ColumnMismatchError as error:
-                    if not may_restart or not self._widen(whole, tables):
-                        raise
+                    with self.learning:
+                        batch = self._decode(number, raw, schema, tables if may_restart else None)
+                except RestartError:
                     self._marks, self.skipped = first_marks, 0
-                    raise RestartError from error
+                    raise
                 skipped += len(raw) - len(batch)
                 self.skipped = max(self.skipped, skipped)  # a query may scan twice
                 self._marks[number] = Mark(raw[OFFSET][-1].as_py() + 1, raw[EPOCH][-1].as_py())
@@ -187,11 +241,46 @@ class Topic:
         self._cluster.run(self._cluster.check_topic, self.name, self._id)
 
     def learn_all(self) -> None:
-        """Learn the columns from all selected records."""
-        before = None
-        while before != (before := self.decoder.columns):
-            for _, raw in self._tables(self.ranges):
-                self.decoder.learn(raw)
+        """Learn the columns from all selected records, unless that has been done."""
+        with self.learning:
+            before = None
+            while self._fully_watched != self.natural.watched.keys():
+                if before == (before := self._knowledge()):
+                    self._fully_watched = set(self.natural.watched)
+                else:
+                    self._learn_from(self._tables(self.ranges))
+
+    def evidence(self, path: Path) -> Evidence:
+        """Return what is known of a field's natural type. Every later batch adds to it."""
+        is_new = path not in self.natural.watched
+        evidence = self.natural.watch(path)
+        if is_new and self._current is not None:
+            self.decoder.observe(self._current)
+        return evidence
+
+    def notes(self, columns: Collection[str]) -> list[str]:
+        """Return what a reader of these columns must know about the result."""
+        notes = []
+        hidden = {
+            str(log.partition): self._written[number] - log.end
+            for number, log in self._logs.items()
+            if self.ranges[number].stop == log.end < self._written[number]
+        }
+        if hidden:
+            notes.append(
+                f"an open transaction hides up to {counted(sum(hidden.values()), 'record')} at the "
+                f"end of {named(list(hidden))}; read again after it has committed or aborted"
+            )
+        if self._null_value and self.decoder.fields.names != [VALUE]:
+            notes.append(
+                f"some records, such as that of {self._null_value}, have the value null and count "
+                "as rows; to delete a key, send a tombstone, which has no value"
+            )
+        for path, evidence in self.natural.watched.items() if self.natural.is_typed else ():
+            doubt = doubt_about(".".join(path), evidence)
+            if doubt and column_name(path[0]) in columns and not evidence.sorts_as_text:
+                notes.append(doubt)
+        return notes
 
     # --- Planning ---
 
@@ -233,6 +322,7 @@ class Topic:
         # A few new records would give other columns each time, so older ones are included.
         looks_back = self.selection.after is not None or not any(self.ranges.values())
         sample: list[pa.Table] = []
+        current: list[pa.Table] = []
         for number, offsets in self.ranges.items():
             log = self._logs[number]
             head = [each[:rows_max] for each in islice(self._raw(log, offsets, size_bytes), 1)]
@@ -242,25 +332,59 @@ class Topic:
                 start, rows = log.start, rows_max
             last = range(max(start, offsets.stop - max(20, rows)), offsets.stop)
             tail = islice(self._raw(log, last, size_bytes), 4)
-            sample += (each.take(np.arange(len(each))) for each in (*head, *tail))  # copies
+            copies = [each.take(np.arange(len(each))) for each in (*head, *tail)]
+            sample += copies
+            if self._is_latest:  # a value that was corrected must not decide a type
+                current += latest_of(copies if last.start == start else copies[len(head) :])
         if sample:
-            self.decoder.learn_sample(pa.concat_tables(sample).combine_chunks())
+            self._current = pa.concat_tables(sample).combine_chunks()
+            self.decoder.learn_sample(self._current)
+            if not all(pc.all(each[DELETED]).as_py() for each in current):
+                self._current = pa.concat_tables(current).combine_chunks()
+            self.decoder.observe(self._current)
         elif self.selection.schema is None:
             with suppress(SchemaRegistryError):  # the result is empty anyway
                 self.decoder.learn_subject()
-        if self.selection.infer_all:
-            self.learn_all()
         return bool(sample)
 
-    def _widen(self, raw: pa.Table, rest: Iterable[tuple[int, pa.Table]]) -> bool:
-        before = self.decoder.columns
-        self.decoder.learn(raw)
-        self._restarts += 1
-        if self.decoder.columns == before and self.selection.schema is not None:
-            return False
-        for _, each in rest if self._restarts > QUICK_RESTARTS else ():
-            self.decoder.learn(each)
-        return True
+    def _learn_from(self, tables: Iterable[tuple[int, pa.Table]]) -> None:
+        for _, raw in tables:
+            self.decoder.learn(raw)
+            self.decoder.observe(raw)
+
+    def _knowledge(self) -> object:
+        return self.decoder.columns, [each.type for each in self.natural.watched.values()]
+
+    def _decode(
+        self,
+        number: int,
+        raw: pa.Table,
+        schema: pa.Schema,
+        rest: Iterable[tuple[int, pa.Table]] | None,
+    ) -> pa.RecordBatch:
+        """With the ``rest`` of the read, learn from a mismatch and raise :exc:`RestartError`."""
+        decoder, partition = self.decoder, self._logs[number].partition
+        is_unmarked = not (self._expects_deletions or decoder.has_tombstones)
+        if rest and is_unmarked and decoder.needs_all_fields and raw[RAW_VALUE].null_count:
+            decoder.has_tombstones = True
+            raise restart_for(f"{partition} has tombstones, which need the column {DELETED}")
+        try:
+            return decoder.decode(
+                partition, raw, schema, self.selection.on_error, may_learn=rest is not None
+            )
+        except ColumnMismatchError as error:
+            if rest is None or not error.is_learnable:
+                raise
+            before = decoder.columns
+            self._learn_from([(number, raw)])
+            if decoder.columns == before:  # the one type of a map's values does not hold them all
+                decoder.allows_maps &= self._restarts <= QUICK_RESTARTS + 1
+                if self.selection.schema is not None:
+                    raise
+            self._restarts += 1
+            if self._restarts > QUICK_RESTARTS:
+                self._learn_from(rest)
+            raise RestartError(error) from error
 
     # --- Reading ---
 
@@ -279,7 +403,8 @@ class Topic:
                 for bound_ms, compare in ((since_ms, pc.greater_equal), (until_ms, pc.less)):
                     if bound_ms is not None:
                         raw = raw.filter(compare(raw[TIMESTAMP], pa.scalar(bound_ms, TIME)))
-                yield number, raw
+                if len(raw):
+                    yield number, raw
             if moves_marks:
                 self._marks[number] = Mark(end, self._cluster.run(log.epoch_before, end))
 
@@ -300,14 +425,19 @@ class Topic:
                 first, stop = table[OFFSET].to_numpy().searchsorted([offsets.start, offsets.stop])
                 if first < stop:
                     self._advance(int(stop - first), 0)
-                    yield table[first:stop]
+                    yield self._completed(table[first:stop], log)
         except (CorruptMessageError, InvalidRecordError) as error:
             raise type(error)(
                 f"{log.partition} is damaged between offsets {offsets.start} and "
                 f"{fetched.next_offset}: {error}"
             ) from error
 
-    def _latest(self, log: Log, offsets: range) -> tuple[list[pa.Table], int]:
+    def _completed(self, raw: pa.Table, log: Log) -> pa.Table:
+        is_deleted = is_deletion(raw) if self._expects_deletions else raw[RAW_VALUE].is_null()
+        numbers = pa.repeat(pa.scalar(log.partition.partition, pa.int32()), len(raw))
+        return raw.append_column(DELETED, is_deleted).append_column(PARTITION, numbers)
+
+    def _latest(self, log: Log, offsets: range) -> tuple[Iterable[pa.Table], int]:
         """Return the latest records of their keys, and the offset up to which they were read."""
         end = log.end
 
@@ -329,30 +459,35 @@ class Topic:
                 end, stable = fetched.next_offset, fetched.stable_offset
             raise TableError(f"{log.partition} grows faster than it is read; retry")
 
-        parts: list[pa.Table] = []
-        kept_bytes = added_bytes = 0
-        for table in history():
-            parts.append(table)
-            added_bytes += table.nbytes
-            if added_bytes > kept_bytes + 4 * RAW_BYTES_MAX:
-                parts = [_last_of_each_key(parts)]
-                kept_bytes, added_bytes = parts[0].nbytes, 0
+        def selected(table: pa.Table) -> pa.Table:
+            table = table[: table[OFFSET].to_numpy().searchsorted(end)]
+            if len(nulls := table[OFFSET].filter(pc.and_not(has_null_text(table), table[DELETED]))):
+                self._null_value = f"{log.partition} at offset {nulls[0]}"
+            tells_of_deletions = self.selection.after is not None
+            return table if tells_of_deletions else table.filter(pc.invert(table[DELETED]))
+
+        latest = latest_of(history())
+        first = list(islice(latest, 1))  # this reads the whole history, and so finds its end
         end = end if offsets.stop == log.end else offsets.stop
-        if not parts:
-            return [], end
-        latest = _last_of_each_key(parts)
-        latest = latest[: latest[OFFSET].to_numpy().searchsorted(end)]
-        if self.selection.after is None:  # a later read must tell of deletions
-            latest = latest.filter(latest[RAW_VALUE].is_valid())
-        rows = max(1, len(latest) * FETCH_BYTES // max(1, latest.nbytes))
-        return [latest[at : at + rows] for at in range(0, len(latest), rows)], end
+        return map(selected, chain(first, latest)), end
 
 
-def _last_of_each_key(parts: list[pa.Table]) -> pa.Table:
-    """Return the records that no later one replaces, in their order. A null key replaces none."""
-    table = pa.concat_tables(parts)
-    keys = table[KEY].combine_chunks().dictionary_encode()
-    rows, indices = np.arange(len(table)), keys.indices.fill_null(-1).to_numpy()
-    last = np.zeros(len(keys.dictionary) + 1, np.int64)
-    np.maximum.at(last, indices, rows)
-    return table.filter((indices < 0) | (last[indices] == rows))
+def check_types(topics: Collection[Topic], told: Collection[str]) -> None:
+    """Raise :exc:`TableError` if a type is specified for a field that no record has."""
+
+    def paths() -> list[tuple[Topic, Path]]:
+        return [(topic, path) for topic in topics for path, _ in leaves_of(topic.decoder.fields)]
+
+    def unknown() -> list[str]:
+        known = {name for topic, path in paths() for name in topic.natural.names_of(path)}
+        return [repr(each) for each in told if each not in known]
+
+    for topic in topics:
+        if told and unknown():
+            topic.learn_all()
+    if told and unknown() and not any(topic.is_empty for topic in topics):
+        fields = ", ".join(dict.fromkeys(".".join(path) for _, path in paths()))
+        raise TableError(
+            f"a type is specified for {named(unknown())}, which is not a field of a topic; the "
+            f"fields are {fields or 'none':.1000}"
+        )

@@ -220,9 +220,53 @@ def test_commands_and_programs_of_the_manual_run(topics, tmp_path):
     commands = "\n".join(re.findall(r"^ottla sql .*", page, re.MULTILINE))
     programs = [each for each in re.findall(r"(?s)```python\n(.*?)```", page) if "print(" in each]
 
-    assert subprocess.check_output(["sh", "-ec", commands], **place) == b"DE\t11\n"
+    first, *_, last = subprocess.check_output(["sh", "-ec", commands], **place).splitlines()
+
+    assert (first, last) == (b"DE\t11", b"11.00")
     assert pq.read_table(tmp_path / "orders.parquet")["name"].to_pylist() == ["Ann"]
     assert [
         subprocess.check_output([sys.executable, "-c", each], **place)
         for each in (*programs, programs[-1])
     ] == [b"rows 1\n", b"rows 1\n", b"rows 0\n"]
+
+
+def test_nested_json_is_exported_as_it_was_sent(topics, sql):
+    values = [{"spec": {"labels": {}, "ports": [each]}} for each in (80, "http")]
+
+    lines = sql(f"select spec from {topics.new(values)}", "--format", "jsonl").splitlines()
+
+    assert list(map(json.loads, lines)) == values
+
+
+def test_repeated_names_are_numbered_in_files(sql):
+    content = sql("select 1 a, 2 a, 3 a_1", "--format", "parquet")
+
+    assert pq.read_table(io.BytesIO(content)).to_pylist() == [{"a": 1, "a_2": 2, "a_1": 3}]
+
+
+def test_types_are_specified_and_shown(topics, sql):
+    topic = topics.new([{"n": "1.5", "zip": "12"}])
+
+    shown = sql(f"describe {topic}", "--typed", "--type", "zip=text").splitlines()
+
+    assert [line.split()[:2] for line in shown[:2]] == [[b"n", b"DOUBLE"], [b"zip", b"VARCHAR"]]
+
+
+def test_sum_of_text_is_explained_in_a_few_lines_with_an_option(topics, sql):
+    message = sql(f"select sum(n) from {topics.new([{'n': '1'}, {'n': '?'}])}", status=1)
+
+    assert "--type n=text" in message
+    assert "\\t" not in message
+
+
+def test_plan_is_printed_line_by_line(topics, sql):
+    plan = sql(f"explain select sum(n) from {topics.new([{'n': '1'}])}")
+
+    assert (b"\\n" in plan, plan.count(b"\n") > 3) == (False, True)
+
+
+def test_infinite_and_ancient_dates_are_written_as_they_were_captured(topics, sql):
+    days = ["infinity", "0044-03-15 BC", "2026-01-31"]
+    topic = topics.new({"day": each} for each in days)
+
+    assert sql(f"select day from {topic}", "--typed").decode().splitlines() == days

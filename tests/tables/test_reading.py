@@ -315,3 +315,31 @@ def test_key_that_compaction_replaces_during_a_scan_is_not_lost(topics):
     wait_until(is_compacted)
 
     assert sorted(pa.table(scan)["n"].to_pylist()) == [2, 3, 4]
+
+
+def test_null_that_earlier_releases_captured_is_a_deletion(topics):
+    records = [(b'{"id":1}', {"id": 1}), (b'{"id":2}', {"id": 2}), (b'{"id":1}', b"null")]
+    topic = topics.new(records, configs=COMPACTED)
+
+    latest = topics.read(topic)
+    history = topics.read(topic, latest=False, columns=["_deleted", "_value"])
+
+    assert (latest["id"].to_pylist(), "value" in latest.column_names) == ([2], False)
+    assert history.to_pylist()[2] == {"_deleted": True, "_value": b"null"}
+
+
+def test_null_under_any_other_key_is_a_row_with_a_note(topics, caplog):
+    topic = topics.new([(b"a", {"n": 1}), (b"b", b"null")], configs=COMPACTED)
+
+    assert topics.column(topic, "n") == [1, None]
+    assert "offset 1, have the value null" in caplog.text
+
+
+def test_records_after_an_open_transaction_are_reported(topics, caplog):
+    topic = topics.new()
+    with Producer(**topics.options, transactional_id=topic) as producer, producer.transaction():
+        topics.send(topic, [{"n": 0}], producer=producer)
+        topics.send(topic, [{"n": 1}] * 2)
+
+        assert len(topics.read(topic)) == 0
+    assert f"an open transaction hides up to 3 records at the end of {topic}-0" in caplog.text

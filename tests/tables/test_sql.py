@@ -169,7 +169,10 @@ def test_condition_narrows_what_is_fetched(topics, wide, where, rows, responses)
     found, total_bytes = fetched_bytes(f"select _offset from {wide} where {where}")
 
     assert found == rows
-    assert total_bytes - fetched_bytes(f"describe {wide}")[1] <= responses * FETCH_BYTES
+    assert (
+        total_bytes - fetched_bytes(f"select _offset from {wide} limit 0")[1]
+        <= responses * FETCH_BYTES
+    )
 
 
 def test_topics_are_joined_with_each_other_and_with_a_file(topics, tmp_path):
@@ -194,8 +197,6 @@ def test_query_restarts_for_values_beyond_the_sample(topics):
         2 * SAMPLE_ROWS + 0.5
     ]
     assert "late" in topics.sql(f"from {topic}").column_names
-    with pytest.raises(tables.TableError, match="for a rare field, specify infer_all=True"):
-        topics.sql(f"select late from {topic}")
     assert topics.sql(f"select count(late) as n from {topic}", infer_all=True)["n"][0].as_py() == 1
 
 
@@ -279,3 +280,14 @@ def test_fields_that_differ_only_in_case_are_not_confused(topics):
 def test_invalid_query_is_explained(topics, query, message):
     with pytest.raises(tables.TableError, match=message):
         topics.sql(query)
+
+
+def test_name_of_a_record_is_a_column_on_request_unless_it_has_such_a_field(topics):
+    topic, schemas = topics.new(), [record(name, n="long") for name in ("Paid", "Refunded")]
+    values = [topics.register(f"{topic}-value", each) + avro(each, {"n": 1}) for each in schemas]
+    topics.send(topic, values)
+    assert "_type" not in topics.sql(f"from {topic}").column_names
+
+    topics.send(topic, [{"_type": "own"}])
+
+    assert topics.sql(f"select _type from {topic}")[0].to_pylist() == ["Paid", "Refunded", "own"]

@@ -55,6 +55,19 @@ _BY_SUFFIX: Final = {".csv": "csv", ".jsonl": "jsonl", ".ndjson": "jsonl", ".par
     is_flag=True,
     help="Infer the columns from all records instead of a sample, by reading them first.",
 )
+@click.option(
+    "--typed",
+    is_flag=True,
+    help="Give numbers and times that JSON holds as text their natural types, also in the result.",
+)
+@click.option(
+    "--type",
+    "types",
+    metavar="COLUMN=TYPE",
+    multiple=True,
+    help="The type of a field, such as zip=text, address.floor=bigint or "
+    "'orders.total=decimal(12,2)'. Repeat it for more fields.",
+)
 @schema_registry_option
 @connection_options
 def sql(
@@ -66,18 +79,22 @@ def sql(
     latest: bool | None,
     on_error: Literal["fail", "keep", "skip"],
     infer_all: bool,
+    typed: bool,
+    types: tuple[str, ...],
     schema_registry: str | None,
     connection: Connection,
 ) -> None:
     """Query topics and local files with a SELECT statement of DuckDB.
 
     \b
-    ottla sql "select country, sum(amount) from orders group by 1"
-    ottla sql "from orders join 'customers.csv' using (customer)" -o orders.parquet
+    ottla sql --typed "describe orders"
+    ottla sql --typed "select country, sum(amount) from orders group by 1"
+    ottla sql --typed "from orders join 'customers.csv' using (customer)" -o orders.parquet
 
     A topic's columns are the fields of its values, or 'value' for text, and _partition, _offset,
-    _timestamp and _key. A query can also name _headers and _value, the undecoded bytes. Write a
-    name with dots or hyphens in double quotes. Only committed records are read, and times are UTC.
+    _timestamp and _key. A query can also name _headers, _value (the undecoded bytes) and _type (the
+    name of a schema's record or message). Write a name with dots or hyphens in double quotes.
+    Only committed records are read, and times are UTC.
 
     It needs: pip install 'ottla[tables]'
     """  # noqa: D301 -- click needs the backspace
@@ -89,11 +106,18 @@ def sql(
         )
     if kind == "parquet" and output is None and sys.stdout.isatty():
         raise click.UsageError("Parquet is binary; specify --output FILE")
+    if invalid := [each for each in types if "=" not in each]:
+        raise click.UsageError(
+            f"--type {invalid[0]!r} is not COLUMN=TYPE; write, for example, zip=text"
+        )
     try:
         from ottla.tables.topic import Selection  # noqa: PLC0415 -- large, and optional
     except ModuleNotFoundError as error:
         raise CommandError(str(error)) from None
     from ottla.cli.records.sql_run import Output, run_sql  # noqa: PLC0415
 
-    selection = Selection(latest=latest, on_error=on_error, infer_all=infer_all)
+    told = dict(each.rsplit("=", 1) for each in types)
+    selection = Selection(
+        latest=latest, on_error=on_error, infer_all=infer_all, typed=typed, types=told
+    )
     run_sql(query, selection, Output(output, kind, is_exact), connection, schema_registry)

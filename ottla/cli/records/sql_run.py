@@ -8,6 +8,8 @@ while, and a later restart is an error.
 from __future__ import annotations
 
 import os
+import re
+import shlex
 import shutil
 import signal
 import sys
@@ -16,7 +18,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from itertools import chain
 from pathlib import Path
-from typing import Any, BinaryIO, Final, NamedTuple
+from typing import BinaryIO, Final, NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -35,8 +37,9 @@ from ottla.model.limits import MIB
 from ottla.model.wording import counted
 from ottla.record.tabular import FORMULA_START, PLAIN_NUMBER, text_cell
 from ottla.tables.cluster import Cluster
-from ottla.tables.json_rows import json_texts, plain
+from ottla.tables.json_rows import interval_text, json_texts, plain
 from ottla.tables.querying import run_query
+from ottla.tables.results import distinct_names, with_distant_times
 from ottla.tables.topic import RestartError, Selection
 
 SHOWN_ROWS_MAX: Final = 1_000
@@ -49,6 +52,7 @@ _OPTIONS: Final = {
     'on_error="skip"': "--on-error skip",
     'on_error="keep"': "--on-error keep",
     "infer_all=True": "--infer-all",
+    "typed=True": "--typed",
     "latest=True": "--latest",
     "latest=False": "--history",
     ", or raise request_timeout_ms": "",
@@ -70,6 +74,7 @@ def run_sql(
     silence_client_log()
     options = {**connection.options(), "schema_registry": open_registry(connection, registry)}
     settings = read_settings(SchemaSettings, connection.servers, options)
+    notes: list[str] = []
     try:
         with ExitStack() as stack:
             previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -79,16 +84,28 @@ def run_sql(
             advance = showing.enter_context(Progress("read")).advance
             cluster = stack.enter_context(Cluster(settings))
             write = partial(_write, output, file, showing.close)
-            rows, skipped = run_query(cluster, query, selection, write, advance=advance)
+            rows, skipped = run_query(
+                cluster, query, selection, write, advance=advance, note=notes.append
+            )
     except OttlaError as error:
-        text = in_words_of_the_command_line(str(error))
-        for argument, option in _OPTIONS.items():
-            text = text.replace(argument, option)
-        raise CommandError("\n".join(map(printable, text.split("\n")))) from error
+        raise CommandError(_reworded(str(error))) from error
+    sys.stdout.flush()
+    for note in notes:
+        say(f"note: {_reworded(note)}")
     if skipped:
         say(f"skipped {counted(skipped, 'malformed record')}; --on-error keep lists them")
     if output.path is not None:
         say(f"wrote {counted(rows, 'row')} to {output.path}")
+
+
+def _reworded(message: str) -> str:
+    """Return a message with options in place of Python's arguments."""
+    text = in_words_of_the_command_line(message)
+    for argument, option in _OPTIONS.items():
+        text = text.replace(argument, option)
+    told = r'types=\{"(.*?)": "(\w+)"\}'
+    text = re.sub(told, lambda found: f"--type {shlex.quote('='.join(found.groups()))}", text)
+    return "\n".join(map(printable, text.split("\n")))
 
 
 @contextmanager
@@ -129,7 +146,7 @@ def _write(
     """Write the result, and return its number of rows."""
     is_table = output.kind == "table" and file.isatty()
     can_restart = output.path is not None and file.name != str(output.path)
-    held, rows = [pa.RecordBatch.from_pylist([], schema)], 0
+    held, rows = [pa.record_batch([pa.nulls(0, kind) for kind in schema.types], schema=schema)], 0
     if can_restart:
         file.seek(0)
         file.truncate()
@@ -142,22 +159,27 @@ def _write(
                 break
     if output.path is None:
         hide_progress()  # the reader of a pipe may write to the terminal too
+    if output.kind == "table" and schema.names == ["explain_key", "explain_value"]:
+        plans = "\n".join(str(plan) for batch in chain(held, batches) for plan in batch[1])
+        file.write("".join(f"{printable(line)}\n" for line in plans.splitlines()).encode())
+        return rows
     if is_table:
-        _show(pa.concat_batches(map(_without_intervals, held)), file)
+        _show(with_distant_times(pa.concat_batches(map(_without_intervals, held))), file)
         return rows
     try:
-        every = map(_without_intervals, chain(held, batches))
-        return _parquet(every, file) if output.kind == "parquet" else _lines(every, file, output)
+        names = distinct_names(schema.names) if output.kind != "csv" else schema.names
+        every = (_without_intervals(each).rename_columns(names) for each in chain(held, batches))
+        if output.kind == "parquet":
+            return _parquet(every, file, schema.metadata)
+        return _lines(map(with_distant_times, every), file, output)
     except RestartError as restart:
         if can_restart:
             raise
-        raise restart.__cause__ or restart from None
+        raise restart.failure from None
 
 
-def _parquet(batches: Iterator[pa.RecordBatch], file: BinaryIO) -> int:
-    schema, rows = next(batches).schema, 0
-    if len(set(schema.names)) < len(schema):
-        raise CommandError("two columns of the result have the same name; rename one")
+def _parquet(batches: Iterator[pa.RecordBatch], file: BinaryIO, metadata: object) -> int:
+    schema, rows = next(batches).schema.with_metadata(metadata or {}), 0
     # After a failure, a pipe must not get the footer, with which the file would look complete.
     sink = _Sink(file)
     try:
@@ -271,17 +293,8 @@ def _texts(column: pa.Array) -> pa.Array:
 
 def _without_intervals(batch: pa.RecordBatch) -> pa.RecordBatch:
     """Write intervals as ISO 8601 durations, because no output format has them."""
-
-    def duration(value: Any) -> str | None:  # noqa: ANN401 -- Arrow has no types
-        if value is None:
-            return None
-        seconds, nanoseconds = divmod(abs(value.nanoseconds), 10**9)
-        fraction = f".{nanoseconds:09}".rstrip("0").rstrip(".")
-        days = f"{value.months}M" * bool(value.months) + f"{value.days}D" * bool(value.days)
-        return f"P{days}T{'-' * (value.nanoseconds < 0)}{seconds}{fraction}S"
-
     columns = [
-        pa.array(map(duration, each.to_pylist()), pa.string())
+        pa.array(map(interval_text, each.to_pylist()), pa.string())
         if pa.types.is_interval(each.type)
         else each
         for each in batch.columns

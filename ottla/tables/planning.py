@@ -1,0 +1,170 @@
+"""Decides what DuckDB runs for a query, from what is known of its topics so far.
+
+A sample may cost time, but must not change a result. So a plan holds only as long as the records
+that are read lead to the same plan. And DuckDB may answer without reading a column, because of its
+type alone: ``n = 1.5`` is false for integers. Such a column is checked against all records.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+
+import pyarrow as pa
+
+from ottla.tables.column_types import NULL, fields_of
+from ottla.tables.datasets import Dataset
+from ottla.tables.decoding import column_name
+from ottla.tables.lineage import Field
+from ottla.tables.natural_types import doubt_about
+from ottla.tables.rewriting import Rewriter
+from ottla.tables.statements import Statement
+from ottla.tables.syntax import Syntax
+from ottla.tables.topic import Topic, restart_for
+
+
+class Planner:
+    """See above. :meth:`plan` sets the attributes for one attempt."""
+
+    text: str
+    datasets: list[Dataset]
+    failures: list[BaseException]
+    """The errors of reading the datasets. DuckDB keeps only their text."""
+    _rewriter: Rewriter
+
+    def __init__(
+        self, syntax: Syntax, statement: Statement, topics: Sequence[Topic], parameters: object
+    ) -> None:
+        self._syntax, self._statement = syntax, statement
+        self.topics, self.parameters = topics, parameters
+        self._is_rewritten = True
+        self._converted: set[Field] = set()
+        self._alternatives = self._alternative_plans()
+        self._knowledge: object = None
+
+    @property
+    def is_as_written(self) -> bool:
+        """Whether the plan's SQL is that of the user."""
+        return self.text.endswith(self._statement.text)
+
+    def plan(self) -> None:
+        """Make the plan for an attempt."""
+        with self._locked():
+            self._current()
+            for topic in self.topics:
+                kinds = fields_of(topic.decoder.fields)
+                is_open = any(kinds.get(name) == NULL for name in self._named(topic))
+                if is_open or topic.selection.infer_all or self._statement.needs_all_records:
+                    topic.learn_all()
+            self.text, _ = self._planned = self._current()
+            self.failures = []
+            self.datasets = self._datasets(self.failures)
+
+    def check(self) -> None:
+        """Raise :exc:`RestartError` unless the rows so far are right for all that was read."""
+        with self._locked():
+            for topic, dataset in zip(self.topics, self.datasets, strict=True):
+                unread = set(map(column_name, self._named(topic))) - dataset.scanned
+                fields = map(column_name, topic.decoder.fields.names)
+                if unread or (
+                    topic.decoder.needs_all_fields and dataset.scanned.isdisjoint(fields)
+                ):
+                    topic.learn_all()
+            if self._knowledge != self._known() and self._current() != self._planned:
+                raise restart_for("a later record has changed the type of a column")
+
+    def learn_all(self) -> bool:
+        """Return whether all records give another plan than the one that has failed."""
+        with self._locked():
+            for topic in self.topics:
+                topic.learn_all()
+            return self._current() != self._planned
+
+    def try_another(self) -> bool:
+        """Return whether there is a further way to run a query that has failed."""
+        with self._locked():
+            return any(self._current() != self._planned for _ in self._alternatives)
+
+    def notes(self, *, has_failed: bool = False) -> list[str]:
+        """Return what the user must know about the result, or about the failure."""
+        with self._locked():
+            self._current()
+            rules = self._rewriter.rules
+            notes = rules.hints | rules.notes if has_failed else dict(rules.notes)
+            for field in rules.edited | rules.whole:
+                name = ".".join(field.path)
+                if not self._is_rewritten:
+                    notes[name] = f"column {name} is text in this query; specify typed=True"
+                elif doubt := doubt_about(name, field.topic.evidence(field.path)):
+                    notes[name] = doubt
+            found = [note for _, note in sorted(notes.items())]
+            for topic, dataset in zip(self.topics, self.datasets, strict=True):
+                is_described = self._statement.needs_all_records
+                found += topic.notes(topic.decoder.columns if is_described else dataset.scanned)
+            return list(dict.fromkeys(found))
+
+    def _alternative_plans(self) -> Iterator[None]:
+        """Some SQL takes no map for a struct, or no conversion in the place of a column."""
+        edited, named = self._rewriter.rules.edited, self._rewriter.expressions.named
+        for topic in self.topics:
+            topic.decoder.allows_maps = False
+        yield
+        for fields in (edited, edited | named):
+            self._converted = {each for each in fields if each.is_text}
+            yield
+        self._converted, self._is_rewritten = set(), False
+        yield
+
+    def _current(self) -> tuple[str, list[pa.Schema]]:
+        """Return the SQL and the columns of the topics."""
+        whole = set(self._converted)
+        while True:  # each turn converts more of the query's fields
+            for topic in self.topics:
+                topic.natural.converted = {each.path for each in whole if each.topic is topic}
+                for path in topic.natural.converted:
+                    topic.evidence(path)
+            datasets = self._datasets([])
+            text = self._rewrite(datasets)
+            if not self._is_rewritten or self._rewriter.rules.whole <= whole:
+                self._knowledge = self._known()
+                text = f"{self._statement.prefix} {text}".removeprefix(" ")
+                return text, [each.schema for each in datasets]
+            whole |= self._rewriter.rules.whole
+
+    def _rewrite(self, datasets: list[Dataset]) -> str:
+        columns = {t.name.lower(): d.columns() for t, d in zip(self.topics, datasets, strict=True)}
+        self._rewriter = Rewriter(self._syntax, columns, self.parameters)
+        text = self._statement.text
+        if self._statement.has_tree and self.topics:
+            try:
+                rewritten = self._rewriter.rewrite(text)
+                text = rewritten if self._is_rewritten else text
+            except RecursionError:
+                self._rewriter.expressions.needs_all_fields = True
+                if not self.topics[0].selection.typed:
+                    self._rewriter.rules.notes[""] = (
+                        "the query is nested too deeply to convert numbers and times in text "
+                        "columns; specify typed=True"
+                    )
+        for topic in self.topics:
+            topic.decoder.needs_all_fields = self._rewriter.expressions.needs_all_fields
+        return text
+
+    def _datasets(self, failures: list[BaseException]) -> list[Dataset]:
+        return [Dataset(topic, self._statement.columns, failures) for topic in self.topics]
+
+    def _named(self, topic: Topic) -> set[str]:
+        return {each.path[0] for each in self._rewriter.expressions.named if each.topic is topic}
+
+    def _known(self) -> object:
+        return [
+            (topic.schema(), [each.summary for each in topic.natural.watched.values()])
+            for topic in self.topics
+        ]
+
+    @contextmanager
+    def _locked(self) -> Iterator[None]:
+        with ExitStack() as stack:
+            for topic in self.topics:
+                stack.enter_context(topic.learning)
+            yield

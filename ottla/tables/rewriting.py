@@ -1,0 +1,277 @@
+"""Rewrites a query so that numbers and times in text columns behave as numbers and times.
+
+It follows the columns of topics through subqueries, joins and aliases as DuckDB's binder does.
+:mod:`ottla.tables.coercion` has the rules. The result keeps the names of its columns.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+from copy import deepcopy
+from pathlib import PurePath
+
+from ottla.tables.coercion import Coercion, Operand
+from ottla.tables.expressions import Expressions, name_in
+from ottla.tables.lineage import OTHER, TEXT, Column, Scope, flat, merged
+from ottla.tables.results import distinct_names
+from ottla.tables.syntax import Node, Syntax, nodes
+
+_Selected = list[tuple[Column, Node | None]]
+"""The columns of a result, each with an expression that gives it in ``order by``, if any does."""
+
+
+class Rewriter:
+    """See above. ``topics`` has the columns of each topic by its name in lower case."""
+
+    def __init__(
+        self, syntax: Syntax, topics: Mapping[str, list[Column]], parameters: object
+    ) -> None:
+        self._syntax, self._topics = syntax, topics
+        self.rules = Coercion(syntax)
+        self.expressions = Expressions(syntax, self.rules, parameters, self._query)
+
+    def rewrite(self, query: str) -> str:
+        """Return a ``select`` with conversions, or as it is if it needs none."""
+        before, node = (self._syntax.parse(query)["statements"][0]["node"] for _ in range(2))
+        self._query(node, Scope())
+        return query if node == before else self._syntax.text(node)
+
+    def _query(self, node: Node, outer: Scope) -> list[Column]:
+        scope = outer.inner([])
+        for entry in node["cte_map"]["map"]:
+            columns = self._query(entry["value"]["query_node"], scope)
+            scope.tables[entry["key"].lower()] = _renamed(columns, entry["value"]["aliases"])
+        if node["type"] == "SELECT_NODE":
+            selected, scope = self._select(node, scope)
+        else:
+            numbered = enumerate(self._combined(node, scope), 1)
+            selected = [(each, self._syntax.expression(f"#{n}")) for n, each in numbered]
+            scope = scope.inner([each for each, _ in selected])
+        for modifier in node["modifiers"]:
+            if modifier["type"] == "ORDER_MODIFIER":
+                self._order(modifier, selected, scope)
+            elif modifier["type"] == "DISTINCT_MODIFIER":
+                self._group(modifier["distinct_on_targets"], selected, scope)
+        return [Column(each.name, each.origin) for each, _ in selected]
+
+    def _combined(self, node: Node, scope: Scope) -> list[Column]:
+        """Return the columns of a union, an intersection or a difference."""
+        places: dict[object, list[Column]] = defaultdict(list)
+        for part in node.get("children") or filter(None, map(node.get, ("left", "right"))):
+            columns = self._query(part, scope)
+            if "cte_name" in node:  # it is recursive
+                scope.tables[node["cte_name"].lower()] = _renamed(columns, node["aliases"])
+            for number, each in enumerate(columns):
+                places[each.name if "NAME" in node.get("setop_type", "") else number].append(each)
+        columns = [Column(some[0].name, merged(c.origin for c in some)) for some in places.values()]
+        keeps_all = node.get("union_all") or (
+            node.get("setop_all") and "UNION" in node["setop_type"]
+        )
+        for each in columns:
+            self.rules.unite(each.origin, is_distinct=not keeps_all)
+        return columns
+
+    # --- Select ---
+
+    def _select(self, node: Node, outer: Scope) -> tuple[_Selected, Scope]:
+        aliases = outer.inner([])
+        scope = aliases.inner(self._table(node["from_table"], outer))
+        selected: _Selected = []
+        for item in node["select_list"]:
+            selected += self._item(item, scope)
+            if item["alias"] and selected:
+                aliases.columns.append(selected[-1][0])
+        self.expressions.operands([node["where_clause"], node["qualify"]], scope)
+        if node["group_expressions"]:
+            self._group(node["group_expressions"], selected, scope)
+        self._having(node["having"], aliases.columns, scope)
+        if node["aggregate_handling"] == "FORCE_AGGREGATES":  # group by all
+            for column, source in selected:
+                if source and flat(column.origin).texts and not self._has_aggregate(source):
+                    self.rules.group(column.origin)
+                    self._syntax.wrap(source, "any_value(x)")
+        return selected, scope
+
+    def _having(self, condition: Node | None, aliases: list[Column], scope: Scope) -> None:
+        """An alias hides a column of its name here, except inside an aggregate."""
+        if condition:
+            inner = scope.inner([*aliases, *scope.columns])
+            inner.of_aggregates = scope
+            self.expressions.operand(condition, inner)
+
+    def _item(self, item: Node, scope: Scope) -> _Selected:
+        if item["class"] == "STAR":
+            return self._star(item, scope)
+        before = deepcopy(item)
+        origin = self.expressions.operand(item, scope).origin
+        is_several = any(each.get("columns") is True for each in nodes(item))
+        if isinstance(origin, dict) and (is_several or item.get("function_name") == "unnest"):
+            return [(Column(name, each), None) for name, each in origin.items()]
+        if item != before and not item["alias"] and not is_several:
+            item["alias"] = self._syntax.name_of(before)
+        return [(Column(name_in(item), origin), deepcopy(item) | {"alias": ""})]
+
+    def _star(self, item: Node, scope: Scope) -> _Selected:
+        replaced = {
+            e["key"].lower(): self.expressions.operand(e["value"], scope)
+            for e in item["replace_list"]
+        }
+        names = {e["key"]["column"].lower(): e["value"].lower() for e in item["rename_list"]}
+        selected: _Selected = []
+        for column in self.expressions.star(item, scope):
+            path = [column.table, column.name] if column.table else [column.name]
+            own = Operand(self._syntax.expression("x") | {"column_names": path}, column.origin)
+            source, origin = replaced.get(column.name, own)
+            selected.append((Column(names.get(column.name, column.name), origin), deepcopy(source)))
+        return selected
+
+    def _has_aggregate(self, expression: Node) -> bool:
+        return any(map(self._syntax.is_aggregate, nodes(expression)))
+
+    def _group(self, keys: list[Node], selected: _Selected, scope: Scope) -> None:
+        """Without keys, all selected columns are keys."""
+        origins = [] if keys else [column.origin for column, _ in selected]
+        for key in keys:
+            found = _selected_by(key, selected)
+            origins.append((found[0] if found else self.expressions.operand(key, scope)).origin)
+        self.rules.group(origins)
+
+    def _order(self, modifier: Node, selected: _Selected, scope: Scope) -> None:
+        orders = []
+        for order in modifier["orders"]:
+            key = order["expression"]
+            if key["class"] == "STAR" and not key["expr"] and not key["exclude_list"]:  # all
+                keys = [self._sort_key(*each) for each in selected]
+                numbered = (k or self._syntax.expression(str(n)) for n, k in enumerate(keys, 1))
+                orders += [order | {"expression": k} for k in numbered] if any(keys) else [order]
+            elif found := _selected_by(key, selected):
+                orders.append(order | {"expression": self._sort_key(*found) or key})
+            else:
+                self.rules.order(self.expressions.operand(key, scope))
+                orders.append(order)
+        modifier["orders"] = orders
+
+    def _sort_key(self, column: Column, source: Node | None) -> Node | None:
+        """Return the expression that sorts by a selected column, if it needs a conversion."""
+        if source is None:
+            self.rules.order_whole(column.origin)
+            return None
+        key = Operand(deepcopy(source), column.origin)
+        return key.node if self.rules.order(key) else None
+
+    # --- From ---
+
+    def _table(self, node: Node, scope: Scope) -> list[Column]:
+        name, columns = "", []
+        match node["type"]:
+            case "JOIN":
+                return self._join(node, scope)
+            case "BASE_TABLE":
+                name = node["table_name"].lower()
+                if not (columns := scope.tables.get(name) or self._topics.get(name, [])):
+                    name, columns = PurePath(name).name.partition(".")[0], self._described(node)
+            case "SUBQUERY":
+                columns = self._query(node["subquery"]["node"], scope)
+            case "TABLE_FUNCTION":
+                name = node["function"]["function_name"].lower()
+                columns = self._table_function(name, node, scope)
+            case "EXPRESSION_LIST":
+                rows = (self.expressions.operands(row, scope) for row in node["values"])
+                origins = (merged(c.origin for c in cells) for cells in zip(*rows, strict=False))
+                columns = [Column(f"col{number}", each) for number, each in enumerate(origins)]
+            case "SHOW_REF" if node["query"]:
+                shown = [each.origin for each in self._query(node["query"], scope)]
+                self.rules.convert_whole(shown if node["show_type"] == "SUMMARY" else [])
+            case "PIVOT":
+                columns = self._pivot(node, scope)
+        if aliases := node.get("column_name_alias", []):
+            self.expressions.needs_all_fields |= name in self._topics
+        return _renamed(columns, aliases, node["alias"].lower() or name)
+
+    def _table_function(self, name: str, node: Node, scope: Scope) -> list[Column]:
+        if name == "unnest":
+            return [Column(name, self.expressions.operand(node["function"], scope).origin)]
+        self.expressions.operands(node["function"]["arguments"], scope)
+        return self._described(node)
+
+    def _described(self, table: Node) -> list[Column]:
+        kinds = self._syntax.columns_of(table).items()
+        return [Column(name.lower(), TEXT if kind == "VARCHAR" else OTHER) for name, kind in kinds]
+
+    def _join(self, node: Node, scope: Scope) -> list[Column]:
+        left = self._table(node["left"], scope)
+        right = self._table(node["right"], scope.inner(left))
+        self.expressions.operands(node["condition"], scope.inner(left + right))
+        shared = {name.lower() for name in node["using_columns"]}
+        if node["ref_type"] == "NATURAL":
+            self.expressions.needs_all_fields = True
+            shared = {each.name for each in left} & {each.name for each in right}
+        for name in shared:
+            sides = [each for each in left + right if each.name == name and not each.is_hidden]
+            origin = merged(each.origin for each in sides)
+            self.expressions.named |= flat(origin).fields
+            self.rules.match(origin)
+            if node["ref_type"] == "ASOF":
+                self.rules.order_whole(origin)
+            for each in sides:
+                each.is_hidden = True
+            if sides and sides[0] in left:
+                own = {"FULL": origin, "RIGHT": sides[-1].origin}.get(node["join_type"])
+                left.insert(left.index(sides[0]), Column(name, own or sides[0].origin))
+        return left if node["join_type"] in ("SEMI", "ANTI") else left + right
+
+    def _pivot(self, node: Node, scope: Scope) -> list[Column]:
+        """Return the columns whose names do not depend on the entries."""
+        self.expressions.needs_all_fields = True
+        columns = self._table(node["source"], scope)
+        scope = scope.inner(columns)
+        used = {
+            each.name
+            for part in nodes([node["aggregates"], node["pivots"]])
+            for each in self._columns_in(part, scope)
+        }
+        kept = [each for each in columns if each.name not in used]
+        if node["unpivot_names"]:
+            values = merged(each.origin for each in columns if each.name in used)
+            self.rules.unite(values, is_distinct=False)
+            kept += (Column(name.lower(), TEXT) for name in node["pivots"][0]["unpivot_names"])
+            return kept + [Column(name.lower(), values) for name in node["unpivot_names"]]
+        for pivot in node["pivots"]:
+            entries = flat(
+                [each.origin for each in self.expressions.operands(pivot["entries"], scope)]
+            )
+            for key in self.expressions.operands(pivot["pivot_expressions"], scope):
+                self.rules.match(merged([key.origin, entries]))
+        for each in node[
+            "aggregates"
+        ]:  # the name of a single one is not part of the columns' names
+            found = (
+                self._item(each, scope)[0][0]
+                if node["aggregates"][1:]
+                else self.expressions.operand(each, scope)
+            )
+            self.rules.order_whole(found.origin)
+        groups = [name.lower() for name in node["groups"]]
+        return [each for name in groups for each in columns if each.name == name] or kept
+
+    def _columns_in(self, node: Node, scope: Scope) -> list[Column]:
+        if node.get("class") == "STAR":
+            return self.expressions.star(node, scope)
+        names = [name.lower() for name in node.get("column_names", ())]
+        return [each for each in scope.columns if each.name in names]
+
+
+def _renamed(columns: list[Column], names: list[str], table: str = "") -> list[Column]:
+    every = distinct_names([*map(str.lower, names), *(each.name for each in columns[len(names) :])])
+    return [Column(name, each.origin, table) for name, each in zip(every, columns, strict=False)]
+
+
+def _selected_by(key: Node, selected: _Selected) -> tuple[Column, Node | None] | None:
+    """Return the selected column that a key means by its number or its name."""
+    literal = key.get("literal", {})
+    number = int(literal["text"]) if literal.get("kind") == "INTEGER" else key.get("index", 0)
+    if 0 < number <= len(selected):
+        return selected[number - 1]
+    names = [name.lower() for name in key.get("column_names", ())]
+    return next((each for each in reversed(selected) if [each[0].name] == names), None)
