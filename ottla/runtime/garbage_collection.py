@@ -8,6 +8,10 @@ which exempts them from further collections.
 A frozen object is still freed with its last reference, unless it is part of a cycle. Only a full
 collection finds those. It runs when the process has half again as many allocations as expected:
 those after the previous one, adjusted for the replicas that were added or removed since.
+
+The collector counts objects, not bytes. But a rejected request usually ends in a cycle, because its
+error refers to the frames that hold the error, and a few such objects keep megabytes alive. So
+large requests also start collections (:class:`RequestGarbage`).
 """
 
 from __future__ import annotations
@@ -18,11 +22,17 @@ import sys
 from collections.abc import Callable, Mapping
 from typing import Final
 
-OLD_OBJECTS_MAX: Final = 10_000
-"""Collecting that many takes a few milliseconds."""
+from ottla.model.limits import MIB
+from ottla.runtime.memory import memory_used_bytes
+
+OLD_OBJECTS_MAX: Final = 4_000
+"""Collecting that many takes about a millisecond."""
 
 BLOCKS_PER_REPLICA: Final = 200
 """Roughly the allocations of a replica in use."""
+
+REQUEST_GARBAGE_BYTES: Final = 16 * MIB
+"""Bytes of large requests between two measurements, and the growth that starts collections."""
 
 _GROWTH: Final = 1.5
 _CHECK_INTERVAL_S: Final = 1.0
@@ -47,6 +57,45 @@ def freeze_survivors() -> None:
         gc.set_threshold(youngest, middle, 0 if old >= OLD_OBJECTS_MAX else _NEVER)
 
     gc.callbacks.append(collected)
+    _request_garbage.append(RequestGarbage())
+
+
+class RequestGarbage:
+    """Frees the cycles that hold large requests. Requests that leave none cost no collection."""
+
+    def __init__(
+        self,
+        used_bytes: Callable[[], int] = memory_used_bytes,
+        collect: Callable[[], int] = gc.collect,
+    ) -> None:
+        self._used_bytes = used_bytes
+        self._collect = collect
+        self._requested_bytes = 0
+        self._clean_bytes = 0
+        """The least memory in use since a collection last found nothing."""
+
+    def count(self, size_bytes: int) -> None:
+        """Count a large request that arrives, and collect if the process has grown."""
+        self._requested_bytes += size_bytes
+        if self._requested_bytes < REQUEST_GARBAGE_BYTES:
+            return
+        self._requested_bytes = 0
+        used_bytes = self._used_bytes()
+        self._clean_bytes = min(self._clean_bytes, used_bytes)
+        # The allocator keeps freed memory, where new garbage would not show as growth.
+        may_have_grown = not used_bytes or used_bytes > self._clean_bytes + REQUEST_GARBAGE_BYTES
+        if may_have_grown and not self._collect():
+            self._clean_bytes = used_bytes
+
+
+_request_garbage: Final[list[RequestGarbage]] = []
+"""Empty unless survivors are frozen, because only then is a collection short."""
+
+
+def count_large_request(size_bytes: int) -> None:
+    """See :meth:`RequestGarbage.count`."""
+    for each in _request_garbage:
+        each.count(size_bytes)
 
 
 class FullCollections:

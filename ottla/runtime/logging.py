@@ -151,8 +151,9 @@ class _RateLimit(logging.Filter):
     def filter(self, record: logging.LogRecord) -> bool:
         name = _event_of(record).name
         about = getattr(record, "ottla_about", None)
+        trouble = hash((name, about))  # does not keep the text of a rejected request
         with self._lock:
-            if about is not None and self._is_known((name, about), record.created):
+            if about is not None and self._is_known(trouble, record.created):
                 self._suppressed[name] = self._suppressed.get(name, 0) + 1
                 return False
             if int(record.created) != self._second:
@@ -163,7 +164,7 @@ class _RateLimit(logging.Filter):
                 self._suppressed[name] = self._suppressed.get(name, 0) + 1
                 return False
             if about is not None:
-                self._remember((name, about), record.created)
+                self._remember(trouble, record.created)
             suppressed = self._suppressed.pop(name, 0)
         if suppressed:
             record.ottla_suppressed = suppressed

@@ -16,6 +16,7 @@ from collections.abc import Callable
 from typing import Final
 
 from ottla.model.limits import KAFKA_STALLED_CROWDED_TIME_MAX_MS
+from ottla.runtime.garbage_collection import count_large_request
 
 KAFKA_STALLED_TIME_MAX_MS: Final = 60_000
 """A Kafka client that reads none of its response for this long is disconnected."""
@@ -105,6 +106,7 @@ class Claim:
     def ask(self, size: int) -> bool:
         """Count a large buffer if there is room; else ``resume`` is called when it is counted."""
         assert not self.wanted_bytes, "one question at a time"
+        count_large_request(size)
         if not self._memory._grant(self, size):  # noqa: SLF001 -- the two are one
             return False
         self.add(size)

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from ottla.runtime.garbage_collection import OLD_OBJECTS_MAX
+from ottla.runtime.garbage_collection import OLD_OBJECTS_MAX, REQUEST_GARBAGE_BYTES, RequestGarbage
 
 pytestmark = pytest.mark.skipif(
     (3, 14) <= sys.version_info < (3, 14, 5), reason="this Python collects incrementally"
@@ -70,6 +70,21 @@ add_replicas(1_000)
 print(max(visited))
 """
     assert printed(program) < VISITED_MAX
+
+
+@pytest.mark.parametrize(
+    ("used_bytes", "found", "expected"),
+    [(10**9, 0, 1), (10**9, 30, 10), (0, 0, 10)],
+    ids=["no garbage", "garbage", "memory is unknown"],
+)
+def test_large_requests_cause_collections_while_they_may_leave_garbage(used_bytes, found, expected):
+    collections = []
+    garbage = RequestGarbage(lambda: used_bytes, lambda: collections.append(1) or found)
+
+    for _ in range(40):
+        garbage.count(REQUEST_GARBAGE_BYTES // 4)
+
+    assert len(collections) == expected
 
 
 def test_removed_replicas_are_freed():

@@ -14,6 +14,9 @@ from ottla.model.image import ClusterImage
 from ottla.model.topic_names import CONSUMER_OFFSETS
 
 _HASHES_REMEMBERED: Final = 4096
+_REMEMBERED_CHARACTERS_MAX: Final = 255
+"""The cache keeps its keys, also those of rejected requests."""
+
 _INT32_MIN: Final = -(2**31)
 
 
@@ -27,11 +30,11 @@ def group_partition(group_id: str, image: ClusterImage) -> TopicPartition | None
 
 def partition_number(group_id: str, count: int) -> int:
     """Return which of ``count`` partitions ``group_id`` belongs to."""
-    value = java_hash_code(group_id)
+    is_short = len(group_id) <= _REMEMBERED_CHARACTERS_MAX
+    value = _remembered_hash_code(group_id) if is_short else java_hash_code(group_id)
     return 0 if value == _INT32_MIN else abs(value) % count
 
 
-@lru_cache(_HASHES_REMEMBERED)
 def java_hash_code(text: str) -> int:
     """Return ``String.hashCode()`` of Java, which counts UTF-16 code units."""
     value = 0
@@ -39,3 +42,6 @@ def java_hash_code(text: str) -> int:
     for high, low in zip(units[::2], units[1::2], strict=True):
         value = (31 * value + (high << 8 | low)) & 0xFFFFFFFF
     return value - 2**32 if value >= 2**31 else value
+
+
+_remembered_hash_code: Final = lru_cache(_HASHES_REMEMBERED)(java_hash_code)
