@@ -23,6 +23,7 @@ from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_BROKER
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
+from ottla.runtime.scheduler import paced
 
 HISTORY_PARTITIONS_MAX: Final = 1_000
 """Lags per sample of the history, which is taken even if nobody looks at it."""
@@ -54,7 +55,7 @@ class BrokerSampler:
             self._delivery.partitions(), self._meter, sessions=self._delivery.session_count
         )
         return replace(
-            parts.description.sample(image),
+            await parts.description.sample(image),
             failed_compactions=parts.compactor.failed_count,
             cluster=self._cluster(image),
             groups=groups,
@@ -84,12 +85,13 @@ class BrokerSampler:
             lags_max=HISTORY_PARTITIONS_MAX,
         )
         # If the bound was reached, the last group may lack some of its partitions.
-        measured = {lag.group for lag in sample.lags}
+        measured = {lag.group async for lag in paced(sample.lags)}
         names = [each.group for each in sample.groups if each.group in measured]
         incomplete = names[-1:] if len(sample.lags) >= HISTORY_PARTITIONS_MAX else []
         rank = {name: index for index, name in enumerate(names) if name not in incomplete}
         return sorted(
-            (one for one in sample.lags if one.group in rank), key=lambda one: rank[one.group]
+            [one async for one in paced(sample.lags) if one.group in rank],
+            key=lambda one: rank[one.group],
         )
 
     def _cluster(self, image: ClusterImage) -> ClusterSample:

@@ -2,7 +2,7 @@
 
 One call searches for a second or two and returns where the next one continues, so that a long
 search shows its progress and can be stopped. It sleeps as long as it works, in short turns, because
-it runs on the broker's event loop.
+it shares its event loop (:mod:`ottla.console.pace`).
 
     oldest                                   newest
     | not searched | block | block | searched |        backwards, the newest first
@@ -248,7 +248,7 @@ class _Search:
     async def _has_enough(
         self, each: TopicPartition, batch: RecordBatch, stable: int, records_max: int | None
     ) -> bool:
-        """Look through a batch, some records at a time: the event loop is the broker's."""
+        """Look through a batch, some records at a time: the event loop is shared."""
         if self._floor is not None and batch.header.base_offset < self.positions[each]:
             # The batch is decoded anyway; the next block need not decode it again.
             begin = max(self._floor[each], batch.header.base_offset)

@@ -1,10 +1,11 @@
-"""Sets how often an open page refreshes, so that one user costs less than 1 % of a core.
+"""Sets how often an open page refreshes, so that one user costs it less than 1 % of a core.
 
 The cost of a page depends on the cluster and the machine, so it is measured, and every response
-tells the browser how long to wait. The measure is the CPU time of the whole broker, which also
-serves the console's requests. A busy broker is therefore polled less often.
+tells the browser how long to wait. The measure is the CPU time of the console's process. Brokers
+spend about as much again on its requests.
 
-Searching and rendering are paced within a request, too, because they share the event loop.
+Searching and rendering are paced within a request, too, because users share the console's event
+loop, and the console may share a core or even that loop with its broker.
 """
 
 from __future__ import annotations

@@ -82,7 +82,7 @@ class Page:
         return dict(parse_qsl(body, keep_blank_values=True))
 
     async def render(self, template: str, *, status: int = 200, **values: Any) -> Response:  # noqa: ANN401
-        """Return a page made from a template, in short turns: the event loop is the broker's.
+        """Return a page made from a template, in short turns: the event loop is shared.
 
         A macro or a filter is one step, so a template must not put a long loop into one.
         """

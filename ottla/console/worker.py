@@ -1,8 +1,8 @@
 """The console's worker process, for large values and for everything that needs a schema.
 
-The console runs in a broker. In a thread, a costly schema or record would hold the interpreter's
-lock, and so delay producers. The registry checks schemas in another process, so that a search and
-a registration never wait for each other.
+It bounds the time and memory of a costly schema or record, which would otherwise delay every page.
+The registry checks schemas in another process, so that a search and a registration never wait for
+each other.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, cast
 
-from ottla.cluster.api.admin import DescribedConfig
+from ottla.cluster.api.admin import DescribedConfig, check_resource_count
 from ottla.cluster.api.services import Services
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_common.errors import to_message
@@ -15,6 +15,7 @@ from ottla.model.administration import (
     ConfigResourceType,
 )
 from ottla.model.errors import InvalidRequestError, OttlaError
+from ottla.runtime.scheduler import paced
 from ottla.v1 import configs_pb2, configs_pb2_grpc
 
 if TYPE_CHECKING:
@@ -32,19 +33,16 @@ class ConfigsServicer(configs_pb2_grpc.ConfigsServicer):
         self, request: configs_pb2.DescribeConfigsRequest, context: Context
     ) -> configs_pb2.DescribeConfigsResponse:
         async with self._calls.call("DescribeConfigs", context):
-            results = self._configs.describe_configs(
-                [
-                    (_resource(requested.resource), list(requested.keys))
-                    for requested in request.resources
-                ]
-            )
+            check_resource_count(len(request.resources))
             response = configs_pb2.DescribeConfigsResponse()
-            for requested, result in zip(request.resources, results, strict=True):
+            async for requested in paced(request.resources):
+                wanted = _resource(requested.resource), list(requested.keys)
+                (result,) = self._configs.describe_configs([wanted])
                 answer = response.resources.add(resource=requested.resource)
                 if isinstance(result, OttlaError):
                     answer.error.CopyFrom(to_message(result))
                 else:
-                    answer.entries.extend(map(_entry, result))
+                    answer.entries.extend([_entry(each) async for each in paced(result)])
             return response
 
     async def AlterConfigs(

@@ -33,6 +33,7 @@ from ottla.model.ids import (
 from ottla.runtime.clock import Clock
 from ottla.runtime.decoding import decode_off_loop
 from ottla.runtime.response_memory import Reservation
+from ottla.runtime.scheduler import paced
 from ottla.v1 import log_pb2, log_pb2_grpc
 
 if TYPE_CHECKING:
@@ -101,11 +102,11 @@ class LogServicer(log_pb2_grpc.LogServicer):
             results = await self._services.offsets.list_offsets(
                 [
                     _offset_to_find(requested, read_committed=request.read_committed)
-                    for requested in request.partitions
+                    async for requested in paced(request.partitions)
                 ]
             )
             response = log_pb2.ListOffsetsResponse()
-            for requested, result in zip(request.partitions, results, strict=True):
+            async for requested, result in paced(zip(request.partitions, results, strict=True)):
                 answer = response.partitions.add(
                     topic=requested.topic, partition=requested.partition
                 )

@@ -7,7 +7,7 @@ what changed, and nothing else.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing
 from typing import TYPE_CHECKING
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 async def serve_watch(
     changes: AsyncGenerator[MetadataChange],
-    convert: Callable[[MetadataChange], cluster_pb2.WatchMetadataResponse],
+    convert: Callable[[MetadataChange], Awaitable[cluster_pb2.WatchMetadataResponse]],
     context: WatchContext,
     end: StreamEnd,
 ) -> None:
@@ -48,12 +48,12 @@ async def serve_watch(
 
 async def _write(
     changes: AsyncGenerator[MetadataChange],
-    convert: Callable[[MetadataChange], cluster_pb2.WatchMetadataResponse],
+    convert: Callable[[MetadataChange], Awaitable[cluster_pb2.WatchMetadataResponse]],
     context: WatchContext,
 ) -> None:
     async with aclosing(changes):
         async for change in changes:
-            await send_whole(context.write(convert(change)))
+            await send_whole(context.write(await convert(change)))
 
 
 async def _refuse_when_closing(end: StreamEnd) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
 from dataclasses import asdict
 from typing import TYPE_CHECKING
 
@@ -11,6 +12,7 @@ from ottla.grpc_api.calls import Calls
 from ottla.grpc_common.errors import to_message
 from ottla.model.administration import ArchiveStatus
 from ottla.model.errors import OttlaError, Result
+from ottla.runtime.scheduler import Work, paced
 from ottla.v1 import topics_pb2, topics_pb2_grpc
 from ottla.wire.schema import NO_UUID
 
@@ -23,19 +25,24 @@ def archive_message(status: ArchiveStatus | None) -> topics_pb2.ArchiveStatus | 
     return None if status is None else topics_pb2.ArchiveStatus(**asdict(status))
 
 
-def describe(
-    name: str, result: Result[TopicDescription]
-) -> topics_pb2.DescribeTopicsResponse.Topic:
-    """Answer for one topic of a description, or of metadata."""
-    if isinstance(result, OttlaError):
-        return topics_pb2.DescribeTopicsResponse.Topic(name=name, error=to_message(result))
-    return topics_pb2.DescribeTopicsResponse.Topic(
-        name=name,
-        topic_id=result.topic.topic_id.bytes,
-        internal=result.internal,
-        max_message_bytes=result.max_message_bytes,
-        partitions=[
-            topics_pb2.PartitionDescription(
+async def add_topics(
+    add: Callable[..., topics_pb2.DescribeTopicsResponse.Topic],
+    found: Iterable[tuple[str, Result[TopicDescription]]],
+    work: Work,
+) -> None:
+    """Add topics to a description or to metadata, in turns of ``work``."""
+    async for name, result in paced(found, work):
+        if isinstance(result, OttlaError):
+            add(name=name, error=to_message(result))
+            continue
+        topic = add(
+            name=name,
+            topic_id=result.topic.topic_id.bytes,
+            internal=result.internal,
+            max_message_bytes=result.max_message_bytes,
+        )
+        async for part in paced(result.partitions, work):
+            topic.partitions.add(
                 partition=part.partition,
                 leader=part.image.leader,
                 leader_epoch=part.image.leader_epoch,
@@ -50,9 +57,6 @@ def describe(
                 offline_reason=part.offline_reason,
                 archive=archive_message(part.archive),
             )
-            for part in result.partitions
-        ],
-    )
 
 
 class TopicsServicer(topics_pb2_grpc.TopicsServicer):
@@ -124,6 +128,6 @@ class TopicsServicer(topics_pb2_grpc.TopicsServicer):
             found = self._topics.describe_topics(
                 list(request.names), include_internal=request.include_internal
             )
-            return topics_pb2.DescribeTopicsResponse(
-                topics=[describe(name, result) for name, result in found]
-            )
+            response = topics_pb2.DescribeTopicsResponse()
+            await add_topics(response.topics.add, found, Work.BULK)
+            return response

@@ -122,6 +122,8 @@ class Connection:
         if self._omits_body:
             body = b""
         for start in range(0, len(body) or 1, HTTP_WRITE_BYTES_MAX):
+            if start:
+                await give_way()
             end = start + HTTP_WRITE_BYTES_MAX
             data, self._head = self._head, b""
             if body:

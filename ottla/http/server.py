@@ -245,8 +245,7 @@ class HttpServer:
         if (refusal := await self._refusal_of_metrics(request, client)) is not None:
             return refusal
         self._metrics.is_ready.set(self._probes[b"/readyz"]() is None)
-        await self._metrics.sample()
-        page = await asyncio.to_thread(self._metrics.render)
+        page = await self._metrics.render()
         content_type = metrics_content_type(_header(request, b"accept"))
         return Response(200, page, content_type, (("Vary", "Accept"),))
 

@@ -1,8 +1,7 @@
 """Counters, gauges and histograms as plain numbers, which are read at a scrape.
 
 Those of ``prometheus_client`` take a lock and four calls per increment, and a batch causes fifteen
-increments. These are changed only on the event loop, so they need neither; any thread may read
-them.
+increments. These are changed only on the event loop, so they need neither.
 """
 
 from __future__ import annotations
@@ -98,7 +97,7 @@ class Family(Generic[Series]):
         self._series.pop(values, None)
 
     def series(self) -> dict[tuple[str, ...], Series]:
-        """Return a copy of the series; safe in any thread."""
+        """Return a copy of the series, which can be read over several turns."""
         return self._series.copy()
 
 

@@ -5,7 +5,7 @@ The history is kept in memory, has a fixed size, and starts empty after a restar
 
 from __future__ import annotations
 
-from collections import Counter, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final, NamedTuple
 
@@ -51,11 +51,12 @@ class History:
 
     def add_lags(self, lags: Iterable[GroupLagSample]) -> None:
         """Store the lag of each group per topic. Groups beyond the bound are left out whole."""
-        groups: dict[str, Counter[str]] = {}
+        groups: dict[str, Counter[str]] = defaultdict(Counter)
         for lag in lags:
-            groups.setdefault(lag.group, Counter())[lag.topic] += lag.records
-        while sum(map(len, groups.values())) > LAG_SERIES_MAX:
-            groups.popitem()
+            groups[lag.group][lag.topic] += lag.records
+        count = sum(map(len, groups.values()))
+        while count > LAG_SERIES_MAX:
+            count -= len(groups.popitem()[1])
         self._lags.append((self._now_ms(), groups))
 
     def lags_of(self, group_id: str) -> list[tuple[int, Mapping[str, int]]]:

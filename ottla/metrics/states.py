@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from operator import attrgetter
 from typing import Final
 
-from prometheus_client.core import GaugeMetricFamily
-from prometheus_client.metrics_core import Metric
-
 from ottla.metrics.delivery import delivery_metrics
+from ottla.metrics.metric import Metric, single
 from ottla.metrics.samples import (
     BrokerSample,
     ClusterSample,
@@ -22,23 +21,23 @@ from ottla.metrics.scheduled import scheduled_metrics
 
 def state_gauges(sample: BrokerSample) -> Iterable[Metric]:
     """Return a sample as metrics."""
-    yield GaugeMetricFamily(
+    yield single(
         "ottla_metadata_offset",
         "Metadata log offset that this broker has applied.",
         sample.metadata_offset,
     )
-    yield GaugeMetricFamily(
+    yield single(
         "ottla_offline_partitions",
         "Replicas on this broker whose log cannot be used; the broker's log gives the reason.",
         sample.offline_partitions,
     )
-    yield GaugeMetricFamily(
+    yield single(
         "ottla_kept_truncations",
         "Directories of truncated records that may have been acknowledged; the log event "
         "replica.records_kept names each one.",
         sample.kept_truncations,
     )
-    yield GaugeMetricFamily(
+    yield single(
         "ottla_compaction_failed_logs",
         "Logs whose last compaction failed; the event compaction.failed says why.",
         sample.failed_compactions,
@@ -56,18 +55,16 @@ def state_gauges(sample: BrokerSample) -> Iterable[Metric]:
 
 
 def _cluster_gauges(cluster: ClusterSample) -> Iterable[Metric]:
-    yield GaugeMetricFamily(
+    yield single(
         "ottla_broker_is_controller", "1 if this broker is the controller.", cluster.is_controller
     )
-    brokers = GaugeMetricFamily(
+    yield Metric(
         "ottla_cluster_brokers",
         "Registered brokers, according to this broker's metadata.",
-        labels=("state",),
+        ("state",),
+        [(("serving",), cluster.serving_brokers), (("fenced",), cluster.fenced_brokers)],
     )
-    brokers.add_metric(("serving",), cluster.serving_brokers)
-    brokers.add_metric(("fenced",), cluster.fenced_brokers)
-    yield brokers
-    yield GaugeMetricFamily(
+    yield single(
         "ottla_cluster_leaderless_partitions",
         "Offline partitions in the whole cluster, according to this broker's metadata.",
         cluster.leaderless_partitions,
@@ -89,7 +86,7 @@ def _partition_totals(partitions: Sequence[PartitionSample]) -> Iterable[Metric]
             sum(p.is_under_min_insync for p in partitions),
         ),
     ):
-        yield GaugeMetricFamily(f"ottla_partitions_{name}", help_text, count)
+        yield single(f"ottla_partitions_{name}", help_text, count)
 
 
 _PARTITION_GAUGES: Final = (
@@ -103,14 +100,10 @@ _PARTITION_GAUGES: Final = (
 
 
 def _partition_gauges(partitions: Sequence[PartitionSample]) -> Iterable[Metric]:
-    labels = [(partition.topic, str(partition.partition)) for partition in partitions]
     for name, help_text in _PARTITION_GAUGES:
-        family = GaugeMetricFamily(
-            f"ottla_partition_{name}", help_text, labels=("topic", "partition")
-        )
-        for label, partition in zip(labels, partitions, strict=True):
-            family.add_metric(label, getattr(partition, name))
-        yield family
+        labels = ((each.topic, str(each.partition)) for each in partitions)
+        series = zip(labels, map(attrgetter(name), partitions), strict=True)
+        yield Metric(f"ottla_partition_{name}", help_text, ("topic", "partition"), series)
 
 
 _ARCHIVE_GAUGES: Final = {
@@ -127,12 +120,11 @@ _ARCHIVE_GAUGES: Final = {
 
 
 def _archive_gauges(partitions: Sequence[PartitionSample]) -> Iterable[Metric]:
-    archived = [((p.topic, str(p.partition)), p.archive) for p in partitions if p.archive]
+    archived = [each for each in partitions if each.archive]
     for name, (attribute, help_text) in _ARCHIVE_GAUGES.items():
-        family = GaugeMetricFamily(name, help_text, labels=("topic", "partition"))
-        for label, status in archived:
-            family.add_metric(label, getattr(status, attribute))
-        yield family
+        labels = ((each.topic, str(each.partition)) for each in archived)
+        series = zip(labels, map(attrgetter(f"archive.{attribute}"), archived), strict=True)
+        yield Metric(name, help_text, ("topic", "partition"), series)
 
 
 _DIRECTORY_GAUGES: Final = (
@@ -146,31 +138,30 @@ _DIRECTORY_GAUGES: Final = (
 
 def _directory_gauges(directories: Sequence[DirectorySample]) -> Iterable[Metric]:
     for name, help_text in _DIRECTORY_GAUGES:
-        family = GaugeMetricFamily(f"ottla_directory_{name}", help_text, labels=("path",))
-        for directory in directories:
-            family.add_metric((directory.path,), getattr(directory, name))
-        yield family
+        series = [((each.path,), getattr(each, name)) for each in directories]
+        yield Metric(f"ottla_directory_{name}", help_text, ("path",), series)
 
 
 def _group_gauges(sample: GroupsSample) -> Iterable[Metric]:
-    counts = GaugeMetricFamily(
+    yield Metric(
         "ottla_groups",
         "Groups that this broker coordinates, by group state.",
-        labels=("state",),
+        ("state",),
+        [((state,), count) for state, count in sample.states.items()],
     )
-    for state, count in sample.states.items():
-        counts.add_metric((state,), count)
-    states = GaugeMetricFamily(
-        "ottla_group_state", "1 for the current state of a group.", labels=("group", "state")
+    yield Metric(
+        "ottla_group_state",
+        "1 for the current state of a group.",
+        ("group", "state"),
+        (((each.group, each.state), 1) for each in sample.groups),
     )
-    members = GaugeMetricFamily(
-        "ottla_group_members", "Number of members of a group.", labels=("group",)
+    yield Metric(
+        "ottla_group_members",
+        "Number of members of a group.",
+        ("group",),
+        (((each.group,), each.members) for each in sample.groups),
     )
-    for each in sample.groups:
-        states.add_metric((each.group, each.state), 1)
-        members.add_metric((each.group,), each.members)
-    yield from (counts, states, members)
-    yield GaugeMetricFamily(
+    yield single(
         "ottla_groups_left_out",
         "Groups omitted from per-group metrics, because there are too many or their ids are too "
         "long.",
@@ -179,23 +170,23 @@ def _group_gauges(sample: GroupsSample) -> Iterable[Metric]:
 
 
 def _lag_gauges(sample: GroupsSample) -> Iterable[Metric]:
-    records = GaugeMetricFamily(
+    yield Metric(
         "ottla_group_lag_records",
         "Records that are there and that a group coordinated here has not committed.",
-        labels=("group", "topic", "partition"),
+        ("group", "topic", "partition"),
+        (((lag.group, lag.topic, str(lag.partition)), lag.records) for lag in sample.lags),
     )
-    seconds = GaugeMetricFamily(
+    yield Metric(
         "ottla_group_lag_seconds",
         "Age of the first record that a group has not committed, by its timestamp; 0 without one.",
-        labels=("group", "topic", "partition"),
+        ("group", "topic", "partition"),
+        (
+            ((lag.group, lag.topic, str(lag.partition)), lag.seconds)
+            for lag in sample.lags
+            if lag.seconds is not None
+        ),
     )
-    for lag in sample.lags:
-        labels = lag.group, lag.topic, str(lag.partition)
-        records.add_metric(labels, lag.records)
-        if lag.seconds is not None:
-            seconds.add_metric(labels, lag.seconds)
-    yield from (records, seconds)
-    yield GaugeMetricFamily(
+    yield single(
         "ottla_group_lags_left_out",
         "Lag series omitted, entirely or from the lag in seconds, because there are too many or "
         "measuring timed out.",
@@ -204,15 +195,15 @@ def _lag_gauges(sample: GroupsSample) -> Iterable[Metric]:
 
 
 def _transaction_gauges(sample: TransactionsSample) -> Iterable[Metric]:
-    yield GaugeMetricFamily(
+    yield single(
         "ottla_transactions_open", "Open transactions that this broker coordinates.", sample.open
     )
-    yield GaugeMetricFamily(
+    yield single(
         "ottla_transactions_overdue",
         "Open transactions that are older than their timeout.",
         sample.overdue,
     )
-    yield GaugeMetricFamily(
+    yield single(
         "ottla_transactions_oldest_age_seconds",
         "Age of the oldest open transaction; it blocks read_committed consumers.",
         sample.oldest_seconds,

@@ -33,6 +33,8 @@ def lagging_replicas(required: frozenset[int], in_sync: Collection[int]) -> list
 
 def is_under_replicated(partition: Replicated) -> bool:
     """Return whether a required replica is out of sync. An offline partition does not count."""
+    if partition.in_sync_replicas == partition.replicas:
+        return False
     return partition.leader != NO_BROKER and bool(
         lagging_replicas(required_replicas(partition), partition.in_sync_replicas)
     )

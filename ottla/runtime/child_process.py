@@ -77,12 +77,15 @@ class ChildProcess:
     async def read_line(self) -> bytes:
         """Return the next line; it lacks its newline if the process is gone.
 
-        Raises :exc:`ValueError` for a line that is longer than ``line_bytes_max``, and
-        :exc:`~ottla.runtime.idle_class.StarvedError` if the process starves in the idle class.
+        Raises :exc:`ValueError` for a line that is longer than ``line_bytes_max``.
         """
         with suppress(ConnectionError):
-            return await self._watch.wait(self._reader.readline)
+            return await self._reader.readline()
         return b""
+
+    async def read_line_unless_starved(self) -> bytes:
+        """Like :meth:`read_line`; raises :exc:`~ottla.runtime.idle_class.StarvedError`."""
+        return await self._watch.wait(self.read_line)
 
     async def kill(self, *, wait_s: float) -> None:
         """Kill the process, and wait at most so long for its exit."""

@@ -60,7 +60,9 @@ def _machine_id(proc: Path) -> str:
 
 def _open_files(proc: Path) -> int:
     try:
-        return len(os.listdir(proc / "self/fd"))  # noqa: PTH208 -- names alone
+        # Linux 6.2 gives the count as the size; a listing takes milliseconds.
+        counted = (proc / "self/fd").stat().st_size if proc == _PROC else 0
+        return counted or len(os.listdir(proc / "self/fd"))  # noqa: PTH208 -- names alone
     except OSError:
         return 0
 

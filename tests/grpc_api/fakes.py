@@ -467,7 +467,7 @@ class EmptyCluster:
     def offline_partitions(self) -> int:
         return 0
 
-    def describe_broker(self, *, with_partitions: bool = True) -> BrokerDescription:
+    async def describe_broker(self, *, with_partitions: bool = True) -> BrokerDescription:
         del with_partitions
         return BrokerDescription(BrokerId(0), "test", 1, [])
 

@@ -29,6 +29,10 @@ class SlowCall:
         self.passed += 1
 
 
+async def unchanged(change):
+    return change
+
+
 async def one_change() -> AsyncGenerator[MetadataChange]:
     yield cast("MetadataChange", object())
     await asyncio.Event().wait()
@@ -37,9 +41,7 @@ async def one_change() -> AsyncGenerator[MetadataChange]:
 async def test_status_is_given_when_the_message_under_way_has_passed() -> None:
     gate, call = Gate(), SlowCall()
     gate.open()
-    serving = asyncio.create_task(
-        serve_watch(one_change(), lambda _: cast("Any", None), cast("Any", call), gate)
-    )
+    serving = asyncio.create_task(serve_watch(one_change(), unchanged, cast("Any", call), gate))
     await call.begun.wait()
     gate.close()
     await asyncio.wait((serving,), timeout=0.02)
@@ -55,9 +57,7 @@ async def test_status_is_given_when_the_message_under_way_has_passed() -> None:
 async def test_client_that_has_ceased_to_read_is_not_waited_for_long() -> None:
     gate, call = Gate(), SlowCall()
     gate.open()
-    serving = asyncio.create_task(
-        serve_watch(one_change(), lambda _: cast("Any", None), cast("Any", call), gate)
-    )
+    serving = asyncio.create_task(serve_watch(one_change(), unchanged, cast("Any", call), gate))
     await call.begun.wait()
     gate.close()
 

@@ -31,7 +31,7 @@ async def invalid_position(cluster, topic):
 
 
 async def invalid_batch(cluster, topic):
-    client = Client(*await asyncio.open_connection(*cluster.direct_kafka.split(":")))
+    client = Client(*await asyncio.open_connection(*cluster.kafka.split(":")))
     request = produce(LARGE.encode(), name=topic)
     client.send(request, 9)
     _, response = await client.receive(request.API_KEY, 9)
@@ -41,7 +41,7 @@ async def invalid_batch(cluster, topic):
 
 async def oversized_record(cluster, topic):
     async with httpx.AsyncClient(verify=False, timeout=30) as client:
-        url = f"{cluster.http_url}/v1/topics/{topic}/records"
+        url = f"{cluster.brokers[0].http}/v1/topics/{topic}/records"
         assert (await client.post(url, json={"text": LARGE[: 4 * MIB]})).status_code == 413
 
 

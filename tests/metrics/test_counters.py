@@ -17,7 +17,7 @@ def filled(registry, counter_class, gauge_class, histogram_class):
         "took_seconds", "Times.", ["method"], buckets=LATENCY_BUCKETS_SECONDS, registry=registry
     )
     for seconds in (0, 31, *LATENCY_BUCKETS_SECONDS, *(chance.expovariate(50) for _ in range(200))):
-        counter.labels(chance.choice(["web", 'a"b\n', "gone"])).inc(chance.randrange(10**9))
+        counter.labels(chance.choice(["web", 'a"b\n\\{0}é', "gone"])).inc(chance.randrange(10**9))
         chance.choice([gauge.labels("counted").inc, gauge.labels("counted").dec])()
         gauge.labels("set").set(seconds)
         histogram.labels(chance.choice(["Produce", "Fetch"])).observe(seconds)
@@ -30,8 +30,8 @@ def lines(text, *, without):
     return [line for line in text.splitlines() if without not in line]
 
 
-def test_page_is_the_same_line_by_line():
-    ours = page(
+async def test_page_is_the_same_line_by_line():
+    ours = await page(
         filled([], counters.Counter, counters.Gauge, counters.Histogram), None, shows_names=True
     )
     theirs = generate_latest(filled(CollectorRegistry(), Counter, Gauge, Histogram))

@@ -37,8 +37,7 @@ def sample_with(metrics: BrokerMetrics, state) -> None:
 
 
 async def page(metrics: BrokerMetrics) -> list[str]:
-    await metrics.sample()
-    return metrics.render().decode().splitlines()
+    return (await metrics.render()).decode().splitlines()
 
 
 async def test_counted_event_appears_with_its_labels() -> None:

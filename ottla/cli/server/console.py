@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import socket
+from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from ottla.config.addresses import Address
 from ottla.http.asgi import PAGE_FAILED
@@ -19,40 +20,60 @@ if TYPE_CHECKING:
     from ottla.http.asgi import Application, Message, Receive, Send
 
 _RESTART: Final = (
-    b"Ottla was reinstalled or removed while this broker was running, so the console cannot be "
-    b"loaded. Restart the broker. Clients are not affected.\n"
+    "Ottla was reinstalled or removed while this broker was running, so the console cannot be "
+    "loaded. Restart the broker. Clients are not affected."
 )
 
 
+class Ports(NamedTuple):
+    """Where the console reaches its broker."""
+
+    listen: Address
+    advertised: Address
+    registry: Address | None
+
+
+def ports_of(config: BrokerConfig, broker: Broker) -> Ports | None:
+    """Return ``None`` until the broker has started."""
+    if not broker.is_started:
+        return None
+    # Brokers reach each other by this listener, so its addresses work on this machine.
+    return Ports(*broker.addresses_of(config.listeners.to_brokers), broker.registry_address)
+
+
 def console_of(config: BrokerConfig, broker: Broker) -> Application:
-    """Create the console of a broker. It is imported only when its first page is requested."""
+    """Create a console in this process. It is imported only when its first page is requested."""
     try:
-        return _console_of(config, broker)
+        return console_at(config, partial(ports_of, config, broker))
     except (ImportError, FileNotFoundError) as error:
         emit(PAGE_FAILED, path="/", error=error)
-        return _ask_for_restart
+        return unavailable(_RESTART)
 
 
-async def _ask_for_restart(_scope: Message, _receive: Receive, send: Send) -> None:
+def unavailable(reason: str) -> Application:
+    """Return an application that responds to every request with status 503."""
     headers = [(b"content-type", b"text/plain; charset=utf-8"), (b"cache-control", b"no-store")]
-    await send({"type": "http.response.start", "status": 503, "headers": headers})
-    await send({"type": "http.response.body", "body": _RESTART})
+
+    async def respond(_scope: Message, _receive: Receive, send: Send) -> None:
+        await send({"type": "http.response.start", "status": 503, "headers": headers})
+        await send({"type": "http.response.body", "body": f"{reason}\n".encode()})
+
+    return respond
 
 
-def _console_of(config: BrokerConfig, broker: Broker) -> Application:
+def console_at(config: BrokerConfig, ports: Callable[[], Ports | None]) -> Application:
+    """Create the console of the broker with these ports."""
     from ottla.console.application import console  # noqa: PLC0415
     from ottla.console.clients import Reach  # noqa: PLC0415
 
     def reach() -> Reach | None:
-        if not broker.is_started:
+        if (found := ports()) is None:
             return None
-        # Brokers reach each other by this listener, so its addresses work on this machine.
-        listener = config.listeners.to_brokers
-        listen, advertised = broker.addresses_of(listener)
+        listen, advertised, address = found
         registry = None
-        if (address := broker.registry_address) is not None:
+        if address is not None:
             registry = partial(_own_registry, config, address, advertised.host)
-        if listener.is_encrypted:  # the certificate names the advertised host
+        if config.listeners.to_brokers.is_encrypted:  # the certificate names the advertised host
             return Reach(str(advertised), _tls_options(config), registry)
         return Reach(str(_local(listen)), {}, registry)
 

@@ -27,7 +27,8 @@ from ottla.cli.connection import options_to_reach
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, say
 from ottla.cli.server.archive import archive_line
-from ottla.cli.server.console import console_of, http_lines
+from ottla.cli.server.console import http_lines
+from ottla.cli.server.console_process import isolated_console_of
 from ottla.cli.server.ports import Endpoint, check_port
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig, TlsConfig
@@ -192,7 +193,7 @@ class _Serving:
             loop.add_signal_handler(number, self._on_signal)
         if self._supervised:
             loop.add_reader(sys.stdin.fileno(), self._on_supervisor)
-        broker = Broker(self._config, pages=lambda: console_of(self._config, broker))
+        broker = Broker(self._config, pages=lambda: isolated_console_of(self._config, broker))
         if not await self._start(broker):
             return
         collecting = asyncio.ensure_future(collect_after_growth(lambda: broker.replica_count))

@@ -344,9 +344,9 @@ class AuthorizedClusterService:
     def offline_partitions(self) -> int:
         return self._inner.offline_partitions()
 
-    def describe_broker(self, *, with_partitions: bool = True) -> BrokerDescription:
+    async def describe_broker(self, *, with_partitions: bool = True) -> BrokerDescription:
         self._authorizer.check(Operation.DESCRIBE, CLUSTER)
-        return self._inner.describe_broker(with_partitions=with_partitions)
+        return await self._inner.describe_broker(with_partitions=with_partitions)
 
     def log_events(self) -> Sequence[str]:
         self._authorizer.check(Operation.ALTER, CLUSTER)  # they name all topics and groups

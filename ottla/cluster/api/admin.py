@@ -18,8 +18,9 @@ from ottla.model.administration import (
     PlannedMove,
     QuorumDescription,
 )
-from ottla.model.errors import Result
+from ottla.model.errors import InvalidRequestError, Result
 from ottla.model.ids import BrokerId, MetadataOffset, TopicPartition
+from ottla.model.limits import TOPICS_PER_REQUEST_MAX
 from ottla.model.moves import MoveGoal, MovesDescription
 
 # --- Configuration --------------------------------------------------------------------
@@ -40,6 +41,14 @@ class DescribedConfig(ConfigEntry):
     type: SettingType
     synonyms: Sequence[ConfigSynonym]
     """Every place where it is set, the one that counts first; the default is among them."""
+
+
+def check_resource_count(count: int) -> None:
+    """Reject a request for the settings of too many resources."""
+    if count > TOPICS_PER_REQUEST_MAX:
+        raise InvalidRequestError(
+            f"the request has {count} resources; specify at most {TOPICS_PER_REQUEST_MAX}"
+        )
 
 
 class ConfigsService(Protocol):

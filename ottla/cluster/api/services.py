@@ -544,7 +544,7 @@ class ClusterService(Protocol):
         Those that have no leader, and those whose log this broker should have and cannot open.
         """
 
-    def describe_broker(self, *, with_partitions: bool = True) -> BrokerDescription:
+    async def describe_broker(self, *, with_partitions: bool = True) -> BrokerDescription:
         """This broker, its directories and, if wanted, the partitions in them."""
 
     def recent_changes(self) -> Sequence[RecentChange]:

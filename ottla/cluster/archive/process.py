@@ -51,7 +51,7 @@ class UploadProcess:
             process.send(msgspec.json.encode(job) + b"\n")
             while True:
                 async with asyncio.timeout(self._stall_ms / 1000):
-                    line = await process.read_line()
+                    line = await process.read_line_unless_starved()
                 if not line.endswith(b"\n"):
                     await self._kill()
                     return JobEnded(

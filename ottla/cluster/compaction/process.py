@@ -141,7 +141,7 @@ class CompactionProcess:
             )
             with suppress(TimeoutError):
                 async with asyncio.timeout(limit_s):
-                    return await process.read_line()
+                    return await process.read_line_unless_starved()
             before, read_bytes = read_bytes, self._bytes_read(process.pid)
             if read_bytes == before:
                 raise TimeoutError(

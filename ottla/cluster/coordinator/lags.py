@@ -12,9 +12,9 @@ and lags that cannot be measured, are only counted.
 from __future__ import annotations
 
 import asyncio
+from bisect import insort
 from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
-from heapq import nsmallest
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -61,21 +61,26 @@ async def sample_groups(
     states: Counter[str] = Counter()
     shown: list[tuple[GroupSummary, HostedGroups]] = []
     async for shard in paced(hosted):
-        if summaries := shard.summaries():
-            states.update(each.state for each in summaries)
-            shown += [(one, shard) for one in summaries if len(one.group_id) <= GROUP_SERIES_ID_MAX]
-            shown = nsmallest(groups_max, shown, key=lambda one: _precedence(one[0]))
+        async for group in paced(shard.summaries()):
+            states[group.state] += 1
+            if len(group.group_id) <= GROUP_SERIES_ID_MAX:
+                insort(shown, (group, shard), key=lambda one: _precedence(one[0]))
+                del shown[groups_max:]
     progress: list[_Progress] = []
-    async for group, shard in paced(shown):  # not within a group, whose offsets may change
-        progress += islice(_progress(group, shard, image), lags_max - len(progress))
     wanted = sum(shard.committed_count for shard in hosted)
-    wanted += sum(each.committed is None for each in progress)
+    async for group, shard in paced(shown):
+        async for each in paced(islice(_progress(group, shard, image), lags_max - len(progress))):
+            progress.append(each)
+            wanted += each.committed is None
     lags = await _measured(progress, image, measure, broker_id)
+    complete = sum([lag.seconds is not None async for lag in paced(lags)])
     return GroupsSample(
         states=states,
-        groups=[GroupSample(each.group_id, each.state, each.members) for each, _ in shown],
+        groups=[
+            GroupSample(each.group_id, each.state, each.members) async for each, _ in paced(shown)
+        ],
         lags=lags,
-        lags_left_out=max(0, wanted - sum(lag.seconds is not None for lag in lags)),
+        lags_left_out=max(0, wanted - complete),
     )
 
 
@@ -85,9 +90,8 @@ def _precedence(group: GroupSummary) -> tuple[bool, str]:
 
 
 def _progress(group: GroupSummary, shard: HostedGroups, image: ClusterImage) -> Iterator[_Progress]:
-    committed = set()
-    for topic_partition, offset in shard.committed_offsets(group.group_id):
-        committed.add(topic_partition)
+    committed = dict(shard.committed_offsets(group.group_id))  # They may change between turns.
+    for topic_partition, offset in committed.items():
         yield _Progress(group.group_id, topic_partition, offset)
     for topic in sorted(name for name in group.topics if name in image.topics):
         for number in range(len(image.topics[topic].partitions)):
@@ -99,16 +103,16 @@ async def _measured(
     progress: Sequence[_Progress], image: ClusterImage, measure: Measure, broker_id: BrokerId
 ) -> list[GroupLagSample]:
     asked: dict[BrokerId, dict[_Progress, Position]] = defaultdict(dict)
+    distinct: dict[BrokerId, dict[Position, None]] = defaultdict(dict)
     async for each in paced(progress):
         partition = image.partition(each.topic_partition)
         if partition is not None:
             topic, number = each.topic_partition
             is_here = broker_id in partition.in_sync_replicas or partition.leader == NO_BROKER
             position = Position(image.topics[topic].topic_id, number, each.committed or 0)
-            asked[broker_id if is_here else partition.leader][each] = position
-    answers = await asyncio.gather(
-        *(measure(broker, list(set(positions.values()))) for broker, positions in asked.items())
-    )
+            broker = broker_id if is_here else partition.leader
+            asked[broker][each], distinct[broker][position] = position, None
+    answers = await asyncio.gather(*(measure(at, list(its)) for at, its in distinct.items()))
     return [
         GroupLagSample(each.group_id, *each.topic_partition, lag.records, lag.seconds)
         for positions, lags in zip(asked.values(), answers, strict=True)

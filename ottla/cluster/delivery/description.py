@@ -118,7 +118,7 @@ async def sample_delivery(
     lags = await meter.measure(list({each: None for pair in positions.values() for each in pair}))
     samples = [
         _sample(partition, lags[fresh].records, lags[start].seconds)
-        for partition, (start, fresh) in positions.items()
+        async for partition, (start, fresh) in paced(positions.items())
         if start in lags and fresh in lags and partition.ended_by is None
     ]
     return DeliverySample(sessions, samples, left_out=len(partitions) - len(samples))

@@ -108,7 +108,7 @@ class LagMeter:
                 async with asyncio.timeout(LAG_READING_TIMEOUT_MS / 1000):
                     read = await self._read_in_turn(unknown)
         lags = {position: self._lag(each, read) async for position, each in paced(backlogs.items())}
-        if older := [each for each, backlog in backlogs.items() if backlog.archived]:
+        if older := [each async for each, backlog in paced(backlogs.items()) if backlog.archived]:
             added = (self._with_archived(backlogs[each], lags[each]) for each in older)
             lags.update(zip(older, await asyncio.gather(*added), strict=True))
         for position in [each for each in lags if each.log_epoch is not None]:

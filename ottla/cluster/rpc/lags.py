@@ -16,6 +16,7 @@ from ottla.grpc_common.errors import abort
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import BrokerId, LeaderEpoch, TopicId
 from ottla.model.limits import GROUP_LAG_SERIES_MAX
+from ottla.runtime.scheduler import paced
 from ottla.security.identity import check_broker
 from ottla.v1 import lags_pb2 as pb
 from ottla.v1 import lags_pb2_grpc as pb_grpc
@@ -32,7 +33,7 @@ async def measure_remotely(
 ) -> dict[Position, Lag]:
     """Return the lags that another broker knows; none if it does not answer in time."""
     request = pb.MeasureLagsRequest(broker_id=asker)
-    for topic_id, partition, offset, log_epoch in positions:
+    async for topic_id, partition, offset, log_epoch in paced(positions):
         request.positions.add(
             topic_id=topic_id.bytes, partition=partition, offset=offset, log_epoch=log_epoch
         )
@@ -49,7 +50,7 @@ async def measure_remotely(
             lag.seconds if lag.HasField("seconds") else None,
             lag.valid_offset if lag.HasField("valid_offset") else None,
         )
-        for position, lag in zip(positions, response.lags, strict=True)
+        async for position, lag in paced(zip(positions, response.lags, strict=True))
         if lag.HasField("records")
     }
 
@@ -69,18 +70,18 @@ class LagsServicer(pb_grpc.LagsServicer):
     ) -> pb.MeasureLagsResponse:
         try:
             check_broker(context.auth_context(), BrokerId(request.broker_id))
-            positions = _positions(request)
+            positions = await _positions(request)
         except OttlaError as error:
             await abort(context, error)
         lags = await self._meter.measure(positions)
         response = pb.MeasureLagsResponse()
-        for position in positions:
+        async for position in paced(positions):
             records, seconds, valid_offset = lags.get(position, (None, None, None))
             response.lags.add(records=records, seconds=seconds, valid_offset=valid_offset)
         return response
 
 
-def _positions(request: pb.MeasureLagsRequest) -> list[Position]:
+async def _positions(request: pb.MeasureLagsRequest) -> list[Position]:
     if len(request.positions) > GROUP_LAG_SERIES_MAX:
         raise InvalidRequestError(f"request the lags of at most {GROUP_LAG_SERIES_MAX} positions")
     try:
@@ -91,7 +92,7 @@ def _positions(request: pb.MeasureLagsRequest) -> list[Position]:
                 each.offset,
                 LeaderEpoch(each.log_epoch) if each.HasField("log_epoch") else None,
             )
-            for each in request.positions
+            async for each in paced(request.positions)
         ]
     except ValueError:
         raise InvalidRequestError("specify each topic by its 16-byte id") from None

@@ -20,7 +20,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from ottla.cluster.api.admin import ConfigSynonym, DescribedConfig
+from ottla.cluster.api.admin import ConfigSynonym, DescribedConfig, check_resource_count
 from ottla.cluster.controller.client import ControllerClient
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.services.topics import why_unknown
@@ -61,7 +61,6 @@ from ottla.model.image import TopicImage
 from ottla.model.limits import (
     ADMIN_TIMEOUT_DEFAULT_MS,
     TOPIC_NAME_CHARACTERS_MAX,
-    TOPICS_PER_REQUEST_MAX,
 )
 from ottla.model.replacing import replace
 
@@ -87,7 +86,7 @@ class BrokerConfigsService:
     def describe_configs(
         self, resources: Sequence[tuple[ConfigResource, Sequence[str]]]
     ) -> list[Result[Sequence[DescribedConfig]]]:
-        _check_resource_count(len(resources))
+        check_resource_count(len(resources))
         return [self._describe(resource, keys) for resource, keys in resources]
 
     def describe_new_topic(self, configs: Mapping[str, str]) -> Sequence[DescribedConfig]:
@@ -100,7 +99,7 @@ class BrokerConfigsService:
         validate_only: bool,
         replaces: bool = False,
     ) -> list[Result[None]]:
-        _check_resource_count(len(resources))
+        check_resource_count(len(resources))
         answers: dict[ConfigResourceType, Iterator[TopicResult]] = {}
         for kind in ConfigResourceType:
             changes = tuple(
@@ -250,13 +249,6 @@ def _entry(
         type=setting.type,
         synonyms=synonyms,
     )
-
-
-def _check_resource_count(count: int) -> None:
-    if count > TOPICS_PER_REQUEST_MAX:
-        raise InvalidRequestError(
-            f"the request has {count} resources; specify at most {TOPICS_PER_REQUEST_MAX}"
-        )
 
 
 def _shown(name: str) -> str:

@@ -1,8 +1,8 @@
-"""Describes this broker's replicas, for descriptions and metrics. Nothing here waits."""
+"""Describes this broker's replicas, for descriptions and metrics."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import AsyncIterator, Callable, Collection, Mapping
 
 from ottla.cluster.api.services import PartitionDescription
 from ottla.cluster.partitions.data_directory import DataDirectory
@@ -26,6 +26,7 @@ from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.runtime.files import FileSystem
 from ottla.runtime.machine import describe_machine
+from ottla.runtime.scheduler import give_way, paced
 from ottla.storage.directory.kept_records import list_kept
 from ottla.storage.directory.partition_directories import truncated_partition
 
@@ -81,8 +82,16 @@ class ReplicaDescription:
         """How many partitions this broker takes."""
         return self._replicas.partitions_max
 
-    def describe_log_directories(self, *, with_partitions: bool = True) -> tuple[LogDirectory, ...]:
+    async def describe_log_directories(
+        self, *, with_partitions: bool = True
+    ) -> tuple[LogDirectory, ...]:
         """Describe the directory with all partitions in it, or without them."""
+        partitions = []
+        if with_partitions:
+            progress = self._directory.compaction
+            partitions = [
+                _described(p, progress, self._archive_of(p)) async for p in self._hosted()
+            ]
         usable_bytes, total_bytes = self._space()
         return (
             LogDirectory(
@@ -93,12 +102,7 @@ class ReplicaDescription:
                 kept_truncations=self._kept_truncations(),
                 total_bytes=total_bytes,
                 usable_bytes=usable_bytes,
-                partitions=tuple(
-                    _described(p, self._directory.compaction, self._archive_of(p))
-                    for _, p in sorted(self._replicas.partitions.items())
-                )
-                if with_partitions
-                else (),
+                partitions=tuple(partitions),
             ),
         )
 
@@ -116,17 +120,14 @@ class ReplicaDescription:
             },
         )
 
-    def sample(self, image: ClusterImage) -> BrokerSample:
+    async def sample(self, image: ClusterImage) -> BrokerSample:
         """Take the figures that are measured at each scrape."""
         usable_bytes, total_bytes = self._space()
         return BrokerSample(
             metadata_offset=MetadataOffset(image.metadata_offset),
             offline_partitions=len(self._replicas.offline),
-            kept_truncations=self._count_kept_truncations(),
-            partitions=[
-                _sampled(p, self._archive_of(p))
-                for _, p in sorted(self._replicas.partitions.items())
-            ],
+            kept_truncations=await self._count_kept_truncations(),
+            partitions=[_sampled(p, self._archive_of(p)) async for p in self._hosted()],
             directories=[
                 DirectorySample(
                     path=str(self._directory.path),
@@ -139,18 +140,26 @@ class ReplicaDescription:
             ],
         )
 
+    async def _hosted(self) -> AsyncIterator[Partition]:
+        """Yield the partitions by name and in turns, except those that are removed meanwhile."""
+        await give_way()
+        async for name in paced(sorted(self._replicas.partitions)):
+            if (partition := self._replicas.partitions.get(name)) is not None:
+                yield partition
+
     def _kept_truncations(self) -> tuple[KeptTruncation, ...]:
         try:
             return tuple(list_kept(self._directory.path, file_system=self._file_system))
         except OSError:
             return ()  # an operator removes one, or the disk has failed, which is reported
 
-    def _count_kept_truncations(self) -> int:
+    async def _count_kept_truncations(self) -> int:
+        await give_way()
         try:
             names = self._file_system.list(self._directory.path)
         except OSError:
             return 0  # other figures say that the disk has failed
-        return sum(truncated_partition(name) is not None for name in names)
+        return sum([truncated_partition(name) is not None async for name in paced(names)])
 
     def _space(self) -> tuple[int, int]:
         """Return usable and total bytes; -1 each if the disk does not report them."""

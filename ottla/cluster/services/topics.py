@@ -13,6 +13,7 @@ Descriptions come from this broker's image and from its own logs; no other broke
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 from ottla.cluster.api.services import PartitionDescription, TopicDescription
 from ottla.cluster.controller.client import ControllerClient
@@ -47,6 +48,7 @@ from ottla.model.limits import (
     TOPICS_PER_REQUEST_MAX,
 )
 from ottla.model.topic_names import INTERNAL_TOPICS, check_topic_name
+from ottla.runtime.computed import Computed
 
 
 class BrokerTopicsService:
@@ -134,7 +136,7 @@ class BrokerTopicsService:
         return TopicDescription(
             topic,
             name in INTERNAL_TOPICS,
-            [self._describe_partition(topic, number) for number in range(len(topic.partitions))],
+            Computed(len(topic.partitions), partial(self._describe_partition, topic)),
             self._hosted.max_message_bytes(topic, image),
         )
 

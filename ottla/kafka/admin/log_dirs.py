@@ -60,7 +60,7 @@ class DescribeLogDirsHandler:
         return DescribeLogDirsResponse(
             results=[
                 _directory(directory, wanted)
-                for directory in self._cluster.describe_broker().log_directories
+                for directory in (await self._cluster.describe_broker()).log_directories
             ]
         )
 
@@ -78,7 +78,7 @@ class AlterReplicaLogDirsHandler:
         """Move nothing, and say of each partition whether it is where it is asked to be."""
         try:
             self._access.check(Operation.ALTER, CLUSTER)
-            broker = self._cluster.describe_broker()
+            broker = await self._cluster.describe_broker()
         except ClusterAuthorizationError as error:
             return _response(
                 (TopicPartition(topic.name, partition), error.code)

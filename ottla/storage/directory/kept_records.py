@@ -56,10 +56,8 @@ def keep_records(
 
 def list_kept(directory: Path, *, file_system: FileSystem) -> Iterator[KeptTruncation]:
     """Yield what is kept in a data directory. Raises :exc:`OSError`."""
-    for name in sorted(file_system.list(directory)):
-        partition = truncated_partition(name)
-        if partition is None:
-            continue
+    names = file_system.list(directory)
+    for name, partition in sorted((it, of) for it in names if (of := truncated_partition(it))):
         paths = [directory / name / each for each in sorted(file_system.list(directory / name))]
         logs = [path for path in paths if path.suffix == LOG_SUFFIX and path.stem.isdecimal()]
         yield KeptTruncation(

@@ -96,7 +96,9 @@ def truncated_partition(name: str) -> str | None:
 
     ``None``: it is no such directory.
     """
-    return name.rpartition(".")[0] if _TRUNCATED.match(name) else None
+    return (
+        name.rpartition(".")[0] if name.endswith("-truncated") and _TRUNCATED.match(name) else None
+    )
 
 
 def _set_aside(topic_partition: TopicPartition, why: str) -> str:

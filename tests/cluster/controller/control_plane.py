@@ -260,7 +260,7 @@ class Hosted:
     def transferred(self) -> tuple[int, int]:
         return 0, 0
 
-    def describe_log_directories(self, *, with_partitions: bool = True) -> list[LogDirectory]:
+    async def describe_log_directories(self, *, with_partitions: bool = True) -> list[LogDirectory]:
         return self.directories
 
 

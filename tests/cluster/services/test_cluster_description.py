@@ -206,7 +206,7 @@ def test_topic_that_is_created_and_deleted_meanwhile_is_unknown_in_the_end() -> 
 
 
 async def test_broker_says_who_it_is(world: World) -> None:
-    described = world.service.describe_broker()
+    described = await world.service.describe_broker()
 
     assert (described.broker_id, described.version) == (ME, "1.2.3")
     assert described.started_at_ms == 1_700_000_000_000
@@ -216,7 +216,7 @@ async def test_broker_describes_its_directories_the_failed_ones_too(world: World
     failed = LogDirectory("/data", StorageError("the disk failed"), 100, 10, [])
     world.hosted.directories.append(failed)
 
-    assert list(world.service.describe_broker().log_directories) == [failed]
+    assert list((await world.service.describe_broker()).log_directories) == [failed]
 
 
 async def test_partitions_without_a_leader_are_offline_on_every_broker(world: World) -> None:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
+
 from ottla.kafka.network.instruments import KafkaInstruments
 from ottla.metrics.registry import BrokerMetrics
 
 
 def page(metrics: BrokerMetrics) -> list[str]:
-    return metrics.render().decode().splitlines()
+    return asyncio.run(metrics.render()).decode().splitlines()
 
 
 def test_requests_are_counted_by_name_and_error() -> None:
