@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import time
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing
 from typing import Final
 
 from ottla.client.schemas.decoder import NOT_DECODED, Decoded, DecodedRecord, RecordDecoder
+from ottla.console.pace import Pacer
 from ottla.console.text import DECODED_BYTES_SEARCHED
 from ottla.model.errors import OttlaError
 from ottla.model.replacing import replace
@@ -38,12 +39,23 @@ class Decoding:
         (decoded,) = [each async for each in self.decode_each([record])]
         return decoded
 
-    async def decode_list(self, records: Sequence[Content]) -> list[DecodedRecord]:
-        """Decode the rows of a list, and keep only as much JSON as a row needs."""
+    async def decode_list(
+        self,
+        records: Sequence[Content],
+        inspect: Callable[[Content, DecodedRecord], None] | None = None,
+    ) -> list[DecodedRecord]:
+        """Decode the rows of a list, and keep only as much JSON as a row needs.
+
+        ``inspect`` is called with each record and all its JSON.
+        """
         deadline_s = time.monotonic() + LIST_S
-        rows = []
+        rows, pacer = list[DecodedRecord](), Pacer()
         async with aclosing(self.decode_each(records)) as results:
             async for decoded in results:
+                if inspect is not None:
+                    began_s = time.thread_time()
+                    inspect(records[len(rows)], decoded)
+                    await pacer.worked(time.thread_time() - began_s)
                 rows.append(DecodedRecord(_for_row(decoded.key), _for_row(decoded.value)))
                 if time.monotonic() > deadline_s:
                     break

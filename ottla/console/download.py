@@ -18,6 +18,7 @@ from starlette.types import Receive, Scope, Send
 from ottla.client.admin.logs import Logs
 from ottla.console.browsing import Found, Question, read_forwards
 from ottla.console.clients import Clients
+from ottla.console.columns import columns_in
 from ottla.console.pace import Pacer
 from ottla.console.page import Page
 from ottla.console.record_files import CsvFile, JsonLinesFile, cells_of
@@ -54,7 +55,7 @@ async def download_records(page: Page) -> Response:
         raise ThrottlingQuotaExceededError(
             f"this broker is already serving {DOWNLOADS_MAX} downloads; retry when one has finished"
         )
-    file = FILES[suffix]()
+    file = FILES[suffix](columns_in(page.asked("columns")))
     clients.downloads += 1
     try:
         await _gather(page, file)
@@ -107,7 +108,7 @@ async def _add(
             for part in (decoded.key, decoded.value):
                 if part is not None and part.is_forbidden:
                     raise InvalidRequestError(f"{part.problem}; the records cannot be decoded")
-            file.add(cells_of(row, decoded))
+            file.add(cells_of(row, decoded, file.chosen))
             if file.size_bytes > bytes_max:
                 raise InvalidRequestError(
                     f"the records take more than {as_size(bytes_max)}, the limit of a download; "

@@ -7,6 +7,7 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
+from ottla.console.columns import columns_in
 from ottla.console.commands import is_offset, registry_option
 from ottla.console.page import number_in, time_in
 from ottla.console.selection import since_ms
@@ -22,7 +23,12 @@ def export_command(
     program: Sequence[str], topic: str, asked: Mapping[str, str], registry_url: str = ""
 ) -> str:
     """Return the command that writes the committed records of a search to a CSV file."""
-    query = f"select * from {_name(topic)}"  # noqa: S608 -- it is quoted
+    chosen = [
+        f"{_column(path)} as {_name(path)}" if "." in path else _name(path)
+        for path in columns_in(asked["columns"])
+    ]
+    columns = ", ".join([*chosen, "_partition, _offset, _timestamp, _key"]) if chosen else "*"
+    query = f"select {columns} from {_name(topic)}"  # noqa: S608 -- it is quoted
     if conditions := [*_place_conditions(asked), *_content_conditions(asked)]:
         query += " where " + " and ".join(conditions)
     options = ["--history", f"--output={topic}.csv", *registry_option(registry_url)]
@@ -60,12 +66,16 @@ def _content_conditions(asked: Mapping[str, str]) -> Iterator[str]:
         yield f"contains(lower({_CONTENT}), lower({_text(asked['find'])}))"
 
 
-def _field_condition(wanted: str) -> str:
-    path, equals, value = wanted.partition("=")
+def _column(path: str) -> str:
     first, *others = path.split(".")
-    column = _name(first) + "".join(
+    return _name(first) + "".join(
         f"[{int(each) + 1}]" if is_offset(each) else f".{_name(each)}" for each in others
     )
+
+
+def _field_condition(wanted: str) -> str:
+    path, equals, value = wanted.partition("=")
+    column = _column(path)
     if not equals or value == "null":
         return f"{column} is {'null' if equals else 'not null'}"
     if _WHOLE.fullmatch(value):

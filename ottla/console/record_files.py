@@ -7,7 +7,7 @@ row, and every field a column: the header of a CSV file is written last.
 from __future__ import annotations
 
 import base64
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -16,9 +16,11 @@ from msgspec import Raw
 
 from ottla.client.schemas.decoder import Decoded, DecodedRecord
 from ottla.console.browsing import Row
+from ottla.console.columns import fields_at
 from ottla.console.text import moment
 from ottla.model.errors import InvalidRequestError
 from ottla.record import tabular
+from ottla.record.declared_types import TYPES_HEADER
 
 COLUMNS_MAX: Final = 2_000
 """Beyond this, the names are probably data, and most cells would be empty."""
@@ -39,10 +41,10 @@ _encode: Final = msgspec.json.encode
 Cells = dict[str, bytes]
 
 
-def cells_of(row: Row, decoded: DecodedRecord) -> Cells:
-    """Return the JSON texts of a record's columns."""
+def cells_of(row: Row, decoded: DecodedRecord, chosen: Sequence[str] = ()) -> Cells:
+    """Return the JSON texts of a record's columns: the ``chosen`` fields, or else all."""
     record, time = row.record, moment(row.record.timestamp_ms)
-    cells = _value_cells(record.value, decoded.value)
+    cells = _value_cells(record.value, decoded.value, chosen)
     cells[tabular.PARTITION], cells[tabular.OFFSET] = b"%d" % row.partition, b"%d" % record.offset
     is_date = ":" in time
     cells[tabular.TIMESTAMP] = _encode(f"{time.replace(' ', 'T')}Z" if is_date else time or None)
@@ -55,14 +57,19 @@ def cells_of(row: Row, decoded: DecodedRecord) -> Cells:
     elif record.key is not None:
         name, text = _text_or_base64(record.key, tabular.KEY, tabular.KEY)
         cells[name] = _encode(text)
-    if record.headers:
-        cells[tabular.HEADERS] = _encode([_header(*each) for each in record.headers])
+    headers = [each for each in record.headers if each[0] != TYPES_HEADER]
+    if headers and not chosen:
+        cells[tabular.HEADERS] = _encode([_header(*each) for each in headers])
     if row.fate:
         cells[TRANSACTION] = _encode(row.fate)
     return cells
 
 
-def _value_cells(value: bytes | None, decoded: Decoded | None) -> Cells:
+def _column_name(path: str) -> str:
+    return f"{tabular.VALUE}.{path}" if path in _RESERVED else path
+
+
+def _value_cells(value: bytes | None, decoded: Decoded | None, chosen: Sequence[str]) -> Cells:
     if value is None:
         return {tabular.DELETED: b"true"}
     if decoded is not None and decoded.json is not None:
@@ -70,6 +77,8 @@ def _value_cells(value: bytes | None, decoded: Decoded | None) -> Cells:
     elif decoded is not None and decoded.schema_type is not None:
         data = _encode(value)
         return {tabular.RAW_VALUE + _BASE64: data, tabular.ERROR: _encode(decoded.problem)}
+    if chosen and (found := fields_at(value, chosen)) is not None:
+        return {_column_name(path): text for path, text in found.items()}
     with suppress(ValueError, RecursionError):
         value.decode()  # The decoder does not validate the text that it skips.
         if value.lstrip().startswith(b"{"):
@@ -98,7 +107,8 @@ class JsonLinesFile:
 
     media_type = "application/x-ndjson"
 
-    def __init__(self) -> None:
+    def __init__(self, chosen: Sequence[str] = ()) -> None:
+        self.chosen = chosen
         self._lines: list[bytes] = []
         self.size_bytes = 0
         """The memory that the rows take."""
@@ -121,9 +131,9 @@ class CsvFile(JsonLinesFile):
 
     media_type = "text/csv"
 
-    def __init__(self) -> None:
-        super().__init__()
-        self._columns: dict[str, None] = {}
+    def __init__(self, chosen: Sequence[str] = ()) -> None:
+        super().__init__(chosen)
+        self._columns = dict.fromkeys(map(_column_name, chosen))
         self._widths: list[int] = []
         """How many of the columns each row has. Its other part has the cells of ``_LAST``."""
 

@@ -18,6 +18,7 @@ from ottla.console.browsing import (
     read_backwards,
     read_forwards,
 )
+from ottla.console.columns import ListedColumns
 from ottla.console.commands import consume_selection, program_for
 from ottla.console.key_partition import partition_of
 from ottla.console.markup import Matches, matches_of
@@ -41,7 +42,7 @@ async def records_page(page: Page) -> Response:
     (described,) = await reader.describe_topics([topic])
     count, logs = len(described.partitions), Logs(reader, [described])
     bounds = await logs.bounds(chosen_partitions(topic, count, asked["partition"]))
-    wanted = filter_of(asked)
+    wanted, columns = filter_of(asked), ListedColumns(asked["columns"])
     if wanted.until_ms is not None:
         later = await logs.offsets_at(bounds, min(wanted.until_ms + 1, (1 << 63) - 1))
         bounds = {
@@ -61,7 +62,8 @@ async def records_page(page: Page) -> Response:
         summary=await summary_of(page, described),
         count=count,
         rows=found.rows,
-        decoded=await decoding.decode_list([row.record for row in found.rows]),
+        decoded=await decoding.decode_list([row.record for row in found.rows], columns.add),
+        columns=columns,
         registry_failure=decoding.failure,
         needs_login=await page.needs_registry_login(decoding.failure),
         undecoded=page.asked_number("undecoded", 0, most=1 << 62) + found.undecoded,

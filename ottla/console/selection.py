@@ -14,8 +14,8 @@ from ottla.model.errors import InvalidRequestError, UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
 from ottla.record.filters import RecordFilter
 
-ASKED: Final = ("from", "until", "partition", *FILTERS, "case", "committed")
-"""The parameters that select records."""
+ASKED: Final = ("from", "until", "partition", *FILTERS, "case", "committed", "columns")
+"""The parameters that select records and their fields."""
 
 Places = Mapping[TopicPartition, int]
 

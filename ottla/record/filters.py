@@ -23,6 +23,7 @@ from msgspec import Struct
 
 from ottla.config.points_in_time import iso_moment_of
 from ottla.model.errors import InvalidRecordError
+from ottla.record.declared_types import TYPES_HEADER
 from ottla.record.varint import encode, read_varint, read_varlong
 
 Spellings = tuple[bytes, ...]
@@ -224,8 +225,9 @@ def _parts(record: Content, *decoded: bytes | None) -> Iterable[bytes | None]:
     yield record.value
     yield record.key
     for name, value in record.headers:
-        yield name.encode()
-        yield value
+        if name != TYPES_HEADER:  # or a search for "time" would find every row of a table
+            yield name.encode()
+            yield value
 
 
 def _has_header(record: Content, wanted: str) -> bool:

@@ -64,7 +64,7 @@ def _declared(array: Any) -> Declared | None:
         is_usual = 0 <= kind.scale <= kind.precision
         return f"decimal({kind.precision},{kind.scale})" if is_usual else "decimal"
     if pa.types.is_timestamp(kind):
-        return "timestamp" + "tz" * bool(kind.tz) + "_ns" * (kind.unit == "ns")
+        return "timestamp" + "tz" * bool(kind.tz) + "_ns" * bool(kind.unit == "ns")
     name = next((name for is_a, name in _SHOWN_BY_JSON.items() if is_a(kind)), None)
     if name is None:
         return next((name for is_a, name in _HIDDEN_BY_JSON.items() if is_a(kind)), None)

@@ -120,6 +120,11 @@ def test_one_late_cell_keeps_a_column_text(odd):
     assert typed(cells)[0] == cells
 
 
+@pytest.mark.parametrize("cell", ["$1,200.50", "12 %", "01/02/2026", "31 Jan 2026"])
+def test_formatted_column_stays_text_with_a_warning(cell):
+    assert f"stays text, because '{cell}'" in typed([cell])[1]
+
+
 def test_cell_that_keeps_numbers_text_is_named():
     assert "'x' stays text, because 'n/a' in line 4 of a.csv" in typed(["1", "2", "n/a"])[1]
 

@@ -2,9 +2,11 @@
 
 import asyncio
 import csv
+import html
 import io
 import json
 import random
+import re
 from decimal import Decimal
 from types import SimpleNamespace
 
@@ -232,3 +234,45 @@ async def test_topic_that_is_recreated_during_a_download_is_an_error(site):
     async with LogReader(site.address) as reader:
         with pytest.raises(OffsetOutOfRangeError, match="was recreated"):
             await _gather(InterruptedPage(reader, topic, recreate), JsonLinesFile())
+
+
+async def test_list_and_downloads_have_the_chosen_columns(site):
+    value = b'{"pad": "%s", "n": 1.10, "a": {"b.c": ["<i>"]}, "x,<y>": null}' % (b"." * 40_000)
+    topic, columns = await topic_with(site, value), 'a.b.c.0, absent, n, "x,<y>"'
+
+    page = await site.get(f"/topics/{topic}/records", columns=columns)
+    (row,) = await csv_rows(site, topic, columns=columns)
+    (line,) = await json_rows(site, topic, columns=columns)
+
+    cells = re.findall(r"<td data-field.*?</td>", page.text)
+    assert [html.unescape(re.sub("<.*?>", "", x)) for x in cells] == ['"<i>"', "", "1.10", "null"]
+    assert "records.csv?columns=a.b.c.0" in page.text
+    assert "<y>" not in page.text
+    assert fields(row) == {"a.b.c.0": "<i>", "absent": "", "n": "1.10", "x,<y>": ""}
+    assert fields(line) == {"a.b.c.0": "<i>", "n": Decimal("1.10"), "x,<y>": None}
+
+
+async def test_links_add_and_remove_the_column_of_a_field(site):
+    topic = await topic_with(site, b'{"a": 1, "b": 2, "c": 3}')
+
+    page = await site.get(f"/topics/{topic}/records", columns="a,b")
+
+    links = re.findall(r'columns=(\S+)"[^>]* title="(\w+) this column">(\w)', page.text)
+    assert links == [("b", "Remove", "a"), ("a", "Remove", "b"), ("a%2Cb%2Cc", "Add", "c")]
+
+
+async def test_value_without_fields_stays_visible_among_columns(site):
+    topic = await topic_with(site, b"a line", {"key": b"k", "value": None})
+
+    page = await site.get(f"/topics/{topic}/records", columns="a")
+    line, tombstone = await json_rows(site, topic, columns="a")
+
+    assert "a line" in page.text
+    assert (line["value"], tombstone["_deleted"]) == ("a line", True)
+
+
+@pytest.mark.parametrize("columns", ['"a', "items.sku", "a." * 20])
+async def test_invalid_columns_are_rejected(site, columns):
+    topic = await topic_with(site, b'{"items": [{"sku": 1}]}')
+
+    assert (await site.get(f"/topics/{topic}/records", columns=columns)).status == 400

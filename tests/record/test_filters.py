@@ -67,6 +67,12 @@ def test_record_is_another_one(wanted: RecordFilter) -> None:
     assert not wanted.matches(RECORD)
 
 
+def test_text_is_not_searched_in_declared_types() -> None:
+    record = BINARY._replace(headers=(("ottla.types", b'{"at":"time"}'),))
+
+    assert not RecordFilter(text="time").matches(record)
+
+
 def test_binary_key_is_written_in_hexadecimal() -> None:
     assert RecordFilter(key="0x0007").matches(BINARY)
     assert not RecordFilter(key="0x00").matches(BINARY)

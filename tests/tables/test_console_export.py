@@ -39,8 +39,8 @@ def get(url, query):
 
 
 def rows(text):
-    columns = ("_partition", "_offset", "_key", "id", "customer")
-    return sorted([row[name] for name in columns] for row in csv.DictReader(io.StringIO(text)))
+    columns = ("_partition", "_offset", "_key", "id", "customer", "customer.name", "tags.0")
+    return sorted([row.get(name) for name in columns] for row in csv.DictReader(io.StringIO(text)))
 
 
 @pytest.mark.parametrize(
@@ -51,6 +51,7 @@ def rows(text):
         {"key": "0x" + b"Ann".hex(), "field": "price=1"},
         {"field": "price=0.50", "header": "via"},
         {"field": f"customer.name={NAMES[3]}"},
+        {"columns": "id, customer.name, tags.0", "find": "touch"},
         {"field": "tags.0=2", "find": "aNN"},
     ],
     ids=urlencode,

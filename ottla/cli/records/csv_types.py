@@ -19,7 +19,12 @@ from ottla.cli.records.column_types import ColumnType, ColumnTypes, Kind
 from ottla.model.wording import named
 
 _IDENTIFIER: Final = re.compile(r"-?0\d+|\+\d{7,}|-?\d{20,}")
-_REGIONAL_DATE: Final = re.compile(r"\d{1,4}([-./])\d\d?\1\d{4}\b.*|\d{1,4}/\d\d?/\d\d?\b.*")
+_NEAR_MISSES: Final = {
+    "regional date": re.compile(
+        r"(\d\d?[-./ ](\d\d?|[A-Za-z]{3,9})[-./ ]\d{4}|\d{1,4}/\d\d?/\d\d?)\b.*"
+    ),
+    "number with a unit": re.compile(r"-?[$€£¥]\s?-?[\d.,]+|-?[\d.,]+\s?[$€£¥%]"),
+}
 _DAY, _CLOCK = r"\d{4}-\d\d-\d\d", r"\d\d:\d\d(:\d\d(\.\d{1,6})?)?"
 _ISO_TIMES: Final = {
     "date": (re.compile(_DAY), date.fromisoformat),
@@ -91,6 +96,8 @@ class CsvTypes:
                     f"{start} {self._first[name, usual]} is not ISO 8601; describe it with "
                     "--time-format, such as '%d/%m/%Y'."
                 )
+            elif usual == "number with a unit":
+                yield f"{start} {self._first[name, usual]} has a unit; save it as plain numbers."
             elif usual != "text" and others:
                 yield (
                     f"{start} {self._first[name, others[-1]]} is not a {usual}; correct it, or "
@@ -118,7 +125,7 @@ class CsvTypes:
                 return "number"
             if any(each.is_number(text) for each in _IN_ANY_COUNTRY):
                 return "regional number"
-        return "regional date" if _REGIONAL_DATE.fullmatch(text) else "text"
+        return next((form for form, shape in _NEAR_MISSES.items() if shape.fullmatch(text)), "text")
 
     def _time_form(self, text: str) -> str | None:
         for pattern in self._spelling.times.formats:

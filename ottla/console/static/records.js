@@ -126,7 +126,7 @@ const toggleRecord = (row) => {
   if (!opens) return row.nextElementSibling?.remove();
   const detail = rows.insertRow(row.sectionRowIndex + 1);
   detail.className = "detail";
-  return showRecord(Object.assign(detail.insertCell(), { colSpan: row.cells.length, textContent: "Loading…" }), link);
+  return showRecord(Object.assign(detail.insertCell(), { colSpan: rows.parentElement.tHead.rows[0].cells.length, textContent: "Loading…" }), link);
 };
 
 rows?.addEventListener("click", (event) => {
