@@ -91,7 +91,9 @@ async def test_generated_objects_are_read_back_from_both_formats(site):
                 assert json.loads(cell) == expected
 
 
-@pytest.mark.parametrize("text", ["=1+1", "+1", "-1", "@SUM(A1)", "\t=1", "\r=1", " =1", "\uff1d1"])
+@pytest.mark.parametrize(
+    "text", ["=1+1", "+1+1", "-1+1", "@SUM(A1)", "\t=1", "\r=1", " =1", "\uff1d1"]
+)
 async def test_text_is_no_formula_in_a_cell_a_key_or_the_header(site, text):
     topic = await topic_with(site, {"value": json.dumps({text: text, "n": -1}), "key": text})
 

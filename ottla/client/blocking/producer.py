@@ -19,7 +19,7 @@ from ottla.client.errors import BufferFullError, ClientClosedError
 from ottla.client.group_offsets import ConsumerGroupMetadata, OffsetAndMetadata
 from ottla.client.loop_thread import LoopThread
 from ottla.client.producer.accumulator import ProducerStatistics, TopicQueues
-from ottla.client.producer.declaring import with_declared_types
+from ottla.client.producer.declaring import serialized
 from ottla.client.producer.delivery import RecordHandle, RecordMetadata, wait_for_outcome
 from ottla.client.producer.scheduling import Delay, DueTime, Later, ScheduleId, send_cancellation
 from ottla.client.producer.session import ProducerSession
@@ -146,9 +146,7 @@ class Producer(BlockingClient):
         if key is not None or self._key_serializer is not None:
             key = to_bytes("key", key, self._key_serializer)
         if type(value) is not bytes or self._value_serializer is not None:
-            if self._settings.declare_types and self._value_serializer is None:
-                value, headers = with_declared_types(value, headers)
-            value = to_bytes("value", value, self._value_serializer)
+            value, headers = serialized(self._settings, value, headers)
         headers = checked_headers(headers) if headers else ()
         if delay is not None or not_before is not None or schedule_id is not None:
             later = Later(delay, not_before, schedule_id, partition, timestamp_ms)

@@ -14,9 +14,19 @@ from uuid import UUID
 import msgspec
 
 from ottla.client.serialization import GivenHeaders, checked_headers, protobuf_class, to_bytes
+from ottla.client.settings import ProducerSettings
 from ottla.record.declared_types import TYPES_HEADER, Declared, types_header
 
 _NAMES: Final = {Decimal: "decimal", date: "date", UUID: "uuid", bytes: "blob", bytearray: "blob"}
+
+
+def serialized(
+    settings: ProducerSettings, value: object, headers: GivenHeaders
+) -> tuple[bytes | None, GivenHeaders]:
+    """Return the bytes of a value, and the headers of its record."""
+    if settings.declare_types and settings.value_serializer is None:
+        value, headers = with_declared_types(value, headers)
+    return to_bytes("value", value, settings.value_serializer), headers
 
 
 def with_declared_types(value: object, headers: GivenHeaders) -> tuple[object, GivenHeaders]:

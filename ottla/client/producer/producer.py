@@ -35,7 +35,7 @@ from ottla.client import forks
 from ottla.client.errors import BufferFullError, ClientClosedError, TopicNotLoadedError
 from ottla.client.group_offsets import ConsumerGroupMetadata, OffsetAndMetadata
 from ottla.client.producer.accumulator import ProducerStatistics
-from ottla.client.producer.declaring import with_declared_types
+from ottla.client.producer.declaring import serialized
 from ottla.client.producer.delivery import RecordHandle, RecordMetadata
 from ottla.client.producer.scheduling import Delay, DueTime, Later, ScheduleId, send_cancellation
 from ottla.client.producer.session import ProducerSession
@@ -123,7 +123,7 @@ class Producer:
 
     # --- Sending ----------------------------------------------------------------------
 
-    async def send(  # noqa: C901 -- a hot path
+    async def send(
         self,
         topic: str,
         value: Any = None,  # noqa: ANN401  # whatever value_serializer takes
@@ -165,9 +165,7 @@ class Producer:
         if type(key) is not bytes or self._key_serializer is not None:
             key = to_bytes("key", key, self._key_serializer)
         if type(value) is not bytes or self._value_serializer is not None:
-            if self._settings.declare_types and self._value_serializer is None:
-                value, headers = with_declared_types(value, headers)
-            value = to_bytes("value", value, self._value_serializer)
+            value, headers = serialized(self._settings, value, headers)
         headers = checked_headers(headers) if headers else ()
         if delay is not None or not_before is not None or schedule_id is not None:
             later = Later(delay, not_before, schedule_id, partition, timestamp_ms)
@@ -195,7 +193,7 @@ class Producer:
             await asyncio.sleep(0)
         return handle
 
-    def send_nowait(  # noqa: C901 -- a hot path
+    def send_nowait(
         self,
         topic: str,
         value: Any = None,  # noqa: ANN401  # whatever value_serializer takes
@@ -236,9 +234,7 @@ class Producer:
         if key is not None or self._key_serializer is not None:
             key = to_bytes("key", key, self._key_serializer)
         if type(value) is not bytes or self._value_serializer is not None:
-            if self._settings.declare_types and self._value_serializer is None:
-                value, headers = with_declared_types(value, headers)
-            value = to_bytes("value", value, self._value_serializer)
+            value, headers = serialized(self._settings, value, headers)
         headers = checked_headers(headers) if headers else ()
         if timestamp_ms is None:
             timestamp_ms = time.time_ns() // 1_000_000
