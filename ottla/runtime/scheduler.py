@@ -86,8 +86,8 @@ class Allowance(Struct, frozen=True):
 
 
 ALLOWANCES: Final = {
-    Work.BROKER: Allowance(WorkClass.CONTROL, 0.001, 0.1),
-    Work.CONTROL: Allowance(WorkClass.CONTROL, 0.0005, 0.15),
+    Work.BROKER: Allowance(WorkClass.CONTROL, 0.0003, 0.15),
+    Work.CONTROL: Allowance(WorkClass.CONTROL, 0.0005, 0.1),
     Work.WRITE: Allowance(WorkClass.LIVE, 0.002, 0.2),
     Work.READ: Allowance(WorkClass.LIVE, 0.0002, 0.15),
     Work.REQUEST: Allowance(WorkClass.LIVE, 0.0001, 0.1),

@@ -33,8 +33,8 @@ _REASONS: Final = {
     "expired; check both clocks, or run 'ottla certs renew --out DIR'",
 }
 
-HANDSHAKE_COST_S: Final = 0.002
-"""The event loop's time for a handshake with an RSA key of 2,048 bits, roughly."""
+HANDSHAKE_COST_S: Final = 0.004
+"""The event loop's time for a handshake on a slow machine."""
 
 
 async def wait_to_shake_hands(host: str) -> None:

@@ -321,14 +321,14 @@ class ReplicaManager:
     async def _remove(self, gone: Sequence[TopicPartition], image: ClusterImage) -> None:
         if not gone:
             return
-        for topic_partition in gone:
+        async for topic_partition in paced(gone, Work.BROKER):
             self._offline.pop(topic_partition, None)
             partition = self._partitions.pop(topic_partition, None)
             if partition is not None:
                 await self._let_go(partition, image)
         await self._forget(gone)
         now_ms = self._context.clock.now_ms()
-        for topic_partition in gone:
+        async for topic_partition in paced(gone, Work.BROKER):
             try:
                 self._logs.delete(topic_partition, now_ms=now_ms)
             except StorageError as error:

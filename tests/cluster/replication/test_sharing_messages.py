@@ -8,8 +8,8 @@ import pytest
 from ottla.cluster.replication.catch_up_slices import BATCH_COST_BYTES, SLICE_BYTES, CatchUpSlices
 from ottla.cluster.replication.send_progress import SendProgress
 from ottla.cluster.replication.send_queue import (
+    CATCH_UP_PAUSE_MS,
     FOLLOW_PARTITIONS_PER_MESSAGE_MAX,
-    GATHER_MS_MAX,
     ColdReads,
     SendQueue,
 )
@@ -60,9 +60,7 @@ class Replica:
         response.append((self.name, size_bytes))
 
 
-def messages(
-    *replicas, credit_bytes=3 * FOLLOW_MESSAGE_BYTES_MAX, rate=None, slices=WHOLE, rounds=()
-):
+def messages(*replicas, credit_bytes=3 * FOLLOW_MESSAGE_BYTES_MAX, rate=None, slices=WHOLE):
     """What is sent within a second, as lists of names and sizes."""
     sent = []
 
@@ -74,8 +72,6 @@ def messages(
         queue = SendQueue(readers=None, failed=None, catch_up_rate=ByteRate(), slices=slices)
         queue.limit_catch_up(rate)
         queue.grant(credit_bytes)
-        for message in rounds:
-            queue.add_round(message, size_bytes=0)
         for replica in replicas:
             queue.changes.add(replica)
         sending = asyncio.create_task(send(queue))
@@ -224,7 +220,7 @@ async def test_read_from_the_disk_is_sent_if_it_fits_or_is_first_in_its_message(
 
 def slices_of(replica, **options):
     sent = messages(replica, slices=CatchUpSlices(), **options)
-    return [message[0][1] for message in sent if isinstance(message, list)]
+    return [message[0][1] for message in sent]
 
 
 def test_small_batches_catch_up_in_messages_of_few_batches():
@@ -249,13 +245,12 @@ def test_replica_gains_on_a_producer_that_writes_more_than_a_slice_per_message()
     assert slices.bytes_max() > 2 * SLICE_BYTES
 
 
-@pytest.mark.parametrize("rounds", [(), (b"round",)])
-def test_slices_wait_for_acknowledgements_only_on_a_stream_with_rounds(rounds):
+def test_unacknowledged_slices_are_sent_with_pauses():
     class Silent(Replica):
         def put(self, response, read):
             super().put(response, read)
             self.fetch.fetch_offset = 0
 
-    sizes = slices_of(Silent("catching up", batch_bytes=256, batches=10_000), rounds=rounds)
+    sizes = slices_of(Silent("catching up", batch_bytes=256, batches=10**6), credit_bytes=32 * MIB)
 
-    assert (len(sizes) <= 1 + 1_000 // GATHER_MS_MAX) == bool(rounds)
+    assert len(sizes) == pytest.approx(1_000 / CATCH_UP_PAUSE_MS, abs=2)
