@@ -4,7 +4,7 @@ An event loop runs whatever is ready, in order of arrival. The scheduler keeps e
 instead. Work runs in *turns*, and a turn lasts until its code returns to the loop. Each kind of
 :class:`Work` has a lane with an allowance of time per iteration. While its lane has time left, a
 turn runs at once. Otherwise it waits, and the client that has used least goes first. A long turn
-leaves its lane in debt for some iterations, which pass quickly if the loop has nothing else to do.
+leaves its lane in debt for some iterations, which are skipped if the loop has nothing else to do.
 So each lane gets all of an idle loop, and its share of a busy one.
 
 Code that takes no turns never waits: sessions, Raft, rounds and their acknowledgements.
@@ -38,6 +38,12 @@ SLICE_S: Final = 0.0005
 SWITCH_INTERVAL_S: Final = 0.0003
 """How long a broker's threads wait for the GIL before they demand it. With Python's 5 ms, the
 journal's thread would wait for many slices, and the loop for any thread that computes."""
+
+IDLE_ITERATION_S: Final = 50e-6
+"""An iteration that is shorter than this had nothing to do."""
+
+FORGIVEN_DEBT_S: Final = 0.001
+"""A lane without waiting turns does not keep the loop awake to repay less than this."""
 
 CHARGE_MAX_S: Final = 0.05
 """No turn costs its lane and its client more, because the process may have been paused in it."""
@@ -89,8 +95,8 @@ ALLOWANCES: Final = {
     Work.BROKER: Allowance(WorkClass.CONTROL, 0.0003, 0.15),
     Work.CONTROL: Allowance(WorkClass.CONTROL, 0.0005, 0.1),
     Work.WRITE: Allowance(WorkClass.LIVE, 0.002, 0.2),
-    Work.READ: Allowance(WorkClass.LIVE, 0.0002, 0.15),
-    Work.REQUEST: Allowance(WorkClass.LIVE, 0.0001, 0.1),
+    Work.READ: Allowance(WorkClass.LIVE, 0.0003, 0.15),
+    Work.REQUEST: Allowance(WorkClass.LIVE, 0.0002, 0.1),
     Work.BULK: Allowance(WorkClass.BULK, 0.0001, 0.1),
 }
 """The shares add up to less than one, which bounds an iteration when all lanes are full. Writes get
@@ -126,6 +132,8 @@ class Lane:
         self.used_s = 0.0
         self.waited_s = 0.0
         """The sum of the turns' waits."""
+        self.is_free = True
+        """Whether a turn can begin at once: none is waiting, and time is left."""
         self._scheduler = scheduler
         self._left_s = allowance.fixed_s
         self._queue: FairQueue[Client, tuple[Callable[[], None], Client, float]] = FairQueue()
@@ -136,9 +144,9 @@ class Lane:
         return self._queue.size
 
     @property
-    def is_free(self) -> bool:
-        """Whether a turn can begin at once."""
-        return self._left_s > 0 and not self._queue.size
+    def iterations_in_debt(self) -> float:
+        """How many empty iterations would repay the lane's debt."""
+        return max(0.0, -self._left_s / self.allowance.fixed_s)
 
     def run(self, step: Callable[[], T]) -> T:
         """Call ``step`` now, as a turn of :data:`CLIENT` or as part of the turn in progress."""
@@ -156,12 +164,14 @@ class Lane:
         """Call ``step`` in a later turn of :data:`CLIENT`, outside the current context."""
         client = CLIENT.get()
         self._queue.add(client, (step, client, self._scheduler.stopwatch()))
-        self._scheduler.wake()
+        self._close()
 
-    def serve(self, elapsed_s: float) -> None:
-        """Add the allowance after an iteration of ``elapsed_s``, and spend it on waiting turns."""
+    def serve(self, iterations: float, elapsed_s: float) -> None:
+        """Add the allowance of iterations that took ``elapsed_s``, and run waiting turns."""
         scheduler, queue, allowance = self._scheduler, self._queue, self.allowance
-        self._left_s = min(self._left_s, 0) + allowance.fixed_s + allowance.share * elapsed_s
+        if self._left_s > (0 if queue.size else -FORGIVEN_DEBT_S):
+            self._left_s = 0
+        self._left_s += allowance.fixed_s * iterations + allowance.share * elapsed_s
         for _ in range(queue.size):  # not the turns that these add
             if self._left_s <= 0:
                 break
@@ -172,6 +182,12 @@ class Lane:
                 step()
             finally:
                 queue.charge(self._end_turn())
+        self.is_free = self._left_s > 0 and not queue.size
+
+    def _close(self) -> None:
+        if self.is_free:
+            self.is_free = False
+            self._scheduler.serve_until_free(self)
 
     def _end_turn(self) -> float:
         """Count the turn in progress, and return its charge."""
@@ -181,7 +197,7 @@ class Lane:
         charge_s = min(used_s, CHARGE_MAX_S)
         self._left_s -= charge_s
         if self._left_s <= 0:
-            self._scheduler.wake()
+            self._close()
         return charge_s
 
 
@@ -199,7 +215,8 @@ class Scheduler:
         self.turn_client = BROKER
         self._loop = loop
         self._context = Context()
-        self._is_awake = False
+        self._closed: list[Lane] = []
+        """The lanes that are not free."""
         self._costs_s: dict[Client, float] = {}
         setattr(loop, _LOOP_ATTRIBUTE, self)
 
@@ -227,23 +244,24 @@ class Scheduler:
         costs_s[client] = costs_s.get(client, 0.0) + used_s
         return used_s
 
-    def wake(self) -> None:
-        """Serve the lanes in each iteration of the loop, until all are free."""
-        if not self._is_awake:
-            self._is_awake = True
+    def serve_until_free(self, lane: Lane) -> None:
+        """Serve ``lane`` in each iteration of the loop, from the next one on."""
+        if not self._closed:
             self._loop.call_soon(self._serve, self.stopwatch(), context=self._context)
+        if lane not in self._closed:
+            self._closed.append(lane)
 
     def _serve(self, since_s: float) -> None:
         now_s = self.stopwatch()
-        elapsed_s = min(now_s - since_s, CHARGE_MAX_S)
-        lanes = self.lanes.values()
+        elapsed_s, iterations = min(now_s - since_s, CHARGE_MAX_S), 1.0
+        if elapsed_s < IDLE_ITERATION_S:
+            iterations += min(lane.iterations_in_debt for lane in self._closed)
         try:
-            for lane in lanes:
-                if not lane.is_free:
-                    lane.serve(elapsed_s)
+            for lane in self._closed.copy():
+                lane.serve(iterations, elapsed_s)
         finally:
-            self._is_awake = not all(lane.is_free for lane in lanes)
-            if self._is_awake:
+            self._closed = [lane for lane in self._closed if not lane.is_free]
+            if self._closed:
                 self._loop.call_soon(self._serve, now_s, context=self._context)
 
 

@@ -171,6 +171,22 @@ def test_long_request_continues_as_bulk_work_in_slices(machine):
     assert machine.scheduler.lanes[Work.BULK].used_s > 0.09
 
 
+def test_lone_bulk_work_does_not_spin_the_loop_to_repay_its_debt(machine):
+    async def work():
+        for _ in range(10):
+            await turn(Work.BULK)
+            machine.work(10 * MS)
+
+    async def count_iterations():
+        working, count = asyncio.create_task(work()), 0
+        while not working.done():
+            count += 1
+            await asyncio.sleep(0)
+        return count
+
+    assert machine.run(count_iterations()) < 30
+
+
 def test_giving_way_within_a_slice_takes_no_further_turn(machine):
     async def scenario():
         for _ in range(5):

@@ -46,7 +46,7 @@ from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.runtime.clock import Clock
 from ottla.runtime.purgatory import Outcome, Purgatory
-from ottla.runtime.scheduler import paced
+from ottla.runtime.scheduler import Work, paced
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log.removal import RemovedSegments
 
@@ -111,7 +111,7 @@ class BrokerOffsetsService:
         found = {it.topic_partition: result for it, result in zip(archived, results, strict=True)}
         return [
             found.get(query.topic_partition) or await self._answer(query, counting_until_ms)
-            async for query in paced(queries)
+            async for query in paced(queries, Work.REQUEST)
         ]
 
     async def delete_records(

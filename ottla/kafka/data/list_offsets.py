@@ -19,7 +19,7 @@ from ottla.model.errors import (
     UnsupportedVersionError,
 )
 from ottla.model.ids import NO_OFFSET, LeaderEpoch, TopicPartition
-from ottla.runtime.scheduler import paced
+from ottla.runtime.scheduler import Work, paced
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.list_offsets import (
     ListOffsetsPartition,
@@ -63,7 +63,7 @@ class ListOffsetsHandler:
         topics: list[ListOffsetsTopicResponse] = []
         queries: list[OffsetToFind] = []
         expected: list[ListOffsetsPartitionResponse] = []
-        async for topic in paced(request.topics):
+        async for topic in paced(request.topics, Work.REQUEST):
             topics.append(ListOffsetsTopicResponse(name=topic.name))
             for requested in topic.partitions:
                 response = ListOffsetsPartitionResponse(partition_index=requested.partition_index)
@@ -81,7 +81,7 @@ class ListOffsetsHandler:
             results = await self._offsets.list_offsets(queries)
         except OttlaError as error:
             results = [error] * len(queries)
-        async for response, result in paced(zip(expected, results, strict=True)):
+        async for response, result in paced(zip(expected, results, strict=True), Work.REQUEST):
             _fill(response, result, version)
         return ListOffsetsResponse(topics=topics)
 

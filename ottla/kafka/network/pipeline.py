@@ -29,6 +29,8 @@ from contextvars import copy_context
 from functools import partial
 from typing import Any, Final, Protocol
 
+from msgspec import Struct
+
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.kafka.handling import Begun, Connection, KnownResponse, Message, Throttled
 from ottla.kafka.network.dispatch import Dispatch, Dispatcher, Request
@@ -86,6 +88,13 @@ class Outlet(Protocol):
         """Close the connection, because ``request`` failed with ``error``."""
 
 
+class _Awaited(Struct):
+    """The request that a worker is serving."""
+
+    request: Request
+    api_key: int
+
+
 class Pipeline:
     """Handles the requests of one connection in order."""
 
@@ -97,14 +106,14 @@ class Pipeline:
         """The context of all requests of the connection, which tells services the caller."""
         self._context.run(CALLER.set, Caller(connection.principal, connection.client.host))
         self._context.run(work_for, connection.principal, "", connection.client.host)
-        self._lanes = running_scheduler().lanes
+        self._scheduler = running_scheduler()
+        self._lanes = self._scheduler.lanes
         self._waiting: deque[Frame] = deque()
         self._waiting_bytes = 0
         self._is_full = False
         self._loop = asyncio.get_running_loop()
         self._worker: asyncio.Task[None] | None = None
-        self._worker_appends = False
-        """Whether the worker's request is a Produce."""
+        self._awaited: _Awaited | None = None
         self._line: deque[Request] = deque()
         self._line_bytes = 0
         self._will_resume = False
@@ -176,7 +185,8 @@ class Pipeline:
         as in Kafka.
         """
         unserved = deque(frame for frame in self._waiting if frame.api_key == ApiKey.PRODUCE)
-        appending = self._worker if self._worker_appends else None
+        is_appending = self._awaited is not None and self._awaited.api_key == ApiKey.PRODUCE
+        appending = self._worker if is_appending else None
         if appending is None:
             self.cancel()
             self._append_unserved(unserved)
@@ -204,7 +214,7 @@ class Pipeline:
             request.finished()
             self._append_unserved(frames)
 
-        self._start_worker(request, append())
+        self._start_worker(_Awaited(request, frame.api_key), append())
 
     # --- Beginning ---
 
@@ -223,6 +233,7 @@ class Pipeline:
         self._will_resume = False
         if self._may_begin():
             self._begin_next()
+        if self._worker is None:
             self.resume()
 
     def _may_begin(self) -> bool:
@@ -236,6 +247,14 @@ class Pipeline:
         )
 
     def _begin_next(self) -> None:
+        api_key = self._waiting[0].api_key
+        if (unfinished := self._call_handler()) is not None:
+            request, outcome = unfinished
+            awaited = _Awaited(request, api_key)
+            self._start_worker(awaited, self._work(awaited, outcome))
+
+    def _call_handler(self) -> tuple[Request, Awaitable[Message | None]] | None:
+        """Begin the next request; return it if a worker must await its outcome."""
         frame = self._waiting.popleft()
         self._waiting_bytes -= frame.size
         if self._is_full:
@@ -249,12 +268,11 @@ class Pipeline:
         except Exception as error:  # noqa: BLE001 -- logged; only this connection closes
             self.close()
             self._failed(request, error)
-            return
+            return None
         if isinstance(outcome, Begun):
             self._put_in_line(request, outcome)
-        else:
-            self._worker_appends = frame.api_key == ApiKey.PRODUCE
-            self._start_worker(request, self._work(request, outcome, frame.api_key))
+            return None
+        return request, outcome
 
     def _identify(self, principal: str | None) -> None:
         """Run later requests as the authenticated principal."""
@@ -273,18 +291,34 @@ class Pipeline:
 
     # --- The worker ---
 
-    def _start_worker(self, request: Request, work: Coroutine[Any, Any, None]) -> None:
+    def _start_worker(self, awaited: _Awaited, work: Coroutine[Any, Any, None]) -> None:
+        self._awaited = awaited
         self._worker = self._loop.create_task(work, context=self._context)
-        self._worker.add_done_callback(partial(self._worker_ended, request))
+        self._worker.add_done_callback(partial(self._worker_ended, awaited))
 
-    async def _work(
-        self, request: Request, outcome: Awaitable[Message | None], api_key: int
-    ) -> None:
-        work = WORK_BY_API_KEY[api_key]
-        outcome = scheduled(outcome, work)
-        if request.time_rate is not None:
-            outcome = measured(outcome, request.time_rate.spend)
-        self._lanes[work].run(partial(self._worked, request, await outcome))
+    async def _work(self, awaited: _Awaited, outcome: Awaitable[Message | None]) -> None:
+        """Serve a request, and then those of its kind that follow it, while the turn lasts.
+
+        A starting consumer of librdkafka sends one ListOffsets per partition.
+        """
+        worker, work = self._worker, WORK_BY_API_KEY[awaited.api_key]
+        while True:
+            request, outcome = awaited.request, scheduled(outcome, work)
+            if request.time_rate is not None:
+                outcome = measured(outcome, request.time_rate.spend)
+            self._lanes[work].run(partial(self._worked, request, await outcome))
+            if not self._may_continue(awaited) or (unfinished := self._call_handler()) is None:
+                self.resume()
+                return
+            awaited.request, outcome = unfinished
+            self._worker = worker
+
+    def _may_continue(self, awaited: _Awaited) -> bool:
+        return (
+            self._may_begin()
+            and self._waiting[0].api_key == awaited.api_key
+            and self._scheduler.has_time_left()
+        )
 
     def _worked(self, request: Request, response: Message | None) -> None:
         if self._is_cancelled:
@@ -298,9 +332,11 @@ class Pipeline:
         else:
             self._send(request, response)
         self._worker = None
-        self.resume()
 
-    def _worker_ended(self, request: Request, task: asyncio.Task[None]) -> None:
+    def _worker_ended(self, awaited: _Awaited, task: asyncio.Task[None]) -> None:
+        request = awaited.request
+        if awaited is self._awaited:
+            self._awaited = None
         if task is self._worker:
             self._worker = None
         if task.cancelled() and task.cancelling():

@@ -16,6 +16,7 @@ _KEYS: Final = {
         ApiKey.JOIN_GROUP,
         ApiKey.SYNC_GROUP,
         ApiKey.LEAVE_GROUP,
+        ApiKey.OFFSET_FETCH,  # A heartbeat may wait behind it, on the same connection.
     ),
     Work.WRITE: (
         ApiKey.PRODUCE,
@@ -33,7 +34,6 @@ _KEYS: Final = {
         ApiKey.SASL_AUTHENTICATE,
         ApiKey.METADATA,
         ApiKey.FIND_COORDINATOR,
-        ApiKey.OFFSET_FETCH,
         ApiKey.LIST_OFFSETS,
         ApiKey.OFFSET_FOR_LEADER_EPOCH,
         ApiKey.GET_TELEMETRY_SUBSCRIPTIONS,
