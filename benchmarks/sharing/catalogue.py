@@ -37,7 +37,7 @@ class Proof(Enum):
     FLOW = auto()
     """Its count rises during the window."""
     READERS = auto()
-    """The same, and each of its clients has received records."""
+    """The same, and each of its clients receives the probe's records."""
     STEPS = auto()
     """Its steps may outlast the window, so it finishes the current one."""
     RECORDS = auto()

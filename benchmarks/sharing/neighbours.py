@@ -146,7 +146,10 @@ def _turn(
             _probe(bench, site, "kafka")
         found = {each: _beside(bench, site, each, tenant, neighbour.proof) for each in site.probes}
         _check_clients(site, tenant, target, neighbour.proof)
-        return found
+    if neighbour.proof is Proof.READERS:
+        for figures, _ in found.values():
+            figures["delivered %"] = 100 * figures["own rate"] / (target.count * RATE)
+    return found
 
 
 def _beside(
@@ -182,11 +185,10 @@ def rate_of_steps(
 
 def _check_clients(site: Site, tenant: Tenant, target: Target, proof: Proof) -> None:
     tally = tenant.tally
-    if proof is Proof.READERS and tally.served < target.count:
-        raise BenchmarkError(f"only {tally.served} of {target.count} readers received records")
     if proof is Proof.RECORDS:
         site.send((topic, 0) for topic in target.team_topics(target.teams)[::IDLE_TOPICS])
-        tenant.wait_until(lambda: tally.served == target.count, "receive new records")
+    if proof in (Proof.READERS, Proof.RECORDS):
+        tenant.wait_until(lambda: tally.served == target.count, "receive records on every client")
     if proof is Proof.JOBS:
         site.send((queue, 0) for queue in target.queues())
         tenant.wait_until(lambda: tally.done >= len(target.queues()), "run new jobs")

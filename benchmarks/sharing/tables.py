@@ -28,6 +28,7 @@ _LOSSES: Final = (
     "members that lost partitions",
     "jobs repeated",
 )
+_KEEPS_UP_PERCENT: Final = 90
 _RECOVERED_RATIO: Final = 2
 _WRITE_ROWS: Final = {
     "median / slowest write, ms": tuple(_WRITE_GOALS),
@@ -88,13 +89,20 @@ def neighbours_table(rounds: Sequence[Round], *, with_goals: bool) -> str:
         cells = [kafka.cell(*_LATENCY, after=kafka.mark)]
         for each in (ours, client):
             cells += [each.cell(*_LATENCY, after=each.mark), each.cell(*_RATIO_GOALS)]
-        cells += [either.cell("added CPU %"), either.cell("own rate", after=f" {unit}/s")]
+        cells += [either.cell("added CPU %"), _own_rate(either, unit)]
         missed = ours.above(_RATIO_GOALS)
         missed += [each + PROBES["ottla"] for each in client.above(_RATIO_GOALS)]
         is_judged = with_goals and unit and either.rounds
         verdict = _verdict(missed, ours.mark + client.mark) if is_judged else ""
-        rows.append([title, *cells, kafka.cell("own rate"), verdict])
+        rows.append([title, *cells, _own_rate(kafka, unit), verdict])
     return _without_blanks(head, rows)
+
+
+def _own_rate(found: _Medians, unit: str) -> str:
+    """Readers that fall behind are cheap neighbours, so the cell shows it."""
+    percent = found.figures.get("delivered %", 100)
+    note = f" (only {percent:.0f} % of the records)" if percent < _KEEPS_UP_PERCENT else ""
+    return found.cell("own rate", after=f" {unit}/s{note}")
 
 
 def _neighbour_titles() -> Iterator[tuple[str, str, str]]:
