@@ -1,0 +1,12 @@
+"""A misspelt method would silently become bulk work."""
+
+from google.protobuf import descriptor_pool
+
+import ottla.grpc_api.server  # noqa: F401 -- registers the services
+from ottla.grpc_api.call_work import WORK_BY_METHOD
+
+
+def test_every_method_with_a_kind_of_work_exists():
+    for path in WORK_BY_METHOD:
+        _, service, method = path.split("/")
+        assert method in descriptor_pool.Default().FindServiceByName(service).methods_by_name
