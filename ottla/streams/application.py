@@ -24,6 +24,7 @@ from ottla.model.limits import BATCH_BYTES_MAX
 from ottla.streams.connection import RESPONSE_LIMIT, connection
 from ottla.streams.instance import take_instance
 from ottla.streams.progress import Progress
+from ottla.streams.retrying_sink import RetryingSink
 from ottla.streams.schemas import (
     CheckedJSONSerializer,
     SchemaDeserializer,
@@ -151,6 +152,9 @@ class Application(QuixApplication):
 
     def run(self, *arguments: Any, **settings: Any) -> list[dict[str, Any]]:
         """Process records until stopped."""
+        for sink in (sinks := self._sink_manager.sinks):
+            if isinstance(sink, RetryingSink):
+                sink.set_neighbours(sinks)
         self._progress = Progress(
             self.config.broker_address.as_librdkafka_dict(),
             self.config.consumer_group,

@@ -8,15 +8,22 @@ key names, as in topics that ``ottla connect`` fills::
     key {"id": 7}, value {"id": 7, "name": "bea"}    the same row, changed
     key {"id": 7}, no value                          no row
 
+If a foreign key rejects a sink's records, they are written in one transaction with those that the
+application's other sinks hold for the same database.
+
 PostgreSQL itself turns JSON into its types. ``pip install ottla[postgresql]``.
 """
 
 from __future__ import annotations
 
+import logging
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
+
+import msgspec
+from quixstreams.sinks import SinkBackpressureError
 
 from ottla.model.limits import SINK_REQUEST_TIMEOUT_MS
 from ottla.streams.postgresql_table import (
@@ -46,6 +53,12 @@ and the syntax of a value, as in ``tsvector``."""
 
 _TRANSIENT: Final = ("25006", "42703")
 """The server is a standby after a failover; a column was dropped since the table was read."""
+
+_FOREIGN_KEY: Final = ("23503", "23001")
+_FOREIGN_KEY_PAUSES_S: Final = (1, 2, 4, 8, 16)
+"""The other half of a source's transaction arrives within moments, or not by waiting."""
+
+_log: Final = logging.getLogger(__name__)
 
 
 @dataclass(slots=True)
@@ -90,17 +103,27 @@ class PostgreSQLSink(RetryingSink):
         table: str,
         *,
         on_refused: OnRefused | None = None,
+        as_replica: bool = False,
         **options: Any,  # noqa: ANN401 -- psycopg's
     ) -> None:
         """Take ``postgresql://USER@HOST/DATABASE``, a table, and options of ``psycopg.connect``.
 
-        Without a password in the address, ``PGPASSWORD`` and ``~/.pgpass`` count.
+        Without a password in the address, ``PGPASSWORD`` and ``~/.pgpass`` count. With
+        ``as_replica``, foreign keys are not checked and triggers do not fire, as in PostgreSQL's
+        own logical replication.
         """
         super().__init__("PostgreSQL", on_refused=on_refused)
         self._address = address
         self._table = table
         self._options = {"connect_timeout": SINK_REQUEST_TIMEOUT_MS // 1000, **options}
         self._connection: Connection | None = None
+        self._as_replica = as_replica
+        self._waits = 0
+
+    def flush(self) -> None:
+        """Write what was gathered."""
+        super().flush()
+        self._waits = 0
 
     def close(self) -> None:
         """Disconnect; another flush connects again."""
@@ -114,12 +137,13 @@ class PostgreSQLSink(RetryingSink):
         try:
             connection = self._connected()
             table = read_table(connection, self._table)  # each time: it may have been altered
-            if _write(connection, table, records) is None:
+            rejection = _write(connection, [(table, records)], _in_order)
+            if rejection is None or (rejection.is_by_foreign_key and self._write_together(records)):
                 yield from records
                 return
             for record in records:
-                if (reason := _write(connection, table, [record])) is not None:
-                    self.refused(record, reason)
+                if (rejection := _write(connection, [(table, [record])], _in_order)) is not None:
+                    self._reject(record, rejection)
                 yield record
         except psycopg.Error as error:
             is_away = isinstance(error, psycopg.OperationalError | psycopg.InterfaceError)
@@ -128,6 +152,47 @@ class PostgreSQLSink(RetryingSink):
             self.close()
             raise SinkUnavailableError(str(error)) from error
 
+    def _connects_like(self, other: PostgreSQLSink) -> bool:
+        theirs = (other._address, other._options, other._as_replica)
+        return theirs == (self._address, self._options, self._as_replica)
+
+    def _related(self) -> list[PostgreSQLSink]:
+        """Return the application's other sinks for the same database."""
+        return [
+            each
+            for each in self._neighbours
+            if isinstance(each, PostgreSQLSink) and self._connects_like(each)
+        ]
+
+    def _write_together(self, records: Sequence[Record]) -> bool:
+        """Write records with all that this and related sinks hold; return whether that worked."""
+        connection = self._connected()
+        unsent = {each: each._unsent() for each in (self, *self._related())}  # noqa: SLF001 -- of this class
+        unsent[self] = list({each.id: each for each in (*records, *unsent[self])}.values())
+        by_table: defaultdict[str, list[Record]] = defaultdict(list)
+        for sink, its in unsent.items():
+            by_table[sink._table] += its  # noqa: SLF001
+        parts = [(read_table(connection, name), its) for name, its in by_table.items() if its]
+        if _write(connection, parts, _as_constraints_allow) is not None:
+            return False
+        for sink, its in unsent.items():
+            sink._mark_sent(its)  # noqa: SLF001
+        return True
+
+    def _reject(self, record: Record, rejection: _Rejection) -> None:
+        reason = rejection.reason
+        if rejection.is_by_foreign_key and self._on_refused is None:
+            if self._related() and self._waits < len(_FOREIGN_KEY_PAUSES_S):
+                pause_s = _FOREIGN_KEY_PAUSES_S[self._waits]
+                self._waits += 1
+                _log.warning("waiting %d s for records of other tables: %s", pause_s, reason)
+                raise SinkBackpressureError(pause_s)
+            reason += (
+                " (topics have no common order: for a copy of a database, give its sinks "
+                "as_replica=True, or drop the foreign key)"
+            )
+        self.refused(record, reason)
+
     def _connected(self) -> Connection:
         import psycopg  # noqa: PLC0415 -- an extra
 
@@ -135,28 +200,87 @@ class PostgreSQLSink(RetryingSink):
             # This cursor's placeholders are PostgreSQL's own, so a name may contain '%'.
             options = {**self._options, "cursor_factory": psycopg.RawCursor}
             self._connection = psycopg.connect(self._address, autocommit=True, **options)
+            if self._as_replica:
+                try:
+                    self._connection.execute("SET session_replication_role = replica")
+                except psycopg.errors.InsufficientPrivilege as error:
+                    self.close()
+                    raise PermissionError(
+                        f"as_replica=True is not allowed: {error}; use a superuser, or run GRANT "
+                        "SET ON PARAMETER session_replication_role TO the sink's user"
+                    ) from error
         return self._connection
 
 
-def _write(connection: Connection, table: Table, records: Sequence[Record]) -> str | None:
-    """Write records in one transaction; return the reason if one of them is rejected."""
+class _Rejection(msgspec.Struct, frozen=True):
+    reason: str
+    is_by_foreign_key: bool = False
+
+
+def _write(
+    connection: Connection,
+    parts: Sequence[tuple[Table, Sequence[Record]]],
+    apply: Callable[[Connection, Sequence[Changes]], None],
+) -> _Rejection | None:
+    """Write records in one transaction, unless one of them is rejected."""
     import psycopg  # noqa: PLC0415 -- an extra
 
     try:
-        changes = Changes(table)
-        for record in records:
-            changes.add(record.key, record.value)
+        all_changes = []
+        for table, records in parts:
+            all_changes.append(changes := Changes(table))
+            for record in records:
+                changes.add(record.key, record.value)
         with connection.transaction():
-            if changes.deleted:
-                connection.execute(table.deletion(), [as_json(changes.deleted.values())])
-            for columns, rows in changes.rows_by_columns():
-                document = as_json(rows)
-                for statement in table.writes(columns):
-                    connection.execute(statement, [document])
+            apply(connection, all_changes)
     except (ValueError, TypeError, RecursionError) as error:
-        return str(error)
+        return _Rejection(str(error))
     except psycopg.Error as error:
         if not (error.sqlstate or "").startswith(_CAUSED_BY_A_ROW):
             raise
-        return str(error)
+        return _Rejection(str(error), error.sqlstate in _FOREIGN_KEY)
     return None
+
+
+def _statements(changes: Changes) -> Iterator[tuple[str, list[str]]]:
+    if changes.deleted:
+        yield changes.table.deletion(), [as_json(changes.deleted.values())]
+    for columns, rows in changes.rows_by_columns():
+        document = as_json(rows)
+        for statement in changes.table.writes(columns):
+            yield statement, [document]
+
+
+def _in_order(connection: Connection, all_changes: Sequence[Changes]) -> None:
+    for changes in all_changes:
+        for statement in _statements(changes):
+            connection.execute(*statement)
+
+
+def _as_constraints_allow(connection: Connection, all_changes: Sequence[Changes]) -> None:
+    """Run the statements that succeed, and retry the others for as long as they become fewer."""
+    import psycopg  # noqa: PLC0415 -- an extra
+
+    steps = []
+    for changes in all_changes:
+        # A row that is replaced in full is updated instead, so that references to it stay valid.
+        whole = {name for name, each in changes.table.columns.items() if not each.is_generated}
+        for row_id, row in changes.written.items():
+            if row.keys() >= whole:
+                changes.deleted.pop(row_id, None)
+        statements = list(_statements(changes))
+        is_any_order_right = changes.deleted.keys().isdisjoint(changes.written)
+        steps += [[each] for each in statements] if is_any_order_right else [statements]
+    connection.execute("SET CONSTRAINTS ALL DEFERRED")
+    while steps:
+        failed = []
+        for step in steps:
+            try:
+                with connection.transaction():
+                    for statement in step:
+                        connection.execute(*statement)
+            except psycopg.IntegrityError:
+                failed.append(step)
+                if len(failed) == len(steps):
+                    raise
+        steps = failed

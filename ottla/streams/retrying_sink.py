@@ -123,6 +123,7 @@ class RetryingSink(BatchingSink):
         self._sent: dict[tuple[str, int], dict[str, tuple[int | None, int]]] = {}
         """By partition and id: what was sent and may be read again. Each has its offset, unless it
         is a window's result, and its timestamp, because a topic may be deleted and created anew."""
+        self._neighbours: Sequence[object] = ()
         self._failures = 0
         self._away_since_s = 0.0
 
@@ -132,6 +133,23 @@ class RetryingSink(BatchingSink):
 
         Raises :exc:`SinkUnavailableError`.
         """
+
+    def set_neighbours(self, sinks: Sequence[object]) -> None:
+        """Take all sinks that are flushed for the same commit."""
+        self._neighbours = [each for each in sinks if each is not self]
+
+    def _unsent(self) -> list[Record]:
+        """Return what was gathered of all partitions, and has not been sent."""
+        return [
+            record
+            for place, batch in self._batches.items()
+            for record in _records(batch, self._windows.get(place, []))
+            if self._sent.get(place, {}).get(record.id) != _mark(record)
+        ]
+
+    def _mark_sent(self, records: Sequence[Record]) -> None:
+        for record in records:
+            self._sent.setdefault((record.topic, record.partition), {})[record.id] = _mark(record)
 
     def refused(self, record: Record, reason: str) -> None:
         """Pass on a record that the destination refuses for ever."""

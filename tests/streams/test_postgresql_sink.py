@@ -11,6 +11,8 @@ pytestmark = pytest.mark.streams
 pytest.importorskip("quixstreams")
 pytest.importorskip("psycopg")
 
+from quixstreams.sinks import SinkBackpressureError  # noqa: E402
+
 from ottla.streams.postgresql import NoPrimaryKeyError, NoTableError, PostgreSQLSink  # noqa: E402
 from ottla.streams.postgresql_table import Column  # noqa: E402
 from ottla.streams.retrying_sink import RejectedError  # noqa: E402
@@ -176,3 +178,68 @@ def test_text_that_only_python_parses_as_json_is_sent_as_a_json_string(text):
     flags = dict.fromkeys(("is_array", "is_key", "is_generated", "is_identity"), False)
 
     assert Column("tags", "jsonb", "jsonb", **flags).converted(text) == f'"{text}"'
+
+
+@pytest.fixture(params=[("customers", "orders"), ("orders", "customers")], ids="-".join)
+def flush_shop(server, request):
+    """Flushes records through two sinks of one application, and returns the rows of both tables."""
+    server.run("""DROP TABLE IF EXISTS orders, customers;
+        CREATE TABLE customers (id int PRIMARY KEY);
+        CREATE TABLE orders (id int PRIMARY KEY, customer int REFERENCES customers);
+        INSERT INTO customers VALUES (1); INSERT INTO orders VALUES (1, 1)""")
+    sinks = {name: PostgreSQLSink(server.address, name) for name in request.param}
+
+    def flush(**records):
+        for name, sink in sinks.items():
+            sink.set_neighbours(list(sinks.values()))
+            sink.on_paused()
+            for offset, (number, fields) in enumerate(records.get(name, ())):
+                key = {"id": number}
+                sink.add(None if fields is None else key | fields, key, 1, [], name, 0, offset)
+        for sink in sinks.values():
+            sink.flush()
+        return server.run("TABLE customers ORDER BY 1; TABLE orders ORDER BY 1").split()
+
+    yield flush
+    for sink in sinks.values():
+        sink.close()
+
+
+@pytest.mark.parametrize(
+    ("customers", "orders", "expected"),
+    [
+        ([(1, None)], [(1, None)], []),
+        ([(2, {})], [(2, {"customer": 2})], ["1", "2", "1|1", "2|2"]),
+        ([(2, {}), (1, None)], [(1, {"customer": 2})], ["2", "1|2"]),
+        ([(1, None), (1, {})], [(1, None), (2, {"customer": 1})], ["1", "2|1"]),
+    ],
+    ids=["deleted", "inserted", "moved", "replaced"],
+)
+def test_tables_with_a_foreign_key_are_written_together(flush_shop, customers, orders, expected):
+    assert flush_shop(customers=customers, orders=orders) == expected
+
+
+def test_row_waits_for_the_row_that_it_references(flush_shop):
+    orders = [(1, {"customer": 2})]
+    with pytest.raises(SinkBackpressureError):
+        flush_shop(orders=orders)
+
+    assert flush_shop(orders=orders, customers=[(2, {})]) == ["1", "2", "1|2"]
+
+
+def test_reference_that_never_arrives_is_rejected_with_a_remedy_that_works(server, flush_shop):
+    for _ in range(5):
+        with pytest.raises(SinkBackpressureError):
+            flush_shop(orders=[(1, {"customer": 2})])
+    with pytest.raises(RejectedError, match="as_replica=True"):
+        flush_shop(orders=[(1, {"customer": 2})])
+
+    deliver(server, {"id": 1, "customer": 2}, table="orders", as_replica=True)
+
+    assert server.run("TABLE orders") == "1|2"
+
+
+def test_replica_without_the_privilege_is_told_the_grant(table):
+    table.run("CREATE ROLE writer LOGIN")
+    with pytest.raises(PermissionError, match="GRANT SET ON PARAMETER"):
+        deliver(table, ANN, as_replica=True, user="writer")
