@@ -218,6 +218,30 @@ groups:
         annotations:
           summary: "Anyone who reaches a broker can act as a broker and bypass access control."
           description: "Give the brokers a secret and require it (docs/access-control.md#clusters-from-before-030)."
+      - alert: OttlaConnectWorkerDown
+        expr: '1 - (ottla_connect_is_worker_up{job=~"connect-ottla.*"} or up{job=~"connect-ottla.*"}) > 0'
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A Kafka Connect worker (docs/connect.md#monitoring) does not respond; without one, PostgreSQL retains its WAL."
+          description: "Read its log, and start it; if it runs, check `--metrics-listen`."
+      - alert: OttlaConnectorFailing
+        expr: 'max by (job, connector) (max_over_time(ottla_connect_is_failing{job=~"connect-ottla.*"}[1m])) > 0'
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A connector has failed, cannot query its database, or has lost its slot."
+          description: "`ottla connect list` gives the reason."
+      - alert: OttlaConnectorRetainsWal
+        expr: 'max by (job, connector) (ottla_connect_is_retaining_too_much_wal{job=~"connect-ottla.*"}) > 0'
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "PostgreSQL retains too much WAL (docs/connect.md#monitoring) for a connector."
+          description: "Get the connector running, or remove it; if it runs, look for a long transaction."
       - alert: OttlaBackupDown
         expr: '1 - up{job=~"backup-ottla.*"} > 0'
         for: 5m

@@ -32,6 +32,7 @@ def rules() -> Iterator[str]:
     for signal, alert in ALERTS:
         query = signal.query.replace("$job", 'job=~"ottla.*"').replace("$window", "5m")
         query = query.replace("$backup_job", 'job=~"backup-ottla.*"')
+        query = query.replace("$connect_job", 'job=~"connect-ottla.*"')
         yield f"      - alert: {alert.name}"
         yield f"        expr: '{query} {alert.condition}'"
         yield f"        for: {alert.lasting}"
@@ -55,6 +56,7 @@ def panel(signal: Signal) -> dict[str, Any]:
     """Return the panel of a signal, without its place."""
     query = signal.query.replace("$job", 'job="$job"').replace("$window", "$__rate_interval")
     query = query.replace("$backup_job", 'job="backup-$job"')
+    query = query.replace("$connect_job", 'job="connect-$job"')
     defaults: dict[str, Any] = {"unit": signal.unit, "min": 0}
     made: dict[str, Any] = {"title": signal.title, "datasource": SOURCE}
     if alert := signal.alert:

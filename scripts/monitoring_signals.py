@@ -1,7 +1,8 @@
 """What is watched: each signal is a panel of the dashboard, and may have an alert on its query.
 
 In a query, ``$job`` selects the brokers and ``$window`` is the range of a rate. A cluster is a job.
-``$backup_job`` selects its continuous backups, whose job has the prefix ``backup-``.
+``$backup_job`` selects its continuous backups, whose job has the prefix ``backup-``, and
+``$connect_job`` its Kafka Connect workers, with the prefix ``connect-``.
 ``scripts/generate_monitoring.py`` makes the files.
 """
 
@@ -513,6 +514,54 @@ ROWS: Final = {
                 "anyone who reaches a broker can act as a broker and bypass access control",
                 "[give the brokers a secret and require it]"
                 "(access-control.md#clusters-from-before-030)",
+            ),
+        ),
+    ),
+    "Change data capture": (
+        Signal(
+            "Connect workers down",
+            "1 - (ottla_connect_is_worker_up{$connect_job} or up{$connect_job})",
+            alert=Alert(
+                "OttlaConnectWorkerDown",
+                "> 0",
+                "5m",
+                CRITICAL,
+                "a [Kafka Connect worker](connect.md#monitoring) does not respond; without one, "
+                "PostgreSQL retains its WAL",
+                "read its log, and start it; if it runs, check `--metrics-listen`",
+            ),
+        ),
+        Signal(
+            "Connectors failing",
+            # A restart hides the failure for a moment.
+            "max by (job, connector) (max_over_time(ottla_connect_is_failing{$connect_job}[1m]))",
+            legend="{{connector}}",
+            alert=Alert(
+                "OttlaConnectorFailing",
+                "> 0",
+                "5m",
+                CRITICAL,
+                "a connector has failed, cannot query its database, or has lost its slot",
+                "`ottla connect list` gives the reason",
+            ),
+        ),
+        Signal(
+            "WAL retained by PostgreSQL",
+            "max by (job, connector) (ottla_connect_retained_wal_bytes{$connect_job})",
+            legend="{{connector}}",
+            unit="bytes",
+        ),
+        Signal(
+            "Connectors retaining too much WAL",
+            "max by (job, connector) (ottla_connect_is_retaining_too_much_wal{$connect_job})",
+            legend="{{connector}}",
+            alert=Alert(
+                "OttlaConnectorRetainsWal",
+                "> 0",
+                "10m",
+                WARNING,
+                "PostgreSQL retains [too much WAL](connect.md#monitoring) for a connector",
+                "get the connector running, or remove it; if it runs, look for a long transaction",
             ),
         ),
     ),

@@ -8,10 +8,13 @@ Ottla's plugin (:mod:`ottla.connect.plugin`) selects, publishes and watches the 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 from urllib.parse import SplitResult, parse_qsl, unquote, urlsplit
 
+import msgspec
+
+from ottla.config.quantities import size_bytes_of
 from ottla.connect.errors import ConnectError
 from ottla.connect.plugin import PACKAGE
 from ottla.model.limits import BATCH_BYTES_MAX, MIB
@@ -24,6 +27,24 @@ PORT_DEFAULT: Final = 5432
 SLOT_CHARACTERS_MAX: Final = 63
 """Of a name in PostgreSQL."""
 
+Offsets = Sequence[Mapping[str, Any]]
+"""What a connector has stored: each entry has a ``partition`` and an ``offset``."""
+
+
+class Slot(msgspec.Struct, frozen=True, kw_only=True):
+    """A connector's replication slot, as the worker finds it."""
+
+    retained_bytes: int | None = None
+    """Of the write-ahead log (WAL); ``None`` without a slot, and after an error."""
+    limit_bytes: int = 0
+    """PostgreSQL's ``max_slot_wal_keep_size``; 0 if there is no limit."""
+    warning_bytes: int = 0
+    """The connector's ``ottla.wal.warning.bytes``."""
+    is_lost: bool = False
+    """PostgreSQL has removed WAL that the connector has not read."""
+    error: str = ""
+    """Why the worker cannot query the database."""
+
 
 class Default(NamedTuple):
     """A setting that a connector gets unless the user sets another."""
@@ -33,6 +54,15 @@ class Default(NamedTuple):
     reason: str
     """A part of a sentence, in Markdown."""
 
+
+_DELETIONS: Final = "transforms.row.delete.tombstone.handling.mode"
+_TYPES: Final = "ottla.declare.types"
+_WAL_WARNING: Final = Default(
+    "ottla.wal.warning.bytes",
+    "1GiB",
+    "more retained WAL is [a problem](#monitoring); raise it for a database that writes this much "
+    "within minutes",
+)
 
 DEFAULTS: Final = (
     Default(
@@ -64,6 +94,7 @@ DEFAULTS: Final = (
         "keeps the WAL from growing when the whole database is idle and another one on the server "
         "is busy; needs no table",
     ),
+    _WAL_WARNING,
     Default("message.prefix.exclude.list", "ottla", "heartbeat messages do not become records"),
     Default(
         "exactly.once.support",
@@ -92,12 +123,12 @@ DEFAULTS: Final = (
         "part of `transforms`",
     ),
     Default(
-        "transforms.row.delete.tombstone.handling.mode",
+        _DELETIONS,
         "delete-to-tombstone",
         "a deletion has no value, so compaction removes its key; otherwise it is the text `null`",
     ),
     Default(
-        "ottla.declare.types",
+        _TYPES,
         "true",
         "the header `ottla.types` gives readers the [types](#types) of the columns",
     ),
@@ -144,19 +175,36 @@ def is_from_earlier_version(config: Mapping[str, str]) -> bool:
     )
 
 
-def warnings_in(offsets: Sequence[Mapping[str, Any]]) -> list[str]:
-    """Return the warnings that the plugin's task has stored among a connector's offsets."""
-    return [
-        text
-        for entry in offsets
-        if entry["partition"] == {"ottla": "tables"}
-        for key, text in sorted(entry["offset"].items())
-        if key.startswith("warning")
-    ]
+def upgraded(config: Mapping[str, str]) -> dict[str, str]:
+    """Return a connector's settings with the defaults that Ottla 0.3.0 and 0.4.0 lacked."""
+    added = (_DELETIONS, _TYPES) if "transforms.row.type" in config else ()
+    return {**{each.key: each.value for each in DEFAULTS if each.key in added}, **config}
+
+
+def stored_state(offsets: Offsets, name: str) -> Mapping[str, str]:
+    """Return a map that the plugin's task has stored among a connector's offsets."""
+    return next((each["offset"] for each in offsets if each["partition"] == {"ottla": name}), {})
+
+
+def wal_warning_bytes(config: Mapping[str, str]) -> int:
+    """Return how much retained WAL is a problem. Raises :exc:`ConnectError`."""
+    try:
+        return size_bytes_of(config.get(_WAL_WARNING.key, _WAL_WARNING.value))
+    except ValueError as error:
+        raise ConnectError(f"{_WAL_WARNING.key}: {error}") from error
+
+
+def table_list(tables: Iterable[str]) -> str:
+    """Return a setting that lists tables. The plugin decides whether a dot ends a schema."""
+    return ",".join(table if "." in table else f"public.{table}" for table in tables)
 
 
 def connector_config(
-    name: str, address: str, tables: Sequence[str], environment: Mapping[str, str]
+    name: str,
+    address: str,
+    tables: Sequence[str],
+    environment: Mapping[str, str],
+    excluded_tables: Sequence[str] = (),
 ) -> dict[str, str]:
     """Return the settings of a connector called ``name``.
 
@@ -194,9 +242,9 @@ def connector_config(
     if password:
         config["database.password"] = password
     if tables:
-        config["table.include.list"] = ",".join(
-            table if "." in table else f"public.{table}" for table in tables
-        )
+        config["table.include.list"] = table_list(tables)
+    if excluded_tables:
+        config["ottla.excluded.tables"] = table_list(excluded_tables)
     return config
 
 

@@ -13,14 +13,21 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+import msgspec
+
 from ottla.connect import mirror, postgres, secrets
 from ottla.connect.errors import ConnectError, UnknownConnectorError
+from ottla.connect.snapshots import Snapshot, snapshot_in
+from ottla.connect.table_warnings import warnings_in
 from ottla.connect.tasks import ConnectorStatus
 from ottla.connect.worker_client import WorkerClient
 from ottla.model.replacing import replace
 
 _AT_ONCE: Final = 8
 """Connectors that are asked about in parallel: an unavailable source takes seconds."""
+
+_CHECK_TIMEOUT_MS: Final = 5_000
+"""Longer than the worker waits for a database, and shorter than Prometheus waits for a scrape."""
 
 _ADDED_EARLIER: Final = (
     "it was added by Ottla 0.2.0, so NULL arrives as the column's default and its tables are not "
@@ -35,14 +42,21 @@ class Report:
     status: ConnectorStatus
     warnings: Sequence[str]
     config: Mapping[str, str]
+    snapshot: Snapshot | None = None
+    slot: postgres.Slot | None = None
 
 
-def all_reports(client: WorkerClient, folder: Path) -> list[Report]:
-    """Return a report per connector, by name; ``folder`` holds the secrets."""
+def all_reports(
+    client: WorkerClient, folder: Path, *, compares_topics: bool = True
+) -> list[Report]:
+    """Return a report per connector, by name; ``folder`` holds the secrets.
+
+    Comparing the topics of another cluster is too slow for checks that repeat.
+    """
 
     def unless_removed(status: ConnectorStatus) -> Report | None:
         try:
-            return report(client, status, folder)
+            return report(client, status, folder, compares_topics=compares_topics)
         except UnknownConnectorError:
             return None
 
@@ -50,28 +64,60 @@ def all_reports(client: WorkerClient, folder: Path) -> list[Report]:
         return [each for each in pool.map(unless_removed, client.statuses()) if each is not None]
 
 
-def report(client: WorkerClient, status: ConnectorStatus, folder: Path) -> Report:
+def reports_for_checks(url: str, folder: Path) -> list[Report] | None:
+    """Return the reports for health checks and metrics; ``None`` if the worker does not respond."""
+    client = WorkerClient(
+        url, answer_timeout_ms=_CHECK_TIMEOUT_MS, rebalance_timeout_ms=_CHECK_TIMEOUT_MS
+    )
+    try:
+        return all_reports(client, folder, compares_topics=False)
+    except ConnectError:
+        return None
+
+
+def report(
+    client: WorkerClient, status: ConnectorStatus, folder: Path, *, compares_topics: bool = True
+) -> Report:
     """Return the report of the connector that has this status."""
-    config = client.config(status.name)
+    name, config = status.name, client.config(status.name)
     declared = client.password_keys(config.get("connector.class", ""))
     known = [*secrets.values_in(config, declared), *secrets.stored_values(folder)]
-    connector, *tasks = (
-        replace(part, reason=secrets.redact(part.reason, known)) for part in status.parts
-    )
+
+    def redacted(text: str) -> str:
+        return secrets.redact(text, known)
+
+    warnings = [_ADDED_EARLIER] if postgres.is_from_earlier_version(config) else []
+    snapshot = slot = None
+    try:
+        if postgres.reads_postgres(config):
+            slot = _slot(client, name, config)
+        if config.get("connector.class") == postgres.CLASS:
+            offsets = client.offsets(name)
+            warnings, snapshot = warnings_in(name, offsets), snapshot_in(offsets)
+        elif compares_topics and mirror.copies_records(config):
+            found = client.differences(name)
+            warnings = (
+                ["this worker cannot compare the topics' settings"] if found is None else found
+            )
+    except ConnectError as error:
+        warnings.append(f"cannot compare it with its source: {error}")
+    if snapshot is not None:
+        snapshot = replace(
+            snapshot, phase=redacted(snapshot.phase), failure=redacted(snapshot.failure)
+        )
+    connector, *tasks = (replace(part, reason=redacted(part.reason)) for part in status.parts)
     return Report(
         replace(status, connector=connector, tasks=tasks),
-        [secrets.redact(each, known) for each in _warnings(client, status.name, config)],
+        list(map(redacted, warnings)),
         secrets.hide(config, declared),
+        snapshot,
+        None if slot is None else replace(slot, error=redacted(slot.error)),
     )
 
 
-def _warnings(client: WorkerClient, name: str, config: Mapping[str, str]) -> list[str]:
-    try:
-        if config.get("connector.class") == postgres.CLASS:
-            return postgres.warnings_in(client.offsets(name))
-        if mirror.copies_records(config):
-            found = client.differences(name)
-            return ["this worker cannot compare the topics' settings"] if found is None else found
-    except ConnectError as error:
-        return [f"cannot compare it with its source: {error}"]
-    return [_ADDED_EARLIER] if postgres.is_from_earlier_version(config) else []
+def _slot(client: WorkerClient, name: str, config: Mapping[str, str]) -> postgres.Slot | None:
+    found = client.slot(name)
+    if found is None:
+        return None
+    found["warning_bytes"] = postgres.wal_warning_bytes(config)
+    return msgspec.convert(found, postgres.Slot)

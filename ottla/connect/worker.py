@@ -85,6 +85,9 @@ _LOG: Final = {
     "dateTimeFormat": "HH:mm:ss.SSS",
     "showThreadName": "false",
     "showShortLogName": "true",
+    # These warn at each start of a task that Debezium's connector has a subclass.
+    "log.io.debezium.snapshot.SnapshotLockProvider": "error",
+    "log.io.debezium.snapshot.SnapshotQueryProvider": "error",
 }
 
 _UNTIL_THE_PIPE_ENDS: Final = (
@@ -110,6 +113,12 @@ class WorkerPlan:
     def name(self) -> str:
         """By which the worker is known to others."""
         return f"{self.host}:{self.port}"
+
+    @property
+    def url(self) -> str:
+        """The address of its REST interface."""
+        host = f"[{self.host}]" if ":" in self.host else self.host
+        return f"http://{host}:{self.port}"
 
     def properties(self, jars: InstalledJars) -> dict[str, str]:
         """Return all settings. The user's plugins and REST extensions come beside Ottla's."""
@@ -236,4 +245,10 @@ def _tls(certificates: Path | None) -> dict[str, str]:
         "ssl.keystore.certificate.chain": (certificates / "client.pem").read_text(),
         "ssl.keystore.key": (certificates / "client-key.pem").read_text(),
     }
-    return {client + key: value for client in _CLIENTS for key, value in connection.items()}
+    return for_all_clients(connection)
+
+
+def for_all_clients(settings: Mapping[str, str]) -> dict[str, str]:
+    """Return a worker's settings, with its way to log in also given to its connectors' clients."""
+    shared = [key for key in settings if key.startswith(("security.", "ssl.", "sasl."))]
+    return {**{client + key: settings[key] for client in _CLIENTS for key in shared}, **settings}

@@ -61,7 +61,13 @@ class WorkerClient:
     def statuses(self) -> list[ConnectorStatus]:
         """Return how all connectors are, by name."""
         answer = self._ask("GET", "/connectors?expand=status")
-        return [read_status(answer[name]["status"]) for name in sorted(answer)]
+        try:
+            return [read_status(answer[name]["status"]) for name in sorted(answer)]
+        except (LookupError, TypeError) as error:
+            raise ConnectError(
+                f"the server at {redact(self.url)} is not a Kafka Connect worker; specify one "
+                "with --worker"
+            ) from error
 
     def status(self, name: str) -> ConnectorStatus:
         """Return how a connector is."""
@@ -84,8 +90,16 @@ class WorkerClient:
         return list(self._ask("GET", f"{_path(name)}/offsets").get("offsets", []))
 
     def check_database(self, name: str, config: Mapping[str, str]) -> list[str] | None:
-        """Return why a connector for PostgreSQL must not be started; see :meth:`_findings`."""
+        """Return why a connector for PostgreSQL must not be started."""
         return self._findings("PUT", f"{_path(name)}/check", dict(config))
+
+    def check_snapshot(self, name: str, config: Mapping[str, str]) -> list[str] | None:
+        """Return why the snapshot that these settings request cannot be taken."""
+        return self._findings("PUT", f"{_path(name)}/check-snapshot", dict(config))
+
+    def slot(self, name: str) -> dict[str, Any] | None:
+        """Return the state of a connector's replication slot."""
+        return self._ask_plugin("GET", f"{_path(name)}/slot", None)
 
     def drop_publication(self, name: str) -> list[str] | None:
         """Drop a stopped connector's slot and publication; return what is left to do."""
@@ -96,6 +110,10 @@ class WorkerClient:
         return self._findings("GET", f"{_path(name)}/differences")
 
     def _findings(self, method: str, path: str, document: object = None) -> list[str] | None:
+        answer = self._ask_plugin(method, path, document)
+        return None if answer is None else list(answer.get("findings", []))
+
+    def _ask_plugin(self, method: str, path: str, document: object) -> dict[str, Any] | None:
         """Ask Ottla's plugin; ``None`` if the worker does not have it."""
         status, answer = self._send(method, f"/ottla{path}", document)
         if status == http.client.NOT_FOUND:
@@ -103,7 +121,7 @@ class WorkerClient:
         if status >= http.client.BAD_REQUEST:
             message = _in_one_line(str(answer.get("message", "")))
             raise ConnectError(message or f"Kafka Connect responded with status {status}")
-        return list(answer.get("findings", []))
+        return dict(answer)
 
     def create(self, name: str, config: Mapping[str, str]) -> None:
         """Make a connector; the worker checks its settings first."""
@@ -166,8 +184,12 @@ class WorkerClient:
             )
 
     def _send(self, method: str, path: str, document: object) -> tuple[int, Any]:
-        parts = urlsplit(self.url)
-        if parts.scheme not in {"http", "https"} or not parts.hostname:
+        try:
+            parts = urlsplit(self.url)
+            is_valid = parts.scheme in {"http", "https"} and parts.port != 0
+        except ValueError:
+            is_valid = False
+        if not is_valid or not parts.hostname:
             raise ConnectError(
                 f"{redact(self.url)!r} is not the address of a worker, such as {URL_DEFAULT}"
             )

@@ -16,6 +16,7 @@ from starlette.responses import Response
 
 from ottla.client.admin.admin import Admin
 from ottla.connect.errors import ConnectError, WorkerUnavailableError
+from ottla.connect.problems import all_warnings
 from ottla.connect.reports import all_reports, report
 from ottla.connect.secrets import redact, secrets_directory
 from ottla.connect.worker_client import WorkerClient
@@ -52,6 +53,7 @@ async def connectors_page(page: Page) -> Response:
     return await page.render(
         "connectors.html",
         reports=reports,
+        all_warnings=all_warnings,
         worker=redact(page.clients.connect_worker),
         done=page.asked("done"),
     )
@@ -66,7 +68,9 @@ async def connector_page(page: Page) -> Response:
     return await page.render(
         "connector.html",
         connector=found.status,
-        warnings=found.warnings,
+        warnings=all_warnings(found),
+        snapshot=found.snapshot,
+        slot=found.slot,
         config=sorted(found.config.items()),
         done=page.asked("done"),
     )

@@ -10,6 +10,7 @@ from ottla.health import (
     archive_checks,
     client_checks,
     cluster_checks,
+    connector_checks,
     machine_checks,
     settings_checks,
 )
@@ -51,6 +52,8 @@ CHECKS: Final[tuple[Check, ...]] = (
     client_checks.check_backlogs,
     client_checks.check_queues,
     client_checks.check_transactions,
+    connector_checks.check_worker,
+    connector_checks.check_connectors,
 )
 
 

@@ -18,6 +18,11 @@ from ottla.client.admin.queue_state import QueueDescription, describe_queues, li
 from ottla.client.admin.stalled_brokers import describe_if_stalled
 from ottla.client.admin.transactions import TransactionDescription
 from ottla.client.admin.values import BrokerAddress, ClusterDescription, TopicDescription
+from ottla.health.connector_facts import (
+    COLLECT_TIMEOUT_S,
+    ConnectFacts,
+    collect_connect,
+)
 from ottla.health.facts import Answered, Endpoint, Facts, Unmatchable
 from ottla.health.group_watch import WATCH_MS, GroupWatch, Observation
 from ottla.health.machine_checks import GRPC
@@ -59,15 +64,25 @@ Item = TypeVar("Item")
 class Collector:
     """Collects the facts of one cluster, once."""
 
-    def __init__(self, admin: Admin, bootstrap: str = "", watch: GroupWatch | None = None) -> None:
+    def __init__(
+        self,
+        admin: Admin,
+        bootstrap: str = "",
+        watch: GroupWatch | None = None,
+        *,
+        connect_worker: str = "",
+    ) -> None:
         """Without ``bootstrap``, the advertised addresses are not tried.
 
-        With a ``watch`` that has earlier observations, groups are looked at only once.
+        With a ``watch`` that has earlier observations, groups are looked at only once. Without a
+        ``connect_worker``, the one in the brokers' settings is asked.
         """
         self.groups: Sequence[tuple[GroupLag, Observation]] = ()
         """The groups with their lags, once they are collected."""
         self._admin = admin
         self._bootstrap = bootstrap
+        self._connect_worker = connect_worker
+        self._has_connect_workers: bool | None = None
         self._looks_twice = watch is None
         self._watch = watch or GroupWatch()
         self._unseen: list[str] = []
@@ -94,6 +109,8 @@ class Collector:
             self._seen("rules and quotas", self._unmatchable()),
             self._seen("queues", self._queues(topics or ())),
         )
+        # Seeing connectors takes the same right as describing the quorum.
+        connect = None if quorum is None else await self._connect(topics or (), broker_settings)
         return Facts(
             now_ms=_now_ms(),
             bootstrap=parse_addresses(self._bootstrap) if self._bootstrap else (),
@@ -114,18 +131,21 @@ class Collector:
             queues=tuple(queues or ()),
             backlogs={lag.group.group_id: seen.backlog for lag, seen in groups if seen.backlog},
             broker_settings=dict(zip(serving, broker_settings, strict=True)),
+            connect=connect,
             unmatchable=stored or Unmatchable(),
             recent_changes=tuple(changes or ()),
             unseen=tuple(self._unseen),
         )
 
-    async def _seen(self, what: str, answer: Awaitable[T]) -> T | None:
+    async def _seen(
+        self, what: str, answer: Awaitable[T], timeout_s: float = ANSWER_TIMEOUT_S
+    ) -> T | None:
         """Return the response, or ``None`` with a line in ``unseen`` if it fails or is late."""
         try:
-            async with asyncio.timeout(ANSWER_TIMEOUT_S):
+            async with asyncio.timeout(timeout_s):
                 return await answer
         except TimeoutError:
-            self._unseen.append(f"{what}: no response within {ANSWER_TIMEOUT_S:g} seconds")
+            self._unseen.append(f"{what}: no response within {timeout_s:g} seconds")
         except OttlaError as error:
             self._unseen.append(f"{what}: {error}")
         return None
@@ -171,6 +191,18 @@ class Collector:
         )
         return {entry.key: entry.value for entry in (described or {}).get(resource, ())}
 
+    async def _connect(
+        self, topics: Sequence[TopicDescription], broker_settings: Sequence[dict[str, str]]
+    ) -> ConnectFacts | None:
+        facts = collect_connect(
+            self._admin,
+            topics,
+            broker_settings,
+            worker=self._connect_worker,
+            has_workers=self._has_connect_workers,
+        )
+        return await self._seen("connectors", facts, COLLECT_TIMEOUT_S)
+
     async def _unmatchable(self) -> Unmatchable:
         users = await known_users(self._admin) or ()
         quotas = await self._admin.list_quotas()
@@ -187,7 +219,12 @@ class Collector:
 
     async def _groups(self) -> list[tuple[GroupLag, Observation]]:
         listing = self._admin.list_groups(types=CONSUMER_GROUP_TYPES)
-        listed = await self._seen("groups", listing) or []
+        if (listed := await self._seen("groups", listing)) is None:
+            return []
+        self._has_connect_workers = any(
+            each.protocol_type == "connect" and each.state not in {"Empty", "Dead"}
+            for each in listed
+        )
         listed.sort(key=lambda each: each.state == "Empty")
         names = [each.group_id for each in listed if each.state != "Dead"]
         self._leave_out("groups", len(names))

@@ -13,6 +13,7 @@ from ottla.client.admin.groups import GroupDescription
 from ottla.client.admin.queue_state import QueueDescription
 from ottla.client.admin.transactions import TransactionDescription
 from ottla.client.admin.values import ClusterDescription, TopicDescription
+from ottla.health.connector_facts import ConnectFacts
 from ottla.model.administration import BrokerDescription, QuorumDescription, RecentChange
 from ottla.model.ids import TopicPartition
 
@@ -85,6 +86,7 @@ class Facts:
     """By group."""
     queues: tuple[QueueDescription, ...] = ()
     transactions: tuple[TransactionDescription, ...] = ()
+    connect: ConnectFacts | None = None
     unmatchable: Unmatchable = Unmatchable()
     recent_changes: tuple[RecentChange, ...] = ()
     """No check needs them; a bug report does."""

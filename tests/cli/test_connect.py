@@ -114,6 +114,44 @@ def test_list_shows_how_copies_differ(worker, capsys):
     assert why == ["warning: topic a differs", "warning: truncated"]
 
 
+def test_list_shows_the_progress_of_a_snapshot(worker, capsys):
+    worker.capture("shop")
+    progress = {"rows": "1200", "estimated_rows": "5000", "table": "public.a", "phase": "copying"}
+    worker.offsets = [{"partition": {"ottla": "snapshot"}, "offset": progress}]
+
+    connect("list")
+
+    shown = "in progress: 1,200 of about 5,000 rows; public.a: copying"
+    assert capsys.readouterr().out == f"shop\tsource\trunning\t1\t\t{shown}\n"
+
+
+def test_failed_snapshot_fails_its_command(worker, capsys):
+    worker.capture("shop")
+    worker.snapshot["failure"] = "permission denied"
+
+    assert connect("snapshot", "shop") == 1
+    assert "failed at 1970-01-01 00:00:00 UTC: permission denied" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("change", "said"),
+    [
+        ({"states": {"shop": "PAUSED"}}, "shop is paused"),
+        ({"traces": {"shop": "a.B: no login"}}, "shop has failed: no login"),
+        ({"configs": {"shop": {}}}, "--from postgres://"),
+        ({"has_plugin": False}, "upgrade and restart it"),
+        ({"findings": {"check-snapshot": ["no such table"]}}, "no such table; nothing was"),
+    ],
+)
+def test_snapshot_that_cannot_be_taken_is_not_requested(worker, capsys, change, said):
+    worker.capture("shop")
+    vars(worker).update(change)
+
+    assert connect("snapshot", "shop") == 1
+    assert said in capsys.readouterr().err
+    assert "ottla.snapshot.request" not in worker.configs["shop"]
+
+
 @pytest.mark.parametrize("command", [["list"], ["list", "--json"], ["describe", "shop"]])
 def test_failure_does_not_show_a_secret_that_its_trace_has(worker, capsys, command):
     connect("add", "shop", "--from", ADDRESS, "--set", "pin=geheim")
@@ -173,6 +211,7 @@ def test_file_may_be_json_or_properties(worker, tmp_path, text):
     [
         (["pause", "none"], "Connector none not found"),
         (["add", "a/b", "--from", ADDRESS], "is not a valid connector name"),
+        (["add", "a", "--from", ADDRESS, "--set", "ottla.wal.warning.bytes=x"], "ottla.wal"),
         (["add", "a", "--from", "mysql://h/d"], "--config FILE"),
         (["list", "--worker", "http://127.0.0.1:1"], "start one with 'ottla connect up'"),
     ],

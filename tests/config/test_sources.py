@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
@@ -174,6 +175,15 @@ def test_variables_of_client_commands_are_left_alone(sources: Sources) -> None:
         "OTTLARY": "1",
     }
 
+    assert sources.load().values == {}
+
+
+def test_every_variable_that_a_command_reads_is_left_alone(sources: Sources) -> None:
+    for file in (Path(__file__).parents[2] / "ottla" / "cli").rglob("*.py"):
+        names = re.findall(r'(?:envvar="|\$)(OTTLA_[A-Z_]*[A-Z])\b', file.read_text())
+        sources.environment |= dict.fromkeys((each for each in names if "_SSL_" not in each), "1")
+
+    assert "OTTLA_CONNECT_WORKER" in sources.environment
     assert sources.load().values == {}
 
 

@@ -22,6 +22,9 @@ class FakeWorker:
         """What Ottla's plugin responds, by the last part of the path."""
         self.publications_dropped = []
         self.offsets = []
+        self.slot = {"retained_bytes": 1000}
+        self.snapshot = {"rows": "3", "finished_at_ms": "0"}
+        """How a requested snapshot ends, at once."""
         self.busy = 0
         """So many requests are refused, because workers divide their tasks."""
         self._lock = threading.Lock()
@@ -41,6 +44,10 @@ class FakeWorker:
         self._server.shutdown()
         self._thread.join()
         self._server.server_close()
+
+    def capture(self, name):
+        """Add a running connector for PostgreSQL."""
+        self._put(name, {"connector.class": "ottla.connect.PostgresSource"}, 201)
 
     def fail(self, name, trace):
         self.traces[name] = trace
@@ -66,6 +73,8 @@ class FakeWorker:
             if method == "DELETE":
                 assert self.states[name] == "STOPPED"
                 self.publications_dropped.append(name)
+            if route == "slot":
+                return 200, self.slot
             return 200, {"findings": self.findings.get(route, [])}
         name, _, rest = path.removeprefix("/connectors/").partition("/")
         if (method, rest) == ("PUT", "config"):
@@ -105,6 +114,9 @@ class FakeWorker:
             }
         self.configs[name] = {key: value for key, value in config.items() if key != "name"}
         self.states.setdefault(name, "RUNNING")
+        if request := config.get("ottla.snapshot.request"):
+            progress = {"request": request, **self.snapshot}
+            self.offsets = [{"partition": {"ottla": "snapshot"}, "offset": progress}]
         return status, {"name": name, "config": config}
 
     def _status(self, name):

@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 from ottla.connect.jars import InstalledJars
-from ottla.connect.worker import WorkerPlan, WorkerProcess, write_properties
+from ottla.connect.worker import WorkerPlan, WorkerProcess, for_all_clients, write_properties
 
 
 def test_worker_ends_when_its_starter_is_killed():
@@ -47,3 +47,10 @@ def test_certificates_are_for_every_client_of_the_worker(tmp_path):
 
     for client in ("", "producer.", "consumer.", "admin."):
         assert f"\n{client}ssl.keystore.key=client-key.pem\\nsecond line\\n\n" in written
+
+
+def test_connectors_log_in_like_their_worker_unless_they_have_their_own_setting():
+    given = {"sasl.mechanism": "PLAIN", "admin.sasl.mechanism": "OTHER", "group.id": "g"}
+
+    added = {"producer.sasl.mechanism": "PLAIN", "consumer.sasl.mechanism": "PLAIN"}
+    assert for_all_clients(given) == given | added

@@ -5,6 +5,7 @@ a prompt. The installation runs once, and all servers start with its result.
 """
 
 import json
+import os
 import re
 import shlex
 import shutil
@@ -14,7 +15,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from compat.connect_jars import ensure_connect
 from compat.verdict import NotAvailableError, download_error
+from ottla.connect.jars import cache_directory
 from tests.deploy import pages, systemd
 from tests.deploy.machines import (
     ROOT,
@@ -199,3 +202,26 @@ def test_backup_unit_creates_backups_and_stops_cleanly(site):
     server.run(f"systemctl stop {unit}")
     state = server.run(f"systemctl show {unit} --property=Result --property=ExecMainCode").stdout
     assert state.split() == ["Result=success", "ExecMainCode=1"]  # exited, not killed
+
+
+def test_connect_unit_runs_a_worker_and_stops_cleanly(site):
+    server, unit = site.servers["c.example"], "ottla-connect"
+    try:
+        ensure_connect(os.environ, print)
+    except NotAvailableError as error:
+        pytest.skip(str(error))
+    # The servers have no route out, so they get the jars as an offline machine does.
+    cache = f"/var/lib/{unit}/.cache/ottla"
+    server.run(f"mkdir -p systemd {cache}; cp -r {cache_directory(os.environ)} {cache}")
+    shutil.copy(ROOT / "systemd" / f"{unit}.service", server.home / "systemd")
+    rules, script = pages.blocks("connect.md", "Running the worker as a service")
+    site.type_in(
+        rules, OTTLA_CERTS="certs", OTTLA_BOOTSTRAP="a.example:7092", OTTLA_NEW_PASSWORD=PASSWORD
+    )
+    server.run(script, PATH=SYSTEM_PATH, PASSWORD=PASSWORD)
+
+    wait_until(lambda: "Kafka Connect is ready" in server.run("cat /var/lib/log").stdout, unit)
+    assert "ottla_connect_is_worker_up 1" in server.run("curl -s 127.0.0.1:8193/metrics").stdout
+    server.run(f"systemctl stop {unit}")
+    state = server.run(f"systemctl show {unit} --property=Result --property=ExecMainCode").stdout
+    assert state.split() == ["Result=success", "ExecMainCode=1"]

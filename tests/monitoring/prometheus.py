@@ -93,6 +93,7 @@ def prometheus(directory: Path) -> Iterator[dict[str, Job]]:
         for name, size in SIZES.items()
     }
     jobs["backups"] = Job(f"http://{address}", "backup-ottla-backups", [free_port()])
+    jobs["connect"] = Job(f"http://{address}", "connect-ottla-workers", [free_port()])
     rules = re.sub(r"(?m)^ +for: \w+\n", "", (FILES / "alerts.yml").read_text())
     last = "      - {record: 'evaluated:ready', expr: 'sum by (job) (ottla_broker_is_ready)'}\n"
     (directory / "alerts.yml").write_text(rules + last)

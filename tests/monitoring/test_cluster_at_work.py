@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.monitoring, pytest.mark.timeout(120)]
 PANELS = [
     each
     for each in json.loads((FILES / "dashboard.json").read_text())["panels"]
-    if "targets" in each and "backup-" not in each["targets"][0]["expr"]  # these have own tests
+    if "targets" in each and "-$job" not in each["targets"][0]["expr"]  # these have own tests
 ]
 
 

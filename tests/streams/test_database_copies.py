@@ -3,10 +3,8 @@
 What cannot be copied is rejected before the database is changed, or shows in the connector's state.
 """
 
+# ruff: noqa: F811 -- the fixtures are imported
 import json
-import sys
-import time
-from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -20,16 +18,10 @@ pytestmark = [
 pytest.importorskip("quixstreams")
 psycopg = pytest.importorskip("psycopg")
 
-from confluent_kafka import Consumer, TopicPartition  # noqa: E402
-
 from ottla.connect import postgres as settings  # noqa: E402
 from ottla.connect.worker_client import WorkerClient  # noqa: E402
-from ottla.streams.postgresql import PostgreSQLSink  # noqa: E402
+from tests.streams.source_database import Source, postgres, server, source  # noqa: E402, F401
 
-sys.path.append(str(Path(__file__).parents[2] / "examples" / "cdc"))
-from database import NotAvailableError, postgres  # noqa: E402
-
-PATIENCE_S = 40
 LARGE = "(SELECT string_agg(md5(n::text), '') FROM generate_series(1, {}) n)"
 
 # Each type with the text of some values, and how the first of them arrives.
@@ -133,84 +125,6 @@ ROWS = 8
 """One more than any type has values, so that each column is also NULL."""
 
 
-@pytest.fixture(scope="module")
-def server():
-    try:
-        with postgres() as running:
-            yield running
-    except NotAvailableError as error:
-        pytest.skip(str(error))
-
-
-class Source:
-    """A database of a test's own, and the connector that has the same name."""
-
-    def __init__(self, server, connect, name):
-        server.run(f"CREATE DATABASE {name}")
-        self.name, self.connect = name, connect
-        self.address = f"{server.address.rpartition('/')[0]}/{name}"
-        self.connection = psycopg.connect(self.address, autocommit=True)
-        self.sql = self.connection.execute
-
-    def add(self, *options, status=0, user="app"):
-        address = self.address.replace("app@", f"{user}@")
-        return self.connect("add", self.name, "--from", address, *options, status=status)
-
-    def left(self):
-        return self.sql("""SELECT pubname FROM pg_publication UNION ALL
-            SELECT slot_name FROM pg_replication_slots
-            WHERE database = current_database()""").fetchall()
-
-    def records(self, topic, until_key):
-        """Return the keys and values of a topic up to the first record with this key."""
-        return [
-            (json.loads(each.key()), each.value() and dict(json.loads(each.value())))
-            for each in self.messages(topic, until_key)
-        ]
-
-    def messages(self, topic, until_key):
-        consumer = Consumer(
-            {
-                "bootstrap.servers": self.connect.broker.kafka_address,
-                "group.id": "test",
-                "log_level": 0,
-            }
-        )
-        found, topic = [], f"{self.name}.public.{topic}"
-        with closing(consumer):
-            self.until(lambda: topic in consumer.list_topics(timeout=PATIENCE_S).topics)
-            consumer.assign([TopicPartition(topic, 0, 0)])
-            while not found or until_key not in json.loads(found[-1].key()).values():
-                message = consumer.poll(PATIENCE_S)
-                assert message is not None, self.connect("list")
-                found.append(message)
-        return found
-
-    def copy(self, records, table):
-        with closing(PostgreSQLSink(self.address, table)) as sink:
-            for offset, (key, value) in enumerate(records):
-                sink.add(value, key, 1, [], "t", 0, offset)
-                sink.flush()
-
-    def until(self, condition):
-        deadline_s = time.monotonic() + PATIENCE_S
-        while not condition():
-            assert time.monotonic() < deadline_s, self.connect("list")
-            self.sql("SELECT pg_sleep(0.5)")
-
-    def until_warned(self, *texts):
-        self.until(lambda: all(map(self.connect.warnings(self.name).__contains__, texts)))
-
-
-@pytest.fixture
-def source(server, connect, request):
-    source = Source(server, connect, f"d{abs(hash(request.node.name))}")
-    with source.connection:
-        yield source
-        if source.name in [each.name for each in WorkerClient(connect.url).statuses()]:
-            connect("remove", source.name)
-
-
 def test_every_type_arrives_as_documented_and_comes_back_equal(source):
     columns = ", ".join(f"c{number} {kind}" for number, kind in enumerate(TYPES))
     source.sql(f"""CREATE EXTENSION hstore; CREATE EXTENSION citext;
@@ -234,6 +148,11 @@ def test_every_type_arrives_as_documented_and_comes_back_equal(source):
     source.sql("DELETE FROM kinds WHERE id = 107; INSERT INTO kinds (id) VALUES (999)")
     records = source.records("kinds", 999)
     source.copy(records, "copied")
+    before = source.messages("kinds")
+    source.connect("snapshot", source.name)
+    again = source.messages("kinds")[len(before) :]
+    assert len(again) == 2 * ROWS
+    assert [each.value() for each in again[:ROWS]] == [each.value() for each in before[:ROWS]]
 
     wrong = []
     for number, (kind, (_, first)) in enumerate(TYPES.items()):

@@ -11,7 +11,7 @@ import click
 
 from ottla.cli.arguments import AtTime, parse_broker_ids, parse_settings, time_option
 from ottla.cli.connection import Connection, connection_options
-from ottla.config.addresses import Address, parse_address
+from ottla.cli.metrics_port import parse_listen_address
 from ottla.config.points_in_time import timestamp_of
 from ottla.config.quantities import duration_ms_of
 from ottla.model.errors import InvalidConfigError
@@ -84,13 +84,6 @@ def _moving_time(
     return lambda: timestamp_of(text, now_ms=SystemClock().wall_ms())
 
 
-def _address(_context: click.Context, _option: click.Parameter, text: str | None) -> Address | None:
-    try:
-        return None if text is None else parse_address(text)
-    except ValueError:
-        raise click.BadParameter(f"{text!r} is not an address such as 127.0.0.1:8192") from None
-
-
 @backup.command
 @_directory_argument
 @click.option("--full", is_flag=True, help="Copy everything again, for example after damage.")
@@ -117,7 +110,7 @@ def _address(_context: click.Context, _option: click.Parameter, text: str | None
 @click.option(
     "--metrics-listen",
     metavar="HOST:PORT",
-    callback=_address,
+    callback=parse_listen_address,
     help="With --every: serve Prometheus metrics, such as the time of the last backup.",
 )
 @_json_option

@@ -8,7 +8,6 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from msgspec import Struct
-from prometheus_client import start_http_server
 
 from ottla.backup.capture import create_backup
 from ottla.backup.maintenance import Pruner
@@ -18,7 +17,7 @@ from ottla.backup.store import open_backups
 from ottla.cli.backup.run import private_files, report
 from ottla.cli.client_loop import in_words_of_the_command_line, run_client
 from ottla.cli.connection import Connection
-from ottla.cli.failure import CommandError
+from ottla.cli.metrics_port import serve_metrics
 from ottla.cli.output import say
 from ottla.cli.status_line import Progress
 from ottla.client.admin.admin import Admin
@@ -46,13 +45,8 @@ def repeat(
     prunes = schedule.keep or schedule.keep_since
     if not prunes:
         _warn("no backup is ever removed; specify --keep-since or --keep to prune them")
-    if (address := schedule.metrics_listen) is not None:
-        try:
-            start_http_server(address.port, address.host, repetition.registry)
-        except OSError as error:
-            raise CommandError(
-                f"cannot listen on {address}: {error.strerror}; change --metrics-listen"
-            ) from error
+    if schedule.metrics_listen is not None:
+        serve_metrics(schedule.metrics_listen, repetition.registry)
 
     async def create() -> Manifest:
         nonlocal full

@@ -13,10 +13,12 @@ from typing import TextIO
 import click
 
 from ottla.cli.arguments import parse_configs
+from ottla.cli.metrics_port import parse_listen_address
 from ottla.cli.options import json_option
-from ottla.config.addresses import PORT_MAX
+from ottla.config.addresses import PORT_MAX, Address
 from ottla.config.quantities import size_bytes_of
-from ottla.connect.worker import HEAP_DEFAULT
+from ottla.connect import postgres
+from ottla.connect.worker import HEAP_DEFAULT, for_all_clients
 from ottla.connect.worker_client import PORT_DEFAULT, URL_DEFAULT
 from ottla.model.limits import KIB, MIB
 
@@ -93,6 +95,14 @@ def connect() -> None:
     help="Maximum Java heap size (-Xmx), e.g. 2g or 512MiB.",
 )
 @click.option(
+    "--config",
+    "config_file",
+    metavar="FILE",
+    type=click.File(),
+    help="File with worker settings, as JSON or KEY=VALUE lines. Its security.*, ssl.* and sasl.* "
+    "also apply to the connectors.",
+)
+@click.option(
     "--set",
     "settings",
     metavar="KEY=VALUE",
@@ -106,6 +116,13 @@ def connect() -> None:
     show_default=True,
     help="Log level of the worker.",
 )
+@click.option(
+    "--metrics-listen",
+    metavar="HOST:PORT",
+    callback=parse_listen_address,
+    help="Serve Prometheus metrics: failed connectors, snapshots, and the write-ahead log that "
+    "PostgreSQL retains.",
+)
 @json_option
 def up(
     *,
@@ -114,8 +131,10 @@ def up(
     host: str,
     port: int,
     heap: str,
+    config_file: TextIO | None,
     settings: Sequence[str],
     log_level: str,
+    metrics_listen: Address | None,
     as_json: bool,
 ) -> int:
     """Run a Kafka Connect worker until Ctrl-C or SIGTERM.
@@ -123,16 +142,19 @@ def up(
     The first start downloads Kafka Connect and Debezium with Apache Maven, using
     ~/.m2/settings.xml. Failed tasks and a failed worker are restarted automatically.
     """
+    from ottla.cli.connect.run import read_config  # noqa: PLC0415 -- only what the command needs
     from ottla.cli.connect.up import Wanted, run  # noqa: PLC0415 -- only what the command needs
 
+    from_file = {} if config_file is None else for_all_clients(read_config(config_file.read()))
     wanted = Wanted(
         kafka=kafka,
         certificates=certs,
         host=host,
         port=port,
         heap=heap,
-        settings=parse_configs(settings),
+        settings=from_file | parse_configs(settings),
         log_level=log_level,
+        metrics_listen=metrics_listen,
     )
     return run(wanted, as_json=as_json)
 
@@ -150,7 +172,14 @@ def up(
     "tables",
     metavar="[SCHEMA.]TABLE",
     multiple=True,
-    help="Copy only this table; can be repeated.",
+    help="Copy only this table, or those that match a regular expression; can be repeated.",
+)
+@click.option(
+    "--exclude-table",
+    "excluded_tables",
+    metavar="[SCHEMA.]TABLE",
+    multiple=True,
+    help="Do not copy this table, or those that match a regular expression; can be repeated.",
 )
 @click.option(
     "--topic",
@@ -184,17 +213,22 @@ def up(
 @click.option(
     "--replace", is_flag=True, help="Reconfigure an existing connector, keeping its position."
 )
+@click.option(
+    "--wait", is_flag=True, help="Show the progress of a database's snapshot until it has finished."
+)
 @_worker_option
 def add(
     name: str,
     *,
     source: str | None,
     tables: Sequence[str],
+    excluded_tables: Sequence[str],
     topics: Sequence[str],
     groups: Sequence[str],
     config_file: TextIO | None,
     settings: Sequence[str],
     replace: bool,
+    wait: bool,
     worker: str,
 ) -> None:
     """Add a connector that copies a database or another cluster.
@@ -212,22 +246,59 @@ def add(
         raise click.UsageError("--from and --config cannot be combined")
     if (tables or topics or groups) and source is None:
         raise click.UsageError("--table, --topic and --group need --from")
+    if excluded_tables and source is None:
+        raise click.UsageError("--exclude-table needs --from")
     from ottla.cli.connect import run as work  # noqa: PLC0415 -- only what the command needs
 
     config = (
         work.read_config(config_file.read())
         if config_file is not None
-        else work.config_of(name, source or "", tables=tables, topics=topics, groups=groups)
+        else work.config_of(
+            name,
+            source or "",
+            tables=tables,
+            topics=topics,
+            groups=groups,
+            excluded_tables=excluded_tables,
+        )
     )
     config |= parse_configs(settings)
+    if wait and config.get("connector.class") != postgres.CLASS:
+        raise click.UsageError("--wait needs --from postgres://USER@HOST/DATABASE")
     work.add(worker, name, config, replace=replace)
+    if wait:
+        from ottla.cli.connect.snapshot import await_end  # noqa: PLC0415 -- as above
+
+        await_end(worker, name)
+
+
+@connect.command
+@_name_argument
+@click.option(
+    "--table",
+    "tables",
+    metavar="[SCHEMA.]TABLE",
+    multiple=True,
+    help="Copy only this table, or those that match a regular expression; can be repeated.",
+)
+@click.option("--no-wait", is_flag=True, help="Exit as soon as the snapshot has started.")
+@_worker_option
+def snapshot(name: str, *, tables: Sequence[str], no_wait: bool, worker: str) -> None:
+    """Copy tables again, and delete the keys of rows that are gone.
+
+    Use it after TRUNCATE or ALTER TABLE, for a new table, and after an interrupted snapshot.
+    Changes keep arriving meanwhile. The worker takes the snapshot, so Ctrl-C does not stop it.
+    """
+    from ottla.cli.connect.snapshot import request  # noqa: PLC0415 -- only what the command needs
+
+    request(worker, name, tables, wait=not no_wait)
 
 
 @connect.command(name="list")
 @json_option
 @_worker_option
 def list_(*, as_json: bool, worker: str) -> None:
-    """List connectors with their state, tasks and problems.
+    """List connectors with their state, tasks, problems and snapshot.
 
     Problems include failures, and differences between a copied topic and its source.
     """

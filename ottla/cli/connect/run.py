@@ -10,15 +10,19 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import Final
 
+import msgspec
+
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_facts, print_json, print_table, say
 from ottla.connect import mirror, postgres, secrets
 from ottla.connect.errors import ConnectError, UnknownConnectorError, WorkerUnavailableError
 from ottla.connect.plugin import PACKAGE
+from ottla.connect.problems import all_warnings
 from ottla.connect.reports import Report, all_reports, report
 from ottla.connect.secrets import secrets_directory
 from ottla.connect.tasks import FAILED, RUNNING, ConnectorStatus, Task
 from ottla.connect.worker_client import WorkerClient
+from ottla.model.wording import as_size
 
 _NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}")
 """What can begin the name of a topic, and be the name of a folder."""
@@ -30,7 +34,7 @@ _IS_RESTARTED: Final = "it restarts automatically, with a backoff from seconds t
 
 
 @contextmanager
-def _explained(known: Sequence[str] = ()) -> Iterator[None]:
+def explained(known: Sequence[str] = ()) -> Iterator[None]:
     """Turn a :exc:`ConnectError` into a message without secrets, of which ``known`` has more."""
     try:
         yield
@@ -46,13 +50,15 @@ def config_of(
     tables: Sequence[str],
     topics: Sequence[str],
     groups: Sequence[str],
+    excluded_tables: Sequence[str] = (),
 ) -> dict[str, str]:
     """Return the settings of a connector that copies the database or cluster at ``source``."""
-    with _explained():
+    with explained():
         if mirror.is_kafka(source):
-            if tables:
+            if tables or excluded_tables:
+                option = "--table" if tables else "--exclude-table"
                 raise CommandError(
-                    "--table applies to a database; for a cluster, use --topic and --group"
+                    f"{option} applies to a database; for a cluster, use --topic and --group"
                 )
             return mirror.connector_config(source, topics=topics, groups=groups)
         if not postgres.is_postgres(source):
@@ -64,7 +70,7 @@ def config_of(
             raise CommandError(
                 "--topic and --group apply to a cluster; for a database, use --table"
             )
-        return postgres.connector_config(name, source, tables, os.environ)
+        return postgres.connector_config(name, source, tables, os.environ, excluded_tables)
 
 
 def read_config(text: str) -> dict[str, str]:
@@ -99,11 +105,12 @@ def add(url: str, name: str, config: Mapping[str, str], *, replace: bool) -> Non
         )
     client = WorkerClient(url)
     folder = secrets_directory(os.environ)
-    with _explained():
+    with explained():
+        postgres.wal_warning_bytes(config)  # the worker does not check this setting
         _refuse_remote_secrets(client, secrets.values_in(config))
         declared = client.password_keys(config.get("connector.class", ""))
     known = secrets.values_in(config, declared)
-    with _explained(known):
+    with explained(known):
         _refuse_remote_secrets(client, known)
         before = _status_if_any(client, name)
         if before is not None and not replace:
@@ -181,25 +188,28 @@ def _resting(status: ConnectorStatus | None) -> str | None:
 
 def list_(url: str, *, as_json: bool) -> None:
     """List connectors."""
-    with _explained():
+    with explained():
         reports = all_reports(WorkerClient(url), secrets_directory(os.environ))
     if as_json:
         print_json([_as_document(each) for each in reports])
         return
-    rows = []
-    for each in reports:
-        status = each.status
-        why = [status.reason, *(f"warning: {warning}" for warning in each.warnings)]
-        state = status.state.lower()
-        rows.append(
-            (status.name, status.kind, state, len(status.tasks), "; ".join(filter(None, why)))
-        )
-    print_table(("connector", "kind", "state", "tasks", "why"), rows)
+    columns = ["connector", "kind", "state", "tasks", "why"]
+    if any(each.snapshot for each in reports):
+        columns.append("snapshot")
+    print_table(columns, [_row(each)[: len(columns)] for each in reports])
+
+
+def _row(found: Report) -> tuple[object, ...]:
+    status = found.status
+    warnings = (f"warning: {each}" for each in all_warnings(found))
+    why = "; ".join(filter(None, (status.reason, *warnings)))
+    snapshot = str(found.snapshot or "")
+    return status.name, status.kind, status.state.lower(), len(status.tasks), why, snapshot
 
 
 def describe(url: str, name: str, *, as_json: bool) -> None:
     """Describe a connector."""
-    with _explained():
+    with explained():
         client = WorkerClient(url)
         found = report(client, client.status(name), secrets_directory(os.environ))
     if as_json:
@@ -209,7 +219,11 @@ def describe(url: str, name: str, *, as_json: bool) -> None:
     facts: dict[str, object] = {"connector": name, "state": status.state.lower()}
     if status.state == FAILED:
         facts["why"] = f"{status.reason}; {_IS_RESTARTED}"
-    for number, warning in enumerate(found.warnings, 1):
+    if found.snapshot is not None:
+        facts["snapshot"] = str(found.snapshot)
+    if found.slot is not None and found.slot.retained_bytes is not None:
+        facts["retained WAL"] = as_size(found.slot.retained_bytes)
+    for number, warning in enumerate(all_warnings(found), 1):
         facts[f"warning {number}"] = warning
     for task in status.tasks:
         facts[f"task {task.id.number}"] = f"{task.state.lower()} at {task.worker}"
@@ -219,7 +233,7 @@ def describe(url: str, name: str, *, as_json: bool) -> None:
 
 def pause(url: str, name: str) -> None:
     """Pause a connector."""
-    with _explained():
+    with explained():
         client = WorkerClient(url)
         client.status(name)  # Kafka Connect takes any name
         client.pause_connector(name)
@@ -228,7 +242,7 @@ def pause(url: str, name: str) -> None:
 
 def resume(url: str, name: str) -> None:
     """Resume a connector."""
-    with _explained():
+    with explained():
         client = WorkerClient(url)
         client.status(name)
         client.resume(name)
@@ -237,7 +251,7 @@ def resume(url: str, name: str) -> None:
 
 def restart(url: str, name: str) -> None:
     """Restart a connector with its tasks."""
-    with _explained():
+    with explained():
         WorkerClient(url).restart_all(name)
     print(f"{name} is restarted")
 
@@ -245,7 +259,7 @@ def restart(url: str, name: str) -> None:
 def remove(url: str, name: str, *, keep_slot: bool) -> None:
     """Remove a connector with all that would be in the way of another one of its name."""
     client = WorkerClient(url)
-    with _explained():
+    with explained():
         config = client.config(name)
         _stop(client, name)
         left: list[str] = []
@@ -254,6 +268,10 @@ def remove(url: str, name: str, *, keep_slot: bool) -> None:
                 left = _clean_database(client, name, config)
             client.forget_offsets(name)
         client.delete(name)
+        # Its status outlives it for a moment, in which it could not be added again.
+        deadline_s = time.monotonic() + _STARTED_WITHIN_S
+        while _status_if_any(client, name) is not None and time.monotonic() < deadline_s:
+            time.sleep(_LOOK_EVERY_S)
     folder = secrets_directory(os.environ)
     known = [*secrets.values_in(config), *secrets.stored_values(folder)]
     if client.is_here:
@@ -323,7 +341,9 @@ def _as_document(found: Report) -> dict[str, object]:
         "kind": status.kind,
         "state": status.state,
         "reason": status.reason,
-        "warnings": list(found.warnings),
+        "warnings": all_warnings(found),
+        "snapshot": msgspec.to_builtins(found.snapshot),
+        "slot": msgspec.to_builtins(found.slot),
         "tasks": [_task_document(task) for task in status.tasks],
     }
 

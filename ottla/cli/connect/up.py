@@ -14,11 +14,16 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from prometheus_client import CollectorRegistry
+
 from ottla.cli.failure import INTERRUPTED, CommandError
+from ottla.cli.metrics_port import serve_metrics
 from ottla.cli.output import print_json, say
+from ottla.config.addresses import Address
 from ottla.connect.errors import ConnectError
 from ottla.connect.jars import cache_directory, install_jars
 from ottla.connect.java import find_java
+from ottla.connect.metrics import ConnectMetrics
 from ottla.connect.plugin import build_plugin
 from ottla.connect.restarts import Failure, Restarts
 from ottla.connect.secrets import make_folder, redact, secrets_directory, stored_values, values_in
@@ -46,6 +51,7 @@ class Wanted:
     heap: str
     settings: Mapping[str, str]
     log_level: str
+    metrics_listen: Address | None = None
 
 
 def run(wanted: Wanted, *, as_json: bool) -> int:
@@ -70,6 +76,10 @@ def run(wanted: Wanted, *, as_json: bool) -> int:
         certificates=wanted.certificates,
         settings=wanted.settings,
     )
+    if wanted.metrics_listen is not None:
+        registry = CollectorRegistry()
+        registry.register(ConnectMetrics(plan.url, plan.secrets))
+        serve_metrics(wanted.metrics_listen, registry)
     with tempfile.TemporaryDirectory(prefix="ottla-connect-") as directory:
         properties = Path(directory, "worker.properties")
         properties.touch(mode=0o600)
@@ -85,8 +95,7 @@ class _Keeper:
         self._plan = plan
         self._command = command
         self._as_json = as_json
-        host = f"[{plan.host}]" if ":" in plan.host else plan.host
-        self._url = f"http://{host}:{plan.port}"
+        self._url = plan.url
         # Short, because Ctrl-C waits for an answer as well.
         self._client = WorkerClient(self._url, answer_timeout_ms=3_000, rebalance_timeout_ms=0)
         self._restarts = Restarts()

@@ -38,13 +38,20 @@ def write_bundle(
             "python": platform.python_version(),
             "platform": platform.platform(),
         },
-        "findings": findings,
-        "facts": replace(facts, broker_settings=settings),
+        "findings": list(map(_without_reason, findings)),
+        "facts": replace(facts, broker_settings=settings, connect=None),
         "logs": logs,
     }
     text = json.dumps(_plain(document), indent=1, default=_text)
     with open(path, "x", encoding="utf-8", opener=partial(os.open, mode=0o600)) as file:
         file.write(f"{text}\n")
+
+
+def _without_reason(finding: Finding) -> Finding:
+    """Leave out a connector's error, which may quote a record or a user."""
+    if not finding.connector:
+        return finding
+    return replace(finding, problem=finding.problem.partition(": ")[0])
 
 
 def _plain(value: object) -> object:

@@ -26,14 +26,16 @@ class CouldNotLookError(CommandError):
     exit_code = 2
 
 
-def examine_cluster(connection: Connection, *, as_json: bool, bundle: Path | None) -> int:
+def examine_cluster(
+    connection: Connection, *, as_json: bool, bundle: Path | None, worker: str = ""
+) -> int:
     """Print what is wrong; return the exit status."""
 
     async def collect() -> tuple[Facts, dict[int, BrokerLog]]:
         options = connection.options()
         options["request_timeout_ms"] = int(ANSWER_TIMEOUT_S * 1000)
         async with Admin(connection.servers, **options) as admin:
-            facts = await Collector(admin, connection.servers).collect()
+            facts = await Collector(admin, connection.servers, connect_worker=worker).collect()
             return facts, {} if bundle is None else await fetch_logs(admin, facts.cluster)
 
     try:

@@ -6,19 +6,20 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.stream.Collectors;
 import org.apache.kafka.clients.producer.RecordMetadata;
 import org.apache.kafka.common.KafkaException;
-import org.apache.kafka.connect.data.Schema;
 import org.apache.kafka.connect.data.Struct;
 import org.apache.kafka.connect.errors.ConnectException;
+import org.apache.kafka.connect.errors.RetriableException;
 import org.apache.kafka.connect.source.SourceRecord;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /** Publishes the tables that can be copied, runs Debezium on them, and watches them. */
-public final class PostgresTask extends WrappingTask {
+public final class PostgresTask extends WrappingTask implements TableSnapshot.Task {
     private static final Logger LOG = LoggerFactory.getLogger(PostgresTask.class);
     /** Writes to a table that has lost its primary key fail for up to this long. */
     private static final long LOOK_EVERY_NS = 2_000_000_000L;
@@ -30,7 +31,11 @@ public final class PostgresTask extends WrappingTask {
     private Map<String, String> config;
     private boolean declaresTypes;
     private Database database;
+    private Map<String, String> debezium;
     private TableWatch watch;
+    private Progress progress;
+    private Snapshots snapshots;
+    private boolean dropsOwnMessages;
     private Set<String> copied;
     private boolean reportsTruncate;
     private long nextLookNs = System.nanoTime();
@@ -45,21 +50,28 @@ public final class PostgresTask extends WrappingTask {
         reportsTruncate = !config.containsKey("skipped.operations");
         watch = new TableWatch(config, context.offsetStorageReader().offset(TableWatch.PARTITION));
         declaresTypes = DeclaredTypes.apply(config);
+        progress = new Progress(context.offsetStorageReader().offset(Progress.PARTITION));
+        Map<String, Object> offset = context.offsetStorageReader().offset(Map.of("server", config.get("topic.prefix")));
         List<Table> tables;
-        Map<String, String> debezium;
         try {
             tables = Selection.of(Table.readAll(database(), config), config).tables();
             if (tables.isEmpty()) {
                 throw new ConnectException(String.join("; ", Publication.problems(config, false)));
             }
             if (Publication.isManaged(config)) {
-                publish(tables);
+                publish(tables, offset);
             }
             debezium = forDebezium(tables);
+            snapshots = new Snapshots(this, config, tables, watch, progress);
+            snapshots.start(offset);
         } catch (SQLException error) {
             throw new ConnectException("cannot prepare the database: " + error.getMessage());
         }
         copied = tables.stream().map(Table::fullName).collect(Collectors.toSet());
+        if (config.getOrDefault("transforms", "").matches("(.*,)?\\s*row\\s*(,.*)?")
+                && !config.containsKey("transforms.row.delete.tombstone.handling.mode")) {
+            copied.forEach(watch::deletesWithoutTombstones);
+        }
         createTopics();
         super.start(debezium);
     }
@@ -75,9 +87,7 @@ public final class PostgresTask extends WrappingTask {
         }
     }
 
-    private void publish(List<Table> tables) throws SQLException {
-        Map<String, Object> offset =
-            context.offsetStorageReader().offset(Map.of("server", config.get("topic.prefix")));
+    private void publish(List<Table> tables, Map<String, Object> offset) throws SQLException {
         if (offset != null && config.getOrDefault("snapshot.mode", "initial").equals("initial")) {
             watch.joining(database(), tables.stream().filter(table -> !table.isPublished()).toList());
         }
@@ -91,6 +101,8 @@ public final class PostgresTask extends WrappingTask {
         if (Publication.isManaged(config)) {
             settings.put(Publication.MODE, "disabled");
         }
+        // A snapshot needs their positions, so they are dropped here instead of in Debezium.
+        dropsOwnMessages = settings.remove("message.prefix.exclude.list", Events.MESSAGE_PREFIX);
         settings.putIfAbsent("skipped.operations", "none");
         settings.put("include.unknown.datatypes", "true");
         settings.put("unavailable.value.placeholder", ExactTypes.UNAVAILABLE);
@@ -113,35 +125,46 @@ public final class PostgresTask extends WrappingTask {
 
     @Override
     public List<SourceRecord> poll() throws InterruptedException {
-        List<SourceRecord> polled = super.poll();
-        List<SourceRecord> records = new ArrayList<>();
-        for (SourceRecord record : polled == null ? List.<SourceRecord>of() : polled) {
-            SourceRecord completed = completed(record);
-            if (completed != null) {
-                records.add(completed);
-            }
-        }
+        List<SourceRecord> records = new ArrayList<>(snapshots.takesTurn() ? snapshots.step() : pollDebezium());
         if (System.nanoTime() - nextLookNs >= 0) {
             look();
         }
-        Map<String, String> state = watch.takeChanged();
-        if (state != null) {
-            // Offsets are stored only with a record; nobody reads the heartbeats.
-            String topic = config.getOrDefault("topic.heartbeat.prefix", "__debezium-heartbeat")
-                + "." + config.get("topic.prefix");
-            records.add(new SourceRecord(TableWatch.PARTITION, state, topic,
-                Schema.STRING_SCHEMA, "tables", Schema.STRING_SCHEMA, "changed"));
-        }
+        // Nobody reads the heartbeats.
+        String topic = config.getOrDefault("topic.heartbeat.prefix", "__debezium-heartbeat")
+            + "." + config.get("topic.prefix");
+        watch.store(records, topic);
+        progress.store(records, topic);
         return records;
     }
 
-    private SourceRecord completed(SourceRecord record) {
-        if (!(record.value() instanceof Struct event) || event.schema().field("after") == null) {
+    private List<SourceRecord> pollDebezium() throws InterruptedException {
+        List<SourceRecord> polled;
+        try {
+            polled = Objects.requireNonNullElse(super.poll(), List.of());
+        } catch (RetriableException error) {
+            snapshots.debeziumRestarts();
+            throw error;
+        }
+        List<SourceRecord> records = polled.stream().map(this::completed).filter(Objects::nonNull).toList();
+        snapshots.observe(records);
+        return dropsOwnMessages ? records.stream().filter(record -> !Events.isOwnMessage(record)).toList() : records;
+    }
+
+    @Override
+    public Map<String, String> debeziumSettings() {
+        return debezium;
+    }
+
+    /** Returns the record as it is written, or null if it is skipped. */
+    @Override
+    public SourceRecord completed(SourceRecord record) {
+        String table = Events.table(record);
+        if (table == null) {
             return record;
         }
+        Struct event = (Struct) record.value();
         if ("t".equals(event.get("op"))) {
-            Struct source = event.getStruct("source");
-            watch.truncated(source.getString("schema") + "." + source.getString("table"));
+            watch.truncated(table);
             return reportsTruncate ? null : record;
         }
         if (declaresTypes && event.get("after") instanceof Struct row) {
@@ -175,18 +198,22 @@ public final class PostgresTask extends WrappingTask {
 
     @Override
     public void commitRecord(SourceRecord record, RecordMetadata metadata) throws InterruptedException {
-        if (!TableWatch.PARTITION.equals(record.sourcePartition())) {
+        if (!StoredState.isCarriedBy(record)) {
             super.commitRecord(record, metadata);
         }
     }
 
     @Override
     public void stop() {
+        if (snapshots != null) {
+            snapshots.close();
+        }
         disconnect();
         super.stop();
     }
 
-    private synchronized Database database() throws SQLException {
+    @Override
+    public synchronized Database database() throws SQLException {
         if (database == null) {
             database = new Database(config);
         }

@@ -49,7 +49,7 @@ final class Publication {
             problems.addAll(selection.missing());
             selection.rejected().forEach((table, why) -> problems.add("table " + table.fullName() + " " + why));
             if (!selection.rejected().isEmpty()) {
-                problems.add("to leave a table out, name the others with --table");
+                problems.add("to leave a table out, name it with --exclude-table, or the others with --table");
             } else if (selection.tables().isEmpty() && selection.missing().isEmpty()) {
                 problems.add("the database has no tables to copy");
             }

@@ -10,6 +10,7 @@ import jakarta.ws.rs.PathParam;
 import jakarta.ws.rs.Produces;
 import jakarta.ws.rs.container.ContainerRequestContext;
 import jakarta.ws.rs.container.ContainerRequestFilter;
+import java.sql.SQLException;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -24,7 +25,7 @@ import org.apache.kafka.connect.rest.ConnectRestExtensionContext;
  * Adds Ottla's routes to the worker's REST interface.
  *
  * <p>The worker does this work because it has the connector's drivers, secrets and network. Each
- * response is {@code {"findings": [SENTENCE, ...]}}.
+ * response but that of the slot is {@code {"findings": [SENTENCE, ...]}}.
  */
 public final class Routes implements ConnectRestExtension {
     private final Map<String, Object> providers = new HashMap<>();
@@ -78,6 +79,24 @@ public final class Routes implements ConnectRestExtension {
         @Path("check")
         public Map<String, List<String>> check(@PathParam("name") String name, Map<String, String> config) {
             return findings(Publication.problems(resolved(name, config), !cluster.connectors().contains(name)));
+        }
+
+        /** Returns why the snapshot that these settings request cannot be taken. */
+        @PUT
+        @Path("check-snapshot")
+        public Map<String, List<String>> checkSnapshot(@PathParam("name") String name, Map<String, String> settings) {
+            Map<String, String> config = resolved(name, settings);
+            try (Database database = new Database(config)) {
+                return findings(SnapshotRequest.of(database, config).problems());
+            } catch (SQLException error) {
+                return findings(List.of("cannot check the database: " + error.getMessage()));
+            }
+        }
+
+        @GET
+        @Path("slot")
+        public Map<String, Object> slot(@PathParam("name") String name) {
+            return Slot.describe(resolved(name, cluster.connectorConfig(name)));
         }
 
         /** Drops the slot and the publication of a stopped connector; returns what is left to do. */

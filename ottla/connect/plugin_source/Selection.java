@@ -27,6 +27,7 @@ import java.util.stream.Collectors;
 record Selection(List<Table> tables, Map<Table, String> rejected, List<String> missing) {
     static final List<String> SETTINGS = List.of(
         "table.include.list", "table.exclude.list", "schema.include.list", "schema.exclude.list");
+    private static final String EXCLUDED = "ottla.excluded.tables";
 
     static Selection of(List<Table> all, Map<String, String> config) {
         List<String> missing = new ArrayList<>();
@@ -36,14 +37,23 @@ record Selection(List<Table> tables, Map<Table, String> rejected, List<String> m
             all.stream().filter(Table::isTable).forEach(chosen::add);
         }
         for (String entry : entries) {
-            List<Table> found = matching(all, entry, Table::fullName);
+            List<Table> found = named(all, entry);
             if (found.isEmpty()) {
-                missing.add("no such table: " + entry + suggestion(all, entry));
+                missing.add(noSuchTable(all, entry));
             }
             found.stream().filter(table -> table.isTable() || found.size() == 1).forEach(chosen::add);
         }
         for (String entry : entries(config, "table.exclude.list")) {
             chosen.removeAll(matching(all, entry, Table::fullName));
+        }
+        for (String entry : entries(config, EXCLUDED)) {
+            // Unlike in Debezium's list, a misspelled name is an error: it would publish the table.
+            List<Table> excluded = named(all, entry);
+            if (excluded.isEmpty()) {
+                missing.add(noSuchTable(all, entry));
+            }
+            chosen.removeAll(excluded);
+            excluded.forEach(root -> chosen.removeIf(table -> root.fullName().equals(table.root())));
         }
         for (String entry : entries(config, "schema.exclude.list")) {
             chosen.removeAll(matching(all, entry, Table::schema));
@@ -95,11 +105,22 @@ record Selection(List<Table> tables, Map<Table, String> rejected, List<String> m
             .collect(Collectors.joining());
     }
 
-    private static List<String> entries(Map<String, String> config, String key) {
+    static List<String> entries(Map<String, String> config, String key) {
         return Arrays.stream(config.getOrDefault(key, "").split("(?<!\\\\),"))
             .map(entry -> entry.strip().replace("\\,", ","))
             .filter(entry -> !entry.isEmpty())
             .toList();
+    }
+
+    /** Returns the tables that an entry names, with their schema or else in the schema public. */
+    static List<Table> named(List<Table> all, String entry) {
+        List<Table> found = matching(all, entry, Table::fullName);
+        return !found.isEmpty() ? found
+            : matching(all.stream().filter(table -> table.schema().equals("public")).toList(), entry, Table::name);
+    }
+
+    static String noSuchTable(List<Table> all, String entry) {
+        return "no such table: " + entry + suggestion(all, entry);
     }
 
     private static List<Table> matching(List<Table> all, String entry, Function<Table, String> name) {

@@ -4,6 +4,7 @@ import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.stream.Collectors;
 
 /**
  * A table as PostgreSQL's catalog describes it.
@@ -98,6 +99,18 @@ record Table(String schema, String name, boolean isTable, String root, boolean i
                     text(row[20]))));
         }
         return tables;
+    }
+
+    /** Returns the ids of tables and their partitions, as the text of an array. */
+    static String ids(List<Table> tables) {
+        return tables.stream().map(table -> (table.shape.id() + " " + table.shape.partitions()).strip())
+            .collect(Collectors.joining(",", "{", "}")).replaceAll(":\\d+", "").replace(' ', ',');
+    }
+
+    static long estimatedRows(Database database, List<Table> tables) throws SQLException {
+        return Long.parseLong(database.value("""
+            SELECT coalesce(sum(greatest(reltuples::bigint, pg_stat_get_live_tuples(oid))), 0)
+            FROM pg_class WHERE relkind = 'r' AND oid = ANY (?::oid[])""", ids(tables)));
     }
 
     private static String problem(String[] row, Map<String, String> config, int version) {

@@ -9,41 +9,64 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.TreeMap;
+import java.util.stream.Stream;
 
 /**
  * Finds what makes a topic differ from its table although the connector runs.
  *
- * <p>PostgreSQL does not log DDL, so the catalog is compared with what it was. The state is a flat
- * map that the task stores among its offsets, in the transaction of its records: it survives
- * restarts and is deleted with the connector. Ottla shows the entries whose keys begin with
- * "warning". A lasting warning is about records in a topic; a current one ends with its cause.
+ * <p>PostgreSQL does not log DDL, so the catalog is compared with what it was. Ottla shows the entries
+ * whose keys begin with "warning". A lasting warning is about records in a topic, and ends with a
+ * snapshot of its table; a current one ends with its cause.
  */
-final class TableWatch {
+final class TableWatch extends StoredState {
     static final Map<String, String> PARTITION = Map.of("ottla", "tables");
     private static final String SHAPE = "shape ";
     private static final String LASTING = "warning lasting ";
     private static final String CURRENT = "warning current ";
 
     private final Map<String, String> config;
-    private final Map<String, String> state = new TreeMap<>();
-    private Map<String, String> stored;
+    /** The lasting warnings whose cause the running snapshot may miss. */
+    private final Set<String> newerThanSnapshot = new HashSet<>();
 
     TableWatch(Map<String, String> config, Map<String, Object> offset) {
+        super(PARTITION, offset);
         this.config = config;
-        if (offset != null) {
-            offset.forEach((key, value) -> state.put(key, String.valueOf(value)));
-        }
-        stored = Map.copyOf(state);
     }
 
-    /** Returns the state if it has changed since the last call, otherwise null. */
-    Map<String, String> takeChanged() {
-        if (state.equals(stored)) {
-            return null;
-        }
-        stored = Map.copyOf(state);
-        return stored;
+    /** Call it right after {@link #look}. */
+    void snapshotBegins() {
+        newerThanSnapshot.clear();
+    }
+
+    /** TRUNCATE is found in the log, which may have been behind. */
+    void snapshotCaughtUp(String table) {
+        newerThanSnapshot.remove(LASTING + "truncate " + table);
+    }
+
+    boolean mayHaveNewKeys(String table) {
+        return Stream.of("key ", "columns ", "gone ").anyMatch(kind -> state.containsKey(LASTING + kind + table));
+    }
+
+    void snapshotEnded(String table) {
+        state.keySet().removeIf(key -> isLasting(key, table) && !newerThanSnapshot.contains(key));
+    }
+
+    private static boolean isLasting(String key, String table) {
+        return key.startsWith(LASTING) && key.substring(LASTING.length()).split(" ", 2)[1].equals(table);
+    }
+
+    void snapshotFailed(String table, String reason) {
+        warn("snapshot", table, "could not be copied again", reason);
+    }
+
+    void copiedOverOlderRecords(String table) {
+        warn("older", table, "has records of an interrupted snapshot or an earlier connector: "
+            + "its topic may have rows that were deleted since");
+    }
+
+    void deletesWithoutTombstones(String table) {
+        warn("null", table, "has its deletions stored as the text null: they are not tombstones, "
+            + "so compaction keeps their keys");
     }
 
     void truncated(String table) {
@@ -77,8 +100,7 @@ final class TableWatch {
             String name = table.fullName();
             if (!copied.contains(name) || !published.contains(name) && !published.isEmpty()
                     || Publication.isManaged(config) && !table.isPublished()) {
-                state.put(CURRENT + name, "table " + name + " is not copied: it is newer than the "
-                    + "connector; copy it with another connector");
+                state.put(CURRENT + "new " + name, "table " + name + " is not copied: it is newer than the connector");
                 continue;
             }
             seen.add(SHAPE + name);
@@ -96,6 +118,8 @@ final class TableWatch {
             if (key.startsWith(SHAPE) && !seen.contains(key)) {
                 state.remove(key);
                 String name = key.substring(SHAPE.length());
+                // No snapshot could clear the warnings of a table that is no longer copied.
+                state.keySet().removeIf(each -> isLasting(each, name));
                 if (!unselected.contains(name)) {
                     warn("gone", name, "was dropped, renamed or lost its key", "its topic no longer follows it");
                 }
@@ -146,7 +170,12 @@ final class TableWatch {
     }
 
     private void warn(String kind, String table, String event, String consequence) {
-        state.put(LASTING + kind + " " + table, "table %s %s (seen at %s): %s".formatted(
-            table, event, Instant.now().truncatedTo(ChronoUnit.SECONDS), consequence));
+        warn(kind, table, "%s (seen at %s): %s".formatted(event, Instant.now().truncatedTo(ChronoUnit.SECONDS), consequence));
+    }
+
+    private void warn(String kind, String table, String text) {
+        String key = LASTING + kind + " " + table;
+        state.put(key, "table " + table + " " + text);
+        newerThanSnapshot.add(key);
     }
 }

@@ -1,0 +1,200 @@
+package ottla.connect;
+
+import java.io.IOException;
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.stream.Collectors;
+import org.apache.kafka.common.utils.Time;
+import org.apache.kafka.common.utils.Timer;
+import org.apache.kafka.common.utils.Utils;
+import org.apache.kafka.connect.source.SourceRecord;
+
+/**
+ * Copies one table again while its changes keep arriving, and deletes the keys that are gone.
+ *
+ * <p>A row is skipped if a change of its key has arrived since the mark: the log has that key's
+ * present and future. After the last row, every key of the table has had a record since the mark,
+ * and {@link Sweep} deletes the others. An interrupted snapshot leaves only true records behind.
+ */
+final class TableSnapshot implements AutoCloseable {
+    /** About 25 MB. With more changed keys, further changes wait in PostgreSQL until the last row. */
+    private static final int CHANGED_KEYS_MAX = 250_000;
+    private static final long WRITERS_END_WITHIN_MS = 600_000;
+
+    enum Phase {
+        /** Changes from before the request may have old columns, or precede a TRUNCATE. Ends with the mark. */
+        CATCHING_UP("waiting for earlier changes"),
+        /** Their changes may be invisible though logged, or unlogged because the table was not published. */
+        AWAITING_WRITERS("waiting for open transactions"),
+        OPENING("copying rows"),
+        /** The changes that the rows include come first, so that no key returns to an older state. */
+        ALIGNING("copying rows"),
+        COPYING("copying rows"),
+        SWEEPING("deleting old keys");
+
+        final String text;
+
+        Phase(String text) {
+            this.text = text;
+        }
+    }
+
+    /** What a snapshot needs of its task. */
+    interface Task extends Rows.Connector {
+        Map<String, String> debeziumSettings();
+
+        SourceRecord completed(SourceRecord record);
+    }
+
+    private final Task task;
+    private final String name;
+    private final Table table;
+    private final TableWatch watch;
+    private final Progress progress;
+    private final Sweep sweep;
+    private final Set<List<Object>> changed = new HashSet<>();
+    private Phase phase = Phase.CATCHING_UP;
+    private long position;
+    private long awaitedPosition;
+    private Set<String> writers;
+    private Timer writersEnd;
+    private TableReader reader;
+    private List<SourceRecord> firstRows;
+
+    /** {@code table} is null if the table has been dropped. */
+    TableSnapshot(Task task, String name, Table table, TableWatch watch, Progress progress) throws SQLException {
+        this.task = task;
+        this.name = name;
+        this.table = table;
+        this.watch = watch;
+        this.progress = progress;
+        sweep = new Sweep(task.debeziumSettings(), name);
+        watch.snapshotBegins();
+        awaitedPosition = endOfLog();
+    }
+
+    Phase phase() {
+        return phase;
+    }
+
+    boolean isDone() {
+        return sweep.isDone();
+    }
+
+    boolean isWaiting() {
+        return phase != Phase.COPYING && phase != Phase.SWEEPING;
+    }
+
+    boolean holdsBackChanges() {
+        return changed.size() >= CHANGED_KEYS_MAX;
+    }
+
+    /** Takes each record from the log. */
+    void observe(SourceRecord record) {
+        position = Math.max(position, Events.position(record));
+        if (phase != Phase.CATCHING_UP && phase != Phase.SWEEPING && name.equals(Events.table(record))) {
+            changed.add(Events.key(record));
+        }
+    }
+
+    /** Does a short piece of work; returns rows, which must be committed before the next step. */
+    List<SourceRecord> step() throws SQLException, IOException, InterruptedException {
+        switch (phase) {
+            case CATCHING_UP -> catchUp();
+            case AWAITING_WRITERS -> awaitWriters();
+            case OPENING -> open();
+            case ALIGNING -> {
+                if (holdsBackChanges() || hasCaughtUp()) {
+                    phase = Phase.COPYING;
+                    return unchanged(firstRows);
+                }
+            }
+            case COPYING -> {
+                return unchanged(reader.read());
+            }
+            case SWEEPING -> progress.add(Progress.DELETED, sweep.step());
+        }
+        return List.of();
+    }
+
+    private void catchUp() throws SQLException, InterruptedException {
+        if (!hasCaughtUp()) {
+            return;
+        }
+        watch.snapshotCaughtUp(name);
+        sweep.mark();
+        if (table == null) {
+            phase = Phase.SWEEPING;
+            return;
+        }
+        writers = currentWriters();
+        writersEnd = Time.SYSTEM.timer(WRITERS_END_WITHIN_MS);
+        phase = Phase.AWAITING_WRITERS;
+        awaitWriters();
+    }
+
+    private void awaitWriters() throws SQLException, InterruptedException {
+        writers.retainAll(currentWriters());
+        writersEnd.update();
+        if (writers.isEmpty()) {
+            reader = new TableReader();
+            reader.start(task.debeziumSettings(), table);
+            phase = Phase.OPENING;
+        } else if (writersEnd.isExpired()) {
+            throw new SQLException("a transaction that has written to it is still open: " + writers.iterator().next());
+        } else if (holdsBackChanges()) {
+            Thread.sleep(100);
+        }
+    }
+
+    private void open() throws SQLException, InterruptedException {
+        firstRows = reader.read();
+        if (!firstRows.isEmpty() || reader.isAtEnd()) {
+            awaitedPosition = endOfLog();
+            phase = Phase.ALIGNING;
+            hasCaughtUp();
+        }
+    }
+
+    private List<SourceRecord> unchanged(List<SourceRecord> rows) {
+        progress.add(Progress.ROWS, rows.size());
+        List<SourceRecord> records = new ArrayList<>();
+        rows.stream().map(task::completed).filter(row -> !changed.contains(Events.key(row))).forEach(records::add);
+        if (reader.isAtEnd()) {
+            changed.clear();
+            phase = Phase.SWEEPING;
+        }
+        return records;
+    }
+
+    private Set<String> currentWriters() throws SQLException {
+        return task.database().rows("""
+            SELECT concat(virtualtransaction, ' of process ', pid) FROM pg_locks
+            WHERE relation = ANY (?::oid[]) AND mode = 'RowExclusiveLock' AND granted
+              AND database = (SELECT oid FROM pg_database WHERE datname = current_database())""",
+            Table.ids(List.of(table))).stream().map(row -> row[0]).collect(Collectors.toCollection(HashSet::new));
+    }
+
+    private long endOfLog() throws SQLException {
+        return Long.parseLong(task.database().value("SELECT " + Slot.END_OF_LOG + " - '0/0'"));
+    }
+
+    /** If it has not, writes a message: an idle database sends nothing that would show the position. */
+    private boolean hasCaughtUp() throws SQLException {
+        if (position < awaitedPosition) {
+            task.database().value(
+                "SELECT pg_logical_emit_message(true, ?, '') WHERE NOT pg_is_in_recovery()", Events.MESSAGE_PREFIX);
+        }
+        return position >= awaitedPosition;
+    }
+
+    @Override
+    public void close() {
+        Utils.closeQuietly(reader, "the reader of a snapshot");
+        sweep.close();
+    }
+}

@@ -1,0 +1,55 @@
+"""Decides whether a connector needs attention, for commands, health checks and metrics alike."""
+
+from __future__ import annotations
+
+from enum import Enum
+from typing import Final
+
+from ottla.connect.reports import Report
+from ottla.connect.tasks import FAILED
+from ottla.model.wording import as_size
+
+
+class Problem(Enum):
+    """What can be wrong with a connector."""
+
+    FAILED = "failed"
+    NO_DATABASE = "no database"
+    """Debezium retries a lost connection for ever, and its task counts as running meanwhile."""
+    SLOT_LOST = "slot lost"
+    WAL_RETAINED = "WAL retained"
+
+
+FAILURES: Final = frozenset({Problem.FAILED, Problem.NO_DATABASE, Problem.SLOT_LOST})
+"""With any of these, nothing is copied."""
+
+
+def problems_of(report: Report) -> dict[Problem, str]:
+    """Return each problem as the end of a sentence about the connector."""
+    problems, slot = {}, report.slot
+    if slot is not None and slot.is_lost:
+        problems[Problem.SLOT_LOST] = (
+            "has lost its replication slot: PostgreSQL removed changes that it had not read"
+        )
+    elif report.status.state == FAILED:
+        problems[Problem.FAILED] = f"has failed: {report.status.reason}"
+    elif slot is not None and slot.error:
+        problems[Problem.NO_DATABASE] = f"cannot query its database: {slot.error}"
+    if slot is not None and slot.retained_bytes is not None:
+        retains = f"makes PostgreSQL retain {as_size(slot.retained_bytes)} of WAL"
+        if slot.limit_bytes and slot.retained_bytes > slot.limit_bytes // 2:
+            limit = f"{as_size(slot.limit_bytes)} (max_slot_wal_keep_size)"
+            problems[Problem.WAL_RETAINED] = f"{retains}, and loses its slot at {limit}"
+        elif slot.retained_bytes > slot.warning_bytes:
+            limit = f"{as_size(slot.warning_bytes)} (ottla.wal.warning.bytes)"
+            problems[Problem.WAL_RETAINED] = f"{retains}, more than {limit}"
+    return problems
+
+
+def all_warnings(report: Report) -> list[str]:
+    """Return what to show beside a connector's state and the reason for its failure."""
+    problems = problems_of(report).items()
+    return [
+        *(f"it {text}" for kind, text in problems if kind is not Problem.FAILED),
+        *report.warnings,
+    ]

@@ -1,0 +1,75 @@
+"""Checks of Kafka Connect: a missing worker, and the problems of :mod:`ottla.connect.problems`."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+from typing import Final
+
+from ottla.connect.problems import FAILURES, Problem, problems_of
+from ottla.health.connector_facts import WORKER_SETTING
+from ottla.health.facts import Facts
+from ottla.health.finding import Finding, Severity
+from ottla.model.wording import counted, named, plural
+
+_CHECK: Final = "connectors"
+_REMEDIES: Final = {
+    Problem.FAILED: "Fix the cause, then restart the connector.",
+    Problem.NO_DATABASE: "Check that PostgreSQL is running, and accepts the connector's user.",
+    Problem.SLOT_LOST: "Remove the connector, add it again, and take a snapshot; keep its topics.",
+    Problem.WAL_RETAINED: "Get the connector running, or remove it, before the database's disk is "
+    "full. If it is running, look for a long transaction in the database.",
+}
+
+
+def check_worker(facts: Facts) -> Iterator[Finding]:
+    """Find connectors without a worker, and a worker that cannot be asked."""
+    connect = facts.connect
+    if connect is None or connect.reports is not None:
+        return
+    if connect.recorded and connect.has_workers is False:
+        connectors = f"{plural(len(connect.recorded), 'connector')} {named(connect.recorded)}"
+        yield Finding(
+            severity=Severity.ERROR,
+            check=_CHECK,
+            problem=f"No Kafka Connect worker is running for {connectors}: nothing is copied, and "
+            "a source database retains its WAL.",
+            remedy="Start a worker. Then remove any connector that you no longer need.",
+            command="ottla connect up",
+        )
+    elif connect.has_workers or connect.is_configured:
+        yield Finding(
+            severity=Severity.WARNING if connect.is_configured else Severity.NOTE,
+            check=_CHECK,
+            problem=f"The Kafka Connect worker at {connect.worker} does not respond, so "
+            "connectors were not fully checked.",
+            remedy=f"Start the worker, or set {WORKER_SETTING} to its address.",
+        )
+
+
+def check_connectors(facts: Facts) -> Iterator[Finding]:
+    """Find connectors that copy nothing, retain too much WAL, or differ from their source."""
+    if (connect := facts.connect) is None:
+        return
+    for name in connect.recorded_as_failed if connect.has_workers else ():
+        yield _described(name, Severity.ERROR, "has failed.", "Ask its worker for the reason.")
+    for report in connect.reports or ():
+        name = report.status.name
+        for problem, text in problems_of(report).items():
+            severity = Severity.ERROR if problem in FAILURES else Severity.WARNING
+            yield _described(name, severity, f"{text.rstrip('.')}.", _REMEDIES[problem])
+        if report.warnings:
+            warnings = counted(len(report.warnings), "warning")
+            text = f"has {warnings}, so its topics may differ from their source."
+            yield _described(name, Severity.NOTE, text, "See the warnings for their remedies.")
+
+
+def _described(name: str, severity: Severity, text: str, remedy: str) -> Finding:
+    return Finding(
+        severity=severity,
+        check=_CHECK,
+        problem=f"Connector {name} {text}",
+        remedy=remedy,
+        command=f"ottla connect describe {shlex.quote(name)}",
+        connector=name,
+    )
