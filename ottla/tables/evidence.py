@@ -232,7 +232,8 @@ class Evidence:
         if usual == TEXT or self._counts[usual] < self._counts[TEXT]:
             return None
         if TEXT_OR_TIME in self.declared and usual in ("number", "formatted"):
-            return None
+            is_fraction = usual == "number" and not self.are_integers
+            return f"its schema declares {self._examples[usual]} a string" if is_fraction else None
         odd = next((each for each in self._counts if each not in (usual, "infinite")), usual)
         if "formatted" in (usual, odd):
             return f"{self._examples['formatted']} is not in a standard format"
@@ -259,7 +260,7 @@ class Evidence:
         names = self._names
         if self.told:
             return self._named(self.told)
-        if TEXT in names:
+        if TEXT in names or (self._is_decimal and _CODE in self._counts):
             return []
         return [*(self._named(*names) if len(names) == 1 else ()), *self._recognized()]
 

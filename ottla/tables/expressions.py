@@ -259,7 +259,9 @@ class Expressions:
         if _SELECTS_BY_ORDER.fullmatch(name):
             values = arguments if name in ("greatest", "least") else [first]
             whole = merged(each.origin for each in values)
-            is_kept = name != "median" and rules.sorts_as_text(whole)
+            kind = rules.type_of(whole)
+            is_mean = name == "median" and kind is not None and kind.family == "number"
+            is_kept = not is_mean and rules.sorts_as_text(whole)
             return whole if is_kept or not rules.compare(values, is_ordering=True) else OTHER
         return None
 

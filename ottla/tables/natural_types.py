@@ -213,12 +213,14 @@ def doubt_about(name: str, evidence: Evidence) -> str | None:
         )
     if (obstacle := evidence.obstacle) is None:
         return None
+    steps = (each.replace('"', '""') for each in name.split("."))
+    quoted = ".".join(each if each.isidentifier() else f'"{each}"' for each in steps)
     conversion = {
-        "local date": f"try_strptime({name}, '%d/%m/%Y') or another format",
+        "local date": f"try_strptime({quoted}, '%d/%m/%Y') or another format",
         "formatted": "replace and a cast, or with strptime",
-        "date": f"try_cast({name} as timestamptz)",
-        "time": f"try_cast({name} as interval)",
-    }.get(evidence.usual_shape, f"try_cast({name} as double)")
+        "date": f"try_cast({quoted} as timestamptz)",
+        "time": f"try_cast({quoted} as interval)",
+    }.get(evidence.usual_shape, f"try_cast({quoted} as double)")
     return (
         f"column {name} is text, because {obstacle}; convert it in SQL with {conversion}, or "
         f'specify types={{"{name}": "text"}} if it is meant as text'

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 
+import duckdb
 import pyarrow as pa
 
 from ottla.tables.column_types import NULL, fields_of
@@ -139,7 +140,7 @@ class Planner:
             try:
                 rewritten = self._rewriter.rewrite(text)
                 text = rewritten if self._is_rewritten else text
-            except RecursionError:
+            except (RecursionError, duckdb.SerializationException):
                 self._rewriter.expressions.needs_all_fields = True
                 if not self.topics[0].selection.typed:
                     self._rewriter.rules.notes[""] = (

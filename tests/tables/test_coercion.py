@@ -150,6 +150,7 @@ def test_query_gives_the_answer_of_the_source(topics, source, orders, caplog, *,
                 "select max(day), min(rtrim(day, 'Z')::date), max(total::double) from T",
                 "select day, count(*) from T where seen >= '2026-12' group by all order by all",
                 "select id from T where day = '2026-12-02Z' and total <> '' order by id",
+                "select median(day) from T",
                 "select id from T order by n::varchar, id",
                 "select n, a.day from T a join T b using (n, day) order by a.id, b.id",
                 "select greatest(day, day), seen::date, n || '', coalesce(total, '-') from T",
@@ -288,3 +289,11 @@ def test_star_with_exclusions_has_the_rare_fields(topics, excluded):
     topic = with_middle(topics, [{"late": 1}], {"a": 1, "b": 2})
 
     assert "late" in topics.sql(f"select * exclude ({excluded}) from {topic}").column_names
+
+
+@pytest.mark.slow
+def test_query_that_is_too_deep_to_rewrite_runs_with_a_note(topics, caplog):
+    query = f"select {' + '.join(['a::int'] * 150)} from T order by a"
+
+    assert answer(topics, query, ["1"]) == [150]
+    assert "nested too deeply" in caplog.text
