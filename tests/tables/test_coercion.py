@@ -79,7 +79,7 @@ QUERIES = [
     "pivot (select day, n, total from T) on n in (9, 10) using max(total) order by day",
     "pivot (select day, n, total from T) on n using sum(total) order by day",
     "select max(value) from (unpivot (select total, pay.fee from T) on columns(*))",
-    "with recursive r(x) as (select n from T union select total from T, r) select max(x) from r",
+    "with recursive r(x) as (select total from T union select n from T, r) select max(x) from r",
 ]
 
 
@@ -106,7 +106,9 @@ def source():
     ]
 
 
-@pytest.fixture(scope="module", params=["declared", "captured earlier"])
+@pytest.fixture(
+    scope="module", params=["declared", pytest.param("captured earlier", marks=pytest.mark.slow)]
+)
 def orders(topics, source, request):
     headers = [types_header(DECLARED)] if request.param == "declared" else []
     records = [
@@ -176,6 +178,7 @@ def answer(topics, query, values, *parameters, **options):
     return [each[0].as_py() for each in table.columns]
 
 
+@pytest.mark.slow
 def test_parameters_are_compared_as_values(topics):
     query = "select count(*) from T where a > ? and a < ?"
 
@@ -194,6 +197,7 @@ def test_number_in_quotes_among_numbers_is_a_number(topics):
     assert answer(topics, query, [9, 100, 20.4, "7"]) == ["100", 2]
 
 
+@pytest.mark.slow
 def test_number_among_strings_does_not_put_them_in_quotes(topics):
     conditions = ("a like 'a%'", "a = 'bo'", """a = '"bo"'""", "upper(a) = 'ANN'")
     query = f"select {', '.join(f'count(*) filter ({each})' for each in conditions)} from T"
@@ -201,6 +205,7 @@ def test_number_among_strings_does_not_put_them_in_quotes(topics):
     assert answer(topics, query, ["ann", "bo", 7]) == [1, 1, 1, 1]
 
 
+@pytest.mark.slow
 def test_one_record_that_disagrees_is_named_with_a_remedy(topics, caplog):
     topic = with_middle(topics, [{"a": "n/a"}, {"a": "10"}], {"a": "9"})
     message = "column a is text, because 'n/a' (partition 0, offset 2000) is not a number"
@@ -212,12 +217,14 @@ def test_one_record_that_disagrees_is_named_with_a_remedy(topics, caplog):
     assert message in str(raised.value)
 
 
+@pytest.mark.slow
 def test_corrected_record_of_a_compacted_topic_does_not_decide_the_type(topics):
     records = [(b"x", {"a": "n/a"}), (b"y", {"a": "9"}), (b"x", {"a": "10"})]
 
     assert answer(topics, "select sum(a) from T", topics.new(records, configs=COMPACTED)) == [19]
 
 
+@pytest.mark.slow
 def test_digits_that_are_declared_or_specified_as_text_sort_as_text(topics, caplog):
     declared = topics.new([{"a": "9"}, {"a": "10"}], headers=[types_header({})])
 
@@ -226,12 +233,14 @@ def test_digits_that_are_declared_or_specified_as_text_sort_as_text(topics, capl
     assert not caplog.text
 
 
+@pytest.mark.slow
 def test_two_spellings_of_a_time_are_one_group(topics):
     times = ["2026-01-31T12:00:00+02:00", "2026-01-31T10:00:00Z"]
 
     assert answer(topics, "select count(*) from T group by a", times) == [2]
 
 
+@pytest.mark.slow
 def test_versions_stay_distinct_with_a_note(topics, caplog):
     query = "select count(distinct a), count(*) filter (a = '1.10') from T"
 
@@ -239,12 +248,14 @@ def test_versions_stay_distinct_with_a_note(topics, caplog):
     assert "grouped as text, so '1.1' and '1.10' (partition 0, offset 1) differ" in caplog.text
 
 
+@pytest.mark.slow
 def test_part_of_a_column_of_mixed_types_is_not_compared_in_silence(topics, caplog):
     answer(topics, "select max(a.n) from T", [{"n": 9}, {"n": 10}, "none"])
 
     assert "column a is JSON" in caplog.text
 
 
+@pytest.mark.slow
 def test_declared_decimals_without_quotes_add_exactly(topics):
     topic = topics.new([{"a": 0.1}, {"a": 0.2}], headers=[types_header({"a": "decimal(3,1)"})])
 
@@ -284,7 +295,7 @@ def test_sample_does_not_change_an_answer(topics, rare, query, expected):
     assert answer(topics, query, rare) == [expected]
 
 
-@pytest.mark.parametrize("excluded", ["a", "a, b"])
+@pytest.mark.parametrize("excluded", ["a", pytest.param("a, b", marks=pytest.mark.slow)])
 def test_star_with_exclusions_has_the_rare_fields(topics, excluded):
     topic = with_middle(topics, [{"late": 1}], {"a": 1, "b": 2})
 

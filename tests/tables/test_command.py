@@ -259,12 +259,14 @@ def test_sum_of_text_is_explained_in_a_few_lines_with_an_option(topics, sql):
     assert "\\t" not in message
 
 
+@pytest.mark.slow
 def test_plan_is_printed_line_by_line(topics, sql):
     plan = sql(f"explain select sum(n) from {topics.new([{'n': '1'}])}")
 
     assert (b"\\n" in plan, plan.count(b"\n") > 3) == (False, True)
 
 
+@pytest.mark.slow
 def test_infinite_and_ancient_dates_are_written_as_they_were_captured(topics, sql):
     days = ["infinity", "0044-03-15 BC", "2026-01-31"]
     topic = topics.new({"day": each} for each in days)

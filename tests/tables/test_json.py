@@ -260,6 +260,7 @@ def test_pandas_and_polars_keep_large_integers_beside_nulls(topics):
     assert pl.DataFrame(topics.scan(topic))["n"].to_list() == [2**53 + 1, None]
 
 
+@pytest.mark.slow
 def test_object_with_few_of_many_keys_is_a_map_that_sql_reads_like_a_struct(topics):
     topic = topics.new({"cart": {f"sku{n}": n}} for n in range(100))
 
@@ -269,6 +270,7 @@ def test_object_with_few_of_many_keys_is_a_map_that_sql_reads_like_a_struct(topi
     assert topics.sql(f"select cart.* from {topic}").num_columns == 100
 
 
+@pytest.mark.slow
 def test_too_many_fields_leave_the_frequent_and_the_named_ones_and_the_text(topics):
     topic = topics.new({"level": "info", f"k{n}": n} for n in range(1_100))
 
@@ -280,5 +282,6 @@ def test_tombstone_beyond_the_sample_is_marked(topics):
     assert sum(topics.column(with_middle(topics, [(b"k", None)]), "_deleted")) == 1
 
 
+@pytest.mark.slow
 def test_line_of_text_beyond_a_sample_of_numbers_is_not_malformed(topics):
     assert set(topics.column(with_middle(topics, [b"none"], b"1"), "value")) == {"1", "none"}

@@ -117,6 +117,7 @@ def test_column_that_was_added_later_has_its_declared_type(topics):
     assert topics.column(topic, "day", typed=True) == [None, DAY]
 
 
+@pytest.mark.slow
 def test_declared_decimal_that_a_float_would_round_keeps_its_digits(topics):
     ends = [b'{"a":1.50}'] * 2_000
     values = [*ends, b'{"a":12345678901234567.89}', *ends]
@@ -125,6 +126,7 @@ def test_declared_decimal_that_a_float_would_round_keeps_its_digits(topics):
     assert max(topics.column(topic, "a")) == Decimal("12345678901234567.89")
 
 
+@pytest.mark.slow
 def test_text_beyond_the_sample_keeps_a_read_text_and_fails_a_scan(topics, caplog):
     topic = with_middle(topics, [{"a": "007"}], {"a": "1"})
 
