@@ -27,7 +27,9 @@ from ottla.model.errors import (
 from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, LeaderEpoch, Offset, TopicPartition
 from ottla.model.limits import BATCHES_PER_REQUEST_MAX
 from ottla.record.batch import RecordBatch, split_batches
+from ottla.runtime.decoding import Pause
 from ottla.runtime.files import Buffer
+from ottla.runtime.sharing import encoded_once
 from ottla.v1 import log_pb2, types_pb2
 
 _PARTITION_OVERHEAD_BYTES: Final = 96
@@ -156,24 +158,28 @@ def fetched(results: Iterable[PartitionFetched | FetchFailed]) -> bytes:
     """
     parts: list[Buffer] = []
     for result in results:
-        response = log_pb2.FetchResponse()
         if isinstance(result, FetchFailed):
+            response = log_pb2.FetchResponse()
             _add_failed(response, result.topic_partition, result.error)
             parts.append(response.SerializeToString())
-            continue
-        partition = _add(response, result)
-        partition.next_offset = result.next_offset
-        fields = partition.SerializeToString()
-        fields += field_start(partition.BATCHES_FIELD_NUMBER, len(result.records))
-        size_bytes = len(fields) + len(result.records)
-        parts += (field_start(response.PARTITIONS_FIELD_NUMBER, size_bytes), fields, result.records)
+        else:
+            parts += encoded_once(result.encodings, "grpc", _before_batches, result), result.records
     return b"".join(parts)
+
+
+def _before_batches(result: PartitionFetched) -> bytes:
+    response = log_pb2.FetchResponse()
+    partition = _add(response, result)
+    partition.next_offset = result.next_offset
+    fields = partition.SerializeToString()
+    fields += field_start(partition.BATCHES_FIELD_NUMBER, len(result.records))
+    return field_start(response.PARTITIONS_FIELD_NUMBER, len(fields) + len(result.records)) + fields
 
 
 def fetched_records(
     results: Sequence[PartitionFetched | FetchFailed], *, max_bytes: int = ANSWER_BYTES_MAX
-) -> log_pb2.FetchResponse:
-    """Answer a fetch request with records; what does not fit is left to the next request."""
+) -> Iterator[log_pb2.FetchResponse | Pause]:
+    """Yield the one response with records; what does not fit is left to the next request."""
     response = log_pb2.FetchResponse()
     limit_bytes = record_bytes_max(result.topic_partition.topic for result in results)
     room_bytes = limit_bytes = min(max_bytes or limit_bytes, limit_bytes)
@@ -183,18 +189,20 @@ def fetched_records(
         elif room_bytes <= 0:
             _add(response, result).next_offset = result.offset
         else:
-            part = next(structured.parts_of(result, max_bytes=room_bytes))
+            parts = structured.parts_of(result, max_bytes=room_bytes)
+            while isinstance(part := next(parts), Pause):
+                yield part
             if room_bytes < min(part.size_bytes, limit_bytes):  # Only the first may be larger.
                 _add(response, result).next_offset = result.offset
                 continue
             _add_part(response, result, part)
             room_bytes -= part.size_bytes
-    return response
+    yield response
 
 
 def streamed_records(
     results: Iterable[PartitionFetched | FetchFailed], failed: list[TopicPartition]
-) -> Iterator[log_pb2.FetchResponse]:
+) -> Iterator[log_pb2.FetchResponse | Pause]:
     """Yield the messages for one round of a stream; compressed batches may fill many.
 
     Partitions that fail on the way are added to ``failed``; they have to leave the stream.
@@ -204,6 +212,9 @@ def streamed_records(
     for result in results:
         parts = (None,) if isinstance(result, FetchFailed) else structured.parts_of(result)
         for part in parts:
+            if isinstance(part, Pause):
+                yield part
+                continue
             added_bytes = _overhead_bytes(result) + (0 if part is None else part.size_bytes)
             if size_bytes and size_bytes + added_bytes > ANSWER_BYTES_MAX:
                 yield response
@@ -246,7 +257,7 @@ def _add_part(
         return
     answer = _add(response, result)
     answer.next_offset = part.next_offset
-    answer.records.extend(part.records)
+    answer.MergeFrom(part.message)
 
 
 def _add_failed(

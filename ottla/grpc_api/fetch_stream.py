@@ -31,8 +31,9 @@ from ottla.grpc_api.slow_readers import start_sending
 from ottla.grpc_api.structured import ANSWER_BYTES_MAX
 from ottla.grpc_common.streams import WRITE_ENDS_MS, next_request
 from ottla.model.ids import TopicPartition
-from ottla.runtime.decoding import decode_off_loop
+from ottla.runtime.decoding import SlicedDecoding
 from ottla.runtime.response_memory import Reservation
+from ottla.runtime.scheduler import Work, start_scheduled
 from ottla.v1 import log_pb2
 
 if TYPE_CHECKING:
@@ -46,6 +47,7 @@ async def serve_fetch_stream(
     context: FetchContext,
     end: StreamEnd,
     reserve: Callable[..., Reservation],
+    decoding: SlicedDecoding,
 ) -> None:
     """Serve one call until the client ends it; raises what the service raises."""
     first = await next_request(context)
@@ -62,7 +64,7 @@ async def serve_fetch_stream(
     )
     try:
         _steer(stream, first)
-        await _serve(stream, context, end, _write(stream, context, reservation, first))
+        await _serve(stream, context, end, _write(stream, context, reservation, first, decoding))
     finally:
         stream.close()
 
@@ -71,9 +73,9 @@ async def _serve(
     stream: FetchStream, context: FetchContext, end: StreamEnd, write: Coroutine[None, None, None]
 ) -> None:
     """Read and write until the writer is done, a side fails, the broker stops or the call ends."""
-    writer = asyncio.create_task(write)
+    writer = start_scheduled(write, Work.READ)
     others = [
-        asyncio.create_task(_read(stream, context)),
+        start_scheduled(_read(stream, context), Work.READ),
         asyncio.create_task(_refuse_when_closing(end)),
     ]
     for task in others:
@@ -111,10 +113,11 @@ async def _write(
     context: FetchContext,
     reservation: Reservation,
     first: log_pb2.FetchStreamRequest,
+    decoding: SlicedDecoding,
 ) -> None:
     async for results in stream.responses():
         if first.structured:
-            await _write_records(stream, context, results, reservation)
+            await _write_records(stream, context, results, reservation, decoding)
         elif first.max_bytes:
             await _write_batches(context, results, reservation)
         else:
@@ -140,11 +143,12 @@ async def _write_records(
     context: FetchContext,
     results: Sequence[PartitionFetched | FetchFailed],
     reservation: Reservation,
+    decoding: SlicedDecoding,
 ) -> None:
     failed: list[TopicPartition] = []
     responses = convert.streamed_records(results, failed)
     unsent_bytes = size_bytes = size_of(results)
-    while response := await decode_off_loop(size_bytes, partial(next, responses, None)):
+    while response := await decoding.next_result(responses, size_bytes):
         stream.remove(failed)
         failed.clear()
         response_bytes = response.ByteSize()

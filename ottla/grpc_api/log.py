@@ -31,7 +31,7 @@ from ottla.model.ids import (
     TopicPartition,
 )
 from ottla.runtime.clock import Clock
-from ottla.runtime.decoding import decode_off_loop
+from ottla.runtime.decoding import SlicedDecoding
 from ottla.runtime.response_memory import Reservation
 from ottla.runtime.scheduler import paced
 from ottla.v1 import log_pb2, log_pb2_grpc
@@ -57,6 +57,7 @@ class LogServicer(log_pb2_grpc.LogServicer):
         self._services = services
         self._clock = clock
         self._calls = calls
+        self._decoding = SlicedDecoding()
 
     async def Produce(
         self, request: log_pb2.ProduceRequest, context: Context
@@ -92,7 +93,11 @@ class LogServicer(log_pb2_grpc.LogServicer):
         del request_iterator
         async with self._calls.stream("FetchStream", context) as call:
             await serve_fetch_stream(
-                self._services.fetch, context, call.end, partial(self._reservation, context)
+                self._services.fetch,
+                context,
+                call.end,
+                partial(self._reservation, context),
+                self._decoding,
             )
 
     async def ListOffsets(
@@ -201,9 +206,9 @@ class LogServicer(log_pb2_grpc.LogServicer):
         )
         if not request.structured:
             return convert.fetched(results)
-        response = await decode_off_loop(
-            size_of(results), partial(convert.fetched_records, results, max_bytes=request.max_bytes)
-        )
+        steps = convert.fetched_records(results, max_bytes=request.max_bytes)
+        response = await self._decoding.next_result(steps, size_of(results))
+        assert response is not None
         reservation.keep(response.ByteSize())
         return response
 

@@ -1,7 +1,7 @@
 """Converts between ``Record`` messages and batches.
 
-The services see only batches. Conversion costs work for every record, so more than a few are
-converted on a thread (:mod:`ottla.runtime.decoding`), and other calls do not wait.
+The services see only batches. Conversion costs work for every record, so it pauses for other
+calls (:mod:`ottla.runtime.decoding`).
 
 A batch may expand to far more than one message can hold. So a response ends when it is large
 enough, in the middle of a batch if necessary; a client that continues at ``next_offset`` gets the
@@ -14,18 +14,27 @@ from collections.abc import Iterator
 from typing import Final
 
 from ottla.cluster.api.services import PartitionFetched
-from ottla.model.errors import InvalidRecordError, MessageTooLargeError, OttlaError
-from ottla.model.limits import DECODED_RECORD_BYTES_MAX, MIB
-from ottla.record.batch import split_batches
+from ottla.model.errors import (
+    CorruptMessageError,
+    InvalidRecordError,
+    MessageTooLargeError,
+    OttlaError,
+)
+from ottla.model.limits import DECODED_RECORD_BYTES_MAX, KIB, MIB
+from ottla.record.batch import iterate_batches
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec
 from ottla.record.records import Record, iterate_records
+from ottla.runtime.decoding import STEP_BYTES, Pause
 from ottla.v1 import log_pb2, types_pb2
 
 ANSWER_BYTES_MAX: Final = 4 * MIB - (64 << 10)
 """The size of a response, unless its only record is larger. gRPC libraries accept 4 MiB by default.
 """
 
+
+_INLINE_DECOMPRESSED_BYTES_MAX: Final = 256 * KIB
+"""A batch that expands further is decompressed on a thread."""
 
 _RECORD_OVERHEAD_BYTES: Final = 36
 """Tags, lengths, offset and timestamp of one record."""
@@ -78,10 +87,12 @@ def build(records: log_pb2.PartitionRecords, *, wall_ms: int) -> bytes:
 class StructuredPart:
     """Some of the records that were read of one partition, and where to read on."""
 
-    __slots__ = ("error", "next_offset", "records", "size_bytes")
+    __slots__ = ("error", "message", "next_offset", "records", "size_bytes")
 
     def __init__(self, next_offset: int) -> None:
-        self.records: list[types_pb2.Record] = []
+        self.message = log_pb2.PartitionFetched()
+        """Has only the records, so that one call copies them into a response."""
+        self.records = self.message.records
         self.next_offset = next_offset
         self.size_bytes = 0
         self.error: OttlaError | None = None
@@ -89,30 +100,32 @@ class StructuredPart:
 
     def add(self, record: Record, size_bytes: int) -> None:
         """Take one record more."""
-        self.records.append(
-            types_pb2.Record(
-                key=record.key,
-                value=record.value,
-                headers=[types_pb2.Header(key=key, value=value) for key, value in record.headers],
-                timestamp_ms=record.timestamp_ms,
-                offset=record.offset,
-            )
+        added = self.records.add(
+            key=record.key,
+            value=record.value,
+            timestamp_ms=record.timestamp_ms,
+            offset=record.offset,
         )
+        for key, value in record.headers:
+            added.headers.add(key=key, value=value)
         self.next_offset = record.offset + 1
         self.size_bytes += size_bytes
 
 
 def parts_of(
     read: PartitionFetched, *, max_bytes: int = ANSWER_BYTES_MAX
-) -> Iterator[StructuredPart]:
+) -> Iterator[StructuredPart | Pause]:
     """Take apart what was read; the last part has the error if it could not be read to the end.
 
     A part has at most ``max_bytes``, unless its only record is larger. There is at least one part.
     """
     part = StructuredPart(read.offset)
     try:
-        for record in _records(read):
-            size_bytes = message_bytes(record)
+        for step in _records(read):
+            if isinstance(step, Pause):
+                yield step
+                continue
+            record, size_bytes = step
             if size_bytes > DECODED_RECORD_BYTES_MAX:
                 raise MessageTooLargeError(
                     f"the record at offset {record.offset} of {read.topic_partition} has "
@@ -131,13 +144,25 @@ def parts_of(
     yield part
 
 
-def _records(read: PartitionFetched) -> Iterator[Record]:
-    for batch in split_batches(read.records):
+def _records(read: PartitionFetched) -> Iterator[tuple[Record, int] | Pause]:
+    """Yield the wanted records with their sizes."""
+    step_bytes = 0
+    for batch in iterate_batches(read.records):
         if batch.header.is_control:
             continue  # markers of transactions are not records of an application
-        for record in iterate_records(batch):
+        try:
+            records = iterate_records(batch, decompressed_bytes_max=_INLINE_DECOMPRESSED_BYTES_MAX)
+        except CorruptMessageError:
+            yield Pause.BEFORE_DECOMPRESSION
+            records = iterate_records(batch)
+        for record in records:
+            size_bytes = message_bytes(record)
             if record.offset >= read.offset:
-                yield record
+                yield record, size_bytes
+            step_bytes += size_bytes
+            if step_bytes >= STEP_BYTES:
+                step_bytes = 0
+                yield Pause.STEP
 
 
 def message_bytes(record: Record) -> int:

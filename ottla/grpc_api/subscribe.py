@@ -7,7 +7,8 @@ the leaders. With a group, closing the client's side ends the call once all outc
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Final
 
 from ottla.cluster.api.access import CLIENT_ID
 from ottla.cluster.api.gate import StreamEnd
@@ -25,10 +26,15 @@ from ottla.grpc_api.slow_readers import start_sending
 from ottla.grpc_common.streams import next_request, send_whole
 from ottla.model.errors import InvalidRequestError
 from ottla.runtime.response_memory import Reservation
+from ottla.runtime.scheduler import Work, start_scheduled
+from ottla.runtime.sharing import joined_once
 from ottla.v1 import pubsub_pb2 as pb
 
 if TYPE_CHECKING:
     from ottla.grpc_common.errors import Context
+
+
+_RECORDS_PER_PIECE: Final = 8
 
 
 async def serve_subscribe(
@@ -40,8 +46,8 @@ async def serve_subscribe(
         raise InvalidRequestError("the stream ended without a request; send the topic first")
     subscription = await service.subscribe(_request(first))
     tasks = [
-        asyncio.create_task(_read(subscription, context, first)),
-        asyncio.create_task(_write(subscription, context, reservation)),
+        start_scheduled(_read(subscription, context, first), Work.WRITE),
+        start_scheduled(_write(subscription, context, reservation), Work.READ),
     ]
     try:
         done = await _first_to_end(tasks, end)
@@ -100,34 +106,42 @@ async def _read(subscription: Subscription, context: Context, first: pb.Subscrib
 
 async def _write(subscription: Subscription, context: Context, reservation: Reservation) -> None:
     while True:
-        response = _response(await subscription.receive(reservation=reservation))
+        delivery = await subscription.receive(reservation=reservation)
+        response = await joined_once(delivery.encodings, "grpc", _response(delivery))
+        del delivery  # A slow reader holds only the response.
         start_sending(reservation, context)
         await send_whole(context.write(response))
         del response  # An idle stream must not hold it.
         reservation.release()
 
 
-def _response(delivery: Delivery) -> bytes:
+def _response(delivery: Delivery) -> Iterator[bytes]:
+    """Yield the pieces of a response: concatenated protobuf messages are read as one."""
     response = pb.SubscribeResponse(
         position=delivery.position, ack_id=delivery.ack_id, expired_ack_ids=delivery.expired_ack_ids
     )
-    add, ack_ids = response.records.add, iter(delivery.ack_ids())
+    add, ack_ids = response.records.add, enumerate(delivery.ack_ids(), 1)
     for part in delivery.parts:
         partition, delivery_count = part.partition, part.delivery_count
         for offset, timestamp_ms, key, value, headers in part.records:
+            count, ack_id = next(ack_ids)
             record = add(
                 key=key,
                 value=value,
                 timestamp_ms=timestamp_ms,
                 offset=offset,
                 partition=partition,
-                ack_id=next(ack_ids),
+                ack_id=ack_id,
             )
             if delivery_count:
                 record.delivery_count = delivery_count
             for name, header_value in headers:
                 record.headers.add(key=name, value=header_value)
-    return response.SerializeToString()
+            if count % _RECORDS_PER_PIECE == 0:
+                yield response.SerializeToString()
+                response = pb.SubscribeResponse()
+                add = response.records.add
+    yield response.SerializeToString()
 
 
 async def _first_to_end(tasks: list[asyncio.Task[None]], end: StreamEnd) -> asyncio.Task[None]:

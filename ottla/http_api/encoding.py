@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from itertools import count
+from itertools import chain, count, islice, repeat
 from typing import TYPE_CHECKING, Final
 
 import msgspec
@@ -36,10 +36,16 @@ _LINE_BREAKS_TO_SPACES: Final = bytes.maketrans(b"\r\n", b"  ")
 _encode: Final = msgspec.json.Encoder().encode
 
 
-def poll_response(delivery: Delivery, form: Format, decoded: DecodedParts | None = None) -> bytes:
-    """Return the body of the response to a poll."""
-    records = list(_records(delivery, form, decoded))
-    return _encode(PollResponse(records, delivery.position, delivery.ack_id or UNSET)) + b"\n"
+def poll_response(
+    delivery: Delivery, form: Format, decoded: DecodedParts | None = None
+) -> Iterator[bytes]:
+    """Yield the body of the response to a poll, with a piece for each record."""
+    empty = _encode(PollResponse([], delivery.position, delivery.ack_id or UNSET))
+    records_at = empty.index(b"[]") + 1
+    yield empty[:records_at]
+    for index, record in enumerate(_records(delivery, form, decoded)):
+        yield b"," + _encode(record) if index else _encode(record)
+    yield empty[records_at:] + b"\n"
 
 
 def subscribed_event(delivery: Delivery) -> bytes:
@@ -48,18 +54,18 @@ def subscribed_event(delivery: Delivery) -> bytes:
     return event(data, name="subscribed", event_id=delivery.position)
 
 
-def record_events(delivery: Delivery, form: Format, decoded: DecodedParts | None = None) -> bytes:
-    """Return an event for each record, whose id is the position after it."""
-    ids = [""] * (delivery.record_count - 1)
-    if len(delivery.position) <= EVENT_ID_CHARACTERS_MAX:
-        ids = list(delivery.positions())[:-1]
-    events = [
-        event(_encode(record), event_id=event_id)
-        for record, event_id in zip(
-            _records(delivery, form, decoded), [*ids, delivery.position], strict=False
-        )
-    ]
-    return b"".join(events) or event(None, event_id=delivery.position)
+def record_events(
+    delivery: Delivery, form: Format, decoded: DecodedParts | None = None
+) -> Iterator[bytes]:
+    """Yield an event for each record, whose id is the position after it."""
+    if not (record_count := delivery.record_count):
+        yield event(None, event_id=delivery.position)
+        return
+    is_short = len(delivery.position) <= EVENT_ID_CHARACTERS_MAX
+    earlier_ids = islice(delivery.positions() if is_short else repeat(""), record_count - 1)
+    ids = chain(earlier_ids, [delivery.position])
+    for record, event_id in zip(_records(delivery, form, decoded), ids, strict=True):
+        yield event(_encode(record), event_id=event_id)
 
 
 def _records(

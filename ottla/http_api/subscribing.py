@@ -8,7 +8,7 @@ towards the broker's memory for responses until then.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import closing
 from typing import TYPE_CHECKING, Final
 
@@ -35,6 +35,7 @@ from ottla.http_api.encoding import poll_response, record_events, subscribed_eve
 from ottla.http_api.messages import (
     AcknowledgeRequest,
     AcknowledgeResponse,
+    Format,
     PollQuery,
     SubscribeQuery,
 )
@@ -42,6 +43,8 @@ from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.limits import KIB
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.response_memory import Reservation, ResponseMemory
+from ottla.runtime.scheduler import Work, start_scheduled
+from ottla.runtime.sharing import joined_once
 
 if TYPE_CHECKING:
     from ottla.http_api.converting import Converting, DecodedParts
@@ -140,10 +143,9 @@ class Subscribing:
                 idle_timeout_ms=query.idle_timeout_ms,
                 reservation=reservation,
             )
-            decoded = await self._decoded(delivery, query, reservation)
-            body = _charged(poll_response(delivery, query.format, decoded), reservation, request)
-            del delivery, decoded  # a slow reader holds only the JSON
-            await request.respond(200, body)
+            body = await self._encoded(poll_response, delivery, query, reservation)
+            del delivery  # a slow reader holds only the JSON
+            await request.respond(200, _charged(body, reservation, request))
         finally:
             reservation.release()
 
@@ -173,14 +175,21 @@ class Subscribing:
                 delivery = await subscription.receive(reservation=reservation)
         except TimeoutError:
             return events.KEEP_ALIVE
-        decoded = await self._decoded(delivery, query, reservation)
-        return _charged(record_events(delivery, query.format, decoded), reservation, request)
+        body = await self._encoded(record_events, delivery, query, reservation)
+        return _charged(body, reservation, request)
 
-    async def _decoded(
-        self, delivery: Delivery, query: SubscribeQuery, reservation: Reservation
-    ) -> DecodedParts | None:
-        parts = query.parts_with_schema
-        return await self._converting().decode(delivery, parts, reservation) if parts else None
+    async def _encoded(
+        self,
+        encode: Callable[[Delivery, Format, DecodedParts | None], Iterator[bytes]],
+        delivery: Delivery,
+        query: SubscribeQuery,
+        reservation: Reservation,
+    ) -> bytes:
+        decoded, encodings = None, delivery.encodings
+        if parts := query.parts_with_schema:  # The result depends on the caller's rights.
+            decoded, encodings = await self._converting().decode(delivery, parts, reservation), None
+        pieces = encode(delivery, query.format, decoded)
+        return await joined_once(encodings, (encode, query.format), pieces)
 
 
 def _charged(body: bytes, reservation: Reservation, request: Request) -> bytes:
@@ -208,7 +217,7 @@ async def _while_open(
     request: Request, session: Session, work: Coroutine[object, object, None]
 ) -> None:
     """Run ``work``, and cancel it when the client or its session is gone."""
-    working = may_go_unretrieved(asyncio.ensure_future(work))
+    working = may_go_unretrieved(start_scheduled(work, Work.READ))
     disconnected = asyncio.ensure_future(request.wait_disconnected())
     tasks = (working, disconnected, asyncio.ensure_future(session.wait_closing()))
     try:

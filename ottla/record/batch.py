@@ -22,6 +22,7 @@ Nothing here reads past the header; :mod:`ottla.record.records` does.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from enum import IntEnum
 from struct import Struct
 from struct import error as StructError  # noqa: N812 -- it is an exception
@@ -262,6 +263,15 @@ def split_batches(
     return batches
 
 
+def iterate_batches(buffer: Buffer) -> Iterator[RecordBatch]:
+    """Yield the batches of :func:`split_batches` one at a time, for work that is done in slices."""
+    view, position = memoryview(buffer), 0
+    while position < len(view):
+        batch = RecordBatch.at(view, position)
+        position += len(batch.view)
+        yield batch
+
+
 def _not_whole(view: memoryview, position: int) -> CorruptMessageError:
     """Return why no whole batch begins at ``position``."""
     try:
@@ -279,26 +289,46 @@ def crc_matches(batch: RecordBatch) -> bool:
     return crc32c(batch.view[CHECKED_FROM:]) == batch.header.crc
 
 
+class SoundBatches(msgspec.Struct, frozen=True, gc=False):
+    """Whole batches that have the right checksums, and whose offsets follow each other."""
+
+    size_bytes: int
+    next_offset: int
+    count: int = 0
+    has_empty_batches: bool = False
+    """False if all of them have records."""
+    leader_epoch: int | None = None
+    """``None`` if their epochs differ."""
+
+    def followed_by(self, later: SoundBatches) -> SoundBatches:
+        """Return these together with the batches that come directly after them."""
+        if not self.count:
+            return later
+        return SoundBatches(
+            self.size_bytes + later.size_bytes,
+            later.next_offset,
+            self.count + later.count,
+            self.has_empty_batches or later.has_empty_batches,
+            self.leader_epoch if self.leader_epoch == later.leader_epoch else None,
+        )
+
+
 def sound_prefix(
     buffer: Buffer, *, base_offset: int, end_offset: int, batches_max: int
-) -> tuple[int, int, bool, int | None] | None:
-    """Return size and next offset of the sound batches that ``buffer`` begins with.
+) -> SoundBatches:
+    """Return the sound batches that ``buffer`` begins with, from ``base_offset`` on.
 
-    Those are whole, have the right checksum, follow each other from ``base_offset`` on, and end at
-    or before ``end_offset``. ``None``: there are more than ``batches_max`` of them. The third
-    value is false if all of them have records. The fourth is their leader epoch, if they have one.
+    They are at most ``batches_max``, and end at or before ``end_offset``.
     """
     view = memoryview(buffer)
     size = len(view)
-    position, next_offset, has_empty, common_epoch = 0, base_offset, False, None
-    for _ in range(batches_max + 1):
-        if position + HEADER_BYTES > size:
-            return position, next_offset, has_empty, common_epoch
+    position, next_offset, count, has_empty, common_epoch = 0, base_offset, 0, False, None
+    while count < batches_max and (records_at := position + HEADER_BYTES) <= size:
         base, length, epoch, magic, crc, last_delta = _OUTLINE.unpack_from(view, position)
         end = position + BASE_BYTES + length
-        if not position + HEADER_BYTES < end <= size:
-            if position + HEADER_BYTES != end:
-                return position, next_offset, has_empty, common_epoch
+        if not records_at < end <= size:
+            if records_at != end:
+                break
             has_empty = True
         if (
             base != next_offset
@@ -306,11 +336,11 @@ def sound_prefix(
             or base + last_delta >= end_offset
             or crc32c(view[position + CHECKED_FROM : end]) != crc
         ):
-            return position, next_offset, has_empty, common_epoch
+            break
         if epoch != common_epoch:
             common_epoch = None if position else epoch
-        position, next_offset = end, base + last_delta + 1
-    return None
+        position, next_offset, count = end, base + last_delta + 1, count + 1
+    return SoundBatches(position, next_offset, count, has_empty, common_epoch)
 
 
 def without_inner_empty_batches(buffer: Buffer) -> Buffer:

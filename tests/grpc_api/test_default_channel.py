@@ -82,6 +82,6 @@ def test_names_of_many_partitions_count_towards_a_response():
 def test_large_record_of_a_later_partition_is_left_to_the_next_fetch():
     results = [read(0, batch(bytes(2 * MIB))), read(1, batch(bytes(3 * MIB)))]
 
-    response = convert.fetched_records(results)
+    *_, response = convert.fetched_records(results)
 
     assert [part.next_offset for part in response.partitions] == [1, 0]

@@ -17,6 +17,8 @@ from ottla.record.batch import split_batches, with_header
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec, compress
 from ottla.record.varint import encode
+from ottla.runtime.decoding import Pause, SlicedDecoding
+from ottla.runtime.scheduler import Work, running_scheduler
 from ottla.v1 import log_pb2, types_pb2
 from tests.grpc_api.running_broker import NOW_MS, RunningBroker, produce
 
@@ -44,6 +46,10 @@ def expanding(*sizes: int) -> bytes:
     return bytes(with_header(header, compress(Codec.ZSTD, b"".join(parts))).view)
 
 
+def results(steps):
+    return [step for step in steps if not isinstance(step, Pause)]
+
+
 def read(records: bytes, *, offset: int = 0, next_offset: int = 0) -> PartitionFetched:
     end = Offset(next_offset)
     return PartitionFetched(WEB, Offset(offset), records, end, end, end, Offset(0))
@@ -57,7 +63,7 @@ def malformed() -> bytes:
 
 
 def test_what_was_read_is_cut_where_an_answer_is_large_enough() -> None:
-    parts = list(parts_of(read(batch(*[1000] * 10), next_offset=10), max_bytes=3500))
+    parts = results(parts_of(read(batch(*[1000] * 10), next_offset=10), max_bytes=3500))
 
     assert [[record.offset for record in part.records] for part in parts] == [
         [0, 1, 2], [3, 4, 5], [6, 7, 8], [9],
@@ -66,19 +72,19 @@ def test_what_was_read_is_cut_where_an_answer_is_large_enough() -> None:
 
 
 def test_records_below_the_offset_are_left_out_of_every_part() -> None:
-    (part,) = parts_of(read(batch(1, 2, 3), offset=2, next_offset=3))
+    (part,) = results(parts_of(read(batch(1, 2, 3), offset=2, next_offset=3)))
 
     assert [record.offset for record in part.records] == [2]
 
 
 def test_nothing_read_is_one_empty_part() -> None:
-    (part,) = parts_of(read(b"", offset=5, next_offset=5))
+    (part,) = results(parts_of(read(b"", offset=5, next_offset=5)))
 
     assert (part.records, part.next_offset, part.error) == ([], 5, None)
 
 
 def test_record_that_is_too_large_is_an_error_after_those_before_it() -> None:
-    (part,) = parts_of(read(batch(1, DECODED_RECORD_BYTES_MAX, 1), next_offset=3))
+    (part,) = results(parts_of(read(batch(1, DECODED_RECORD_BYTES_MAX, 1), next_offset=3)))
 
     assert [record.offset for record in part.records] == [0]
     assert part.next_offset == 1
@@ -86,7 +92,7 @@ def test_record_that_is_too_large_is_an_error_after_those_before_it() -> None:
 
 
 def test_malformed_record_is_an_error_after_those_before_it() -> None:
-    (part,) = parts_of(read(malformed(), next_offset=3))
+    (part,) = results(parts_of(read(malformed(), next_offset=3)))
 
     assert [record.offset for record in part.records] == [0, 1]
     assert isinstance(part.error, InvalidRecordError)
@@ -95,7 +101,7 @@ def test_malformed_record_is_an_error_after_those_before_it() -> None:
 def test_answer_leaves_what_does_not_fit_to_the_next_request() -> None:
     reads = [read(batch(1000, 1000), next_offset=2), read(batch(1000), next_offset=1)]
 
-    response = convert.fetched_records(reads, max_bytes=1000)
+    *_, response = convert.fetched_records(reads, max_bytes=1000)
 
     first, second = response.partitions
     assert (len(first.records), first.next_offset) == (1, 1)
@@ -105,7 +111,7 @@ def test_answer_leaves_what_does_not_fit_to_the_next_request() -> None:
 def test_failed_partition_is_answered_beside_the_others() -> None:
     failed = FetchFailed(WEB, OffsetOutOfRangeError("no"))
 
-    response = convert.fetched_records([failed, read(batch(1), next_offset=1)])
+    *_, response = convert.fetched_records([failed, read(batch(1), next_offset=1)])
 
     assert [part.error.code for part in response.partitions] == [Error.OFFSET_OUT_OF_RANGE, 0]
 
@@ -114,7 +120,7 @@ def test_stream_sends_a_batch_that_expands_in_several_messages() -> None:
     large = read(expanding(*[1 << 20] * 20), next_offset=20)
 
     failed = []
-    responses = list(convert.streamed_records([large], failed))
+    responses = results(convert.streamed_records([large], failed))
 
     offsets = [r.offset for response in responses for r in response.partitions[0].records]
     assert offsets == list(range(20))
@@ -125,7 +131,7 @@ def test_stream_sends_a_batch_that_expands_in_several_messages() -> None:
 
 def test_stream_learns_which_partition_has_to_leave_it() -> None:
     failed = []
-    responses = list(convert.streamed_records([read(malformed(), next_offset=3)], failed))
+    responses = results(convert.streamed_records([read(malformed(), next_offset=3)], failed))
 
     records, error = responses[0].partitions
     assert (len(records.records), records.error.code) == (2, 0)
@@ -232,3 +238,13 @@ async def test_stream_whose_client_has_closed_ends_with_its_credit(broker: Runni
 
 def test_answer_and_one_more_record_fit_into_a_message() -> None:
     assert ANSWER_BYTES_MAX + DECODED_RECORD_BYTES_MAX < REQUEST_BYTES_MAX
+
+
+async def test_batch_that_expands_to_many_records_is_decoded_in_bulk_turns():
+    records = batch(*[500] * 1_000)
+    steps = convert.fetched_records([read(records, next_offset=1_000)])
+
+    response = await SlicedDecoding().next_result(steps, len(records))
+
+    assert [each.offset for each in response.partitions[0].records] == list(range(1_000))
+    assert running_scheduler().lanes[Work.BULK].turns > 1

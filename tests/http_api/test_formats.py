@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from ottla.cli.records.record_json import decode_record, encode_record
 from ottla.cluster.api.publish import PUBLISH_RECORDS_MAX, RecordToPublish
 from ottla.cluster.api.subscribe import DeliveredRecords, Delivery
+from ottla.http_api import encoding
 from ottla.http_api.decoding import batch_records, decode_query, line_records, single_record
-from ottla.http_api.encoding import poll_response, record_events
 from ottla.http_api.messages import BATCH_ITEMS_MAX, PollQuery, RecordQuery
 from ottla.model.errors import InvalidRequestError, MessageTooLargeError
 from ottla.record.records import Record
@@ -44,6 +44,14 @@ AWKWARD = [
     b"[" * 5_000 + b"]" * 5_000,
     "é\u2028".encode(),
 ]
+
+
+def poll_response(*arguments):
+    return b"".join(encoding.poll_response(*arguments))
+
+
+def record_events(*arguments):
+    return b"".join(encoding.record_events(*arguments))
 
 
 def delivery(*records, partitions=1):

@@ -155,3 +155,18 @@ async def test_queue_delivers_a_record_again_after_a_retry(api):
 async def test_requests_are_counted_in_the_metrics(api):
     await api.topic(1)
     assert b'method="http.PublishBatch"' in (await api.request("GET", "/metrics")).body
+
+
+async def test_streams_of_the_same_records_keep_their_own_formats(api):
+    topic = await api.topic(0)
+    path = f"{topic}/events?start=latest"
+    async with (
+        api.stream(path) as (one, _),
+        api.stream(f"{path}&format=base64") as (binary, _),
+        api.stream(path) as (two, _),
+    ):
+        await api.ok("POST", f"{topic}/records", b"1\n", content_type="application/x-ndjson")
+        first, encoded, second = [await each.event() for each in (one, binary, two)]
+
+    assert first == second
+    assert (first["data"]["value"], encoded["data"]["value_base64"]) == (1, "MQ==")

@@ -318,5 +318,7 @@ def test_very_many_batches_are_not_checked_while_others_wait() -> None:
     world = World()
     end = world.append(*[batch()] * (BATCHES_CHECKED_AT_ONCE_MAX + 1)).end_offset
 
-    assert world.log.read(Offset(0), max_bytes=1 << 20, end_offset=end, cached_only=True) is None
+    brief = world.log.read(Offset(0), max_bytes=1 << 20, end_offset=end, cached_only=True)
+
+    assert (brief.next_offset, brief.is_cut_short) == (end - 1, True)
     assert world.log.read(Offset(0), max_bytes=1 << 20, end_offset=end).next_offset == end

@@ -45,8 +45,9 @@ def test_only_small_appends_without_write_caching_stay_in_memory(
 ):
     world = with_tail(write_caching=write_caching)
 
-    world.append(sized(size_bytes))
+    appended = world.append(sized(size_bytes))
 
+    assert appended.is_in_tail == is_held
     assert len(world.content(0, ".log")) == (0 if is_held else size_bytes)
 
 

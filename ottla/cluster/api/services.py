@@ -63,6 +63,7 @@ from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, TimestampType
 from ottla.runtime.files import Buffer
 from ottla.runtime.response_memory import Reservation
+from ottla.runtime.sharing import Encodings
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log.producer_state import ProducerEntry
 from ottla.storage.segment.transaction_index import AbortedTransaction
@@ -211,6 +212,8 @@ class PartitionFetched(Struct, frozen=True):
     """False if all batches that were read have records."""
     is_downloading: bool = False
     """The next records are on their way from the archive; their arrival wakes the reader."""
+    encodings: Encodings | None = None
+    """Set if other readers may get this very result."""
 
 
 class FetchFailed(Struct, frozen=True):

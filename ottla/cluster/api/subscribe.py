@@ -27,6 +27,7 @@ from ottla.record.subscription_ids import (
     parse_group_position,
 )
 from ottla.record.varint import encode
+from ottla.runtime.sharing import Encodings
 
 if TYPE_CHECKING:
     from ottla.runtime.response_memory import Reservation
@@ -98,6 +99,8 @@ class Delivery(Struct, frozen=True, kw_only=True):
     first_number: int = 0
     expired_ack_ids: Sequence[str] = ()
     """Those given to :meth:`Subscription.acknowledge` that came too late to count."""
+    encodings: Encodings | None = None
+    """Set if other subscriptions may get this very delivery."""
 
     @property
     def record_count(self) -> int:

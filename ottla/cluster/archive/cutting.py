@@ -162,7 +162,7 @@ def _read(job: UploadJob, file_system: FileSystem) -> Iterator[tuple[memoryview,
                     end_offset=segment.next_offset,
                     batches_max=len(content),
                 )
-                if sound is None or not sound[0]:
+                if not sound.count:
                     raise CorruptMessageError(f"{path} has no valid batch at offset {offset}")
-                position, offset = position + sound[0], sound[1]
-                yield memoryview(content)[: sound[0]], offset
+                position, offset = position + sound.size_bytes, sound.next_offset
+                yield memoryview(content)[: sound.size_bytes], offset

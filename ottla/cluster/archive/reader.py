@@ -120,6 +120,7 @@ class ArchiveReader:
             next_offset=read.next_offset,
             has_empty_batches=read.has_empty_batches,
             oversized_bytes=read.oversized_bytes,
+            is_cut_short=read.is_cut_short,
         )
 
     async def wait(self, partition: ReadablePartition, offset: int) -> None:

@@ -32,7 +32,14 @@ from ottla.storage.log.log import PartitionLog
 class Watch:
     """One reader's position in one partition. Subclasses set all attributes."""
 
-    __slots__ = ("has_news", "offset", "read_committed", "topic_partition", "watchlist")
+    __slots__ = (
+        "has_company",
+        "has_news",
+        "offset",
+        "read_committed",
+        "topic_partition",
+        "watchlist",
+    )
 
     watchlist: Watchlist[Any]
     topic_partition: TopicPartition
@@ -41,6 +48,8 @@ class Watch:
     """Where the next read starts."""
     has_news: bool
     """Set by every change of the partition, and cleared by :meth:`Watchlist.take`."""
+    has_company: bool
+    """Whether the last commit that this watch saw was news for other watches too."""
 
 
 W = TypeVar("W", bound=Watch)
@@ -63,9 +72,11 @@ class Readers(Purgatory["Watchlist[Any]"]):
         if topic_partition not in self.armed:
             return
         stable_end: Offset | None = None
-        for watch in self.armed.pop(topic_partition):
+        watches = self.armed.pop(topic_partition)
+        has_company = len(watches) > 1
+        for watch in watches:
             watchlist = watch.watchlist
-            watch.has_news = True
+            watch.has_news, watch.has_company = True, has_company
             watchlist.due[watch] = None
             if watchlist.is_woken:
                 continue

@@ -24,6 +24,7 @@ from collections.abc import AsyncIterator, Sequence
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.services import FetchFailed, FetchLimits, PartitionFetched, PartitionToFetch
 from ottla.cluster.partitions.readers import Readers, Watchlist
+from ottla.cluster.services.fetch_pace import Pace
 from ottla.cluster.services.produce import check_partitions
 from ottla.cluster.services.reading import ConsumerReader, Cursor
 from ottla.model.errors import InvalidRequestError, OttlaError, ThrottlingQuotaExceededError
@@ -189,16 +190,16 @@ class BrokerFetchStream:
         if self._credit_bytes <= 0:
             self._watchlist.is_woken = False  # Its watches stay due, and cost nothing meanwhile.
             return 0
-        before, ready = size_bytes, self._ready
+        before, ready, pace = size_bytes, self._ready, Pace()
         self._queue_due()
         for _ in range(len(ready)):
             if self._credit_bytes <= 0 or size_bytes >= self._limits.max_bytes:
                 break
             cursor = ready.popleft()
             cursor.is_ready = False
-            if cursor.is_removed:
-                continue
-            fetched = await self._read(cursor, size_bytes)
+            if (pause := pace.before(cursor, size_bytes)) is not None:
+                await pause
+            fetched = None if cursor.is_removed else await self._read(cursor, size_bytes)
             if fetched is None:
                 if self._reservation is not None and not size_bytes:
                     self._reservation.release()
@@ -224,6 +225,7 @@ class BrokerFetchStream:
         # Also without records: there may have been records of aborted transactions only.
         cursor.offset = fetched.next_offset
         end = fetched.last_stable_offset if cursor.read_committed else fetched.high_watermark
+        cursor.end_offset = end
         if end <= cursor.offset or fetched.is_downloading:
             return True
         cursor.is_ready = True
@@ -247,6 +249,7 @@ class BrokerFetchStream:
                 min(cursor.max_bytes, self._limits.max_bytes - size_bytes, self._credit_bytes),
                 minimum_one=size_bytes == 0,
                 reservation=self._reservation,
+                shares=cursor.has_company,
             )
             fetched = read if isinstance(read, PartitionFetched) else await read
         except ThrottlingQuotaExceededError:

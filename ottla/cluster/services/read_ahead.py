@@ -2,7 +2,7 @@
 
 A consumer has one fetch in flight. Without reading ahead, the consumer waits while the broker reads
 and verifies batches, and then the broker waits for the consumer. The page cache is read on the
-event loop, one partition per turn, because threads cost as much as they gain.
+event loop, one partition per bulk turn, because threads cost as much as they gain.
 
 A consumer that had to wait for the disk stays on the threads until it has caught up. Its next
 records are usually cached, because the kernel reads ahead too; but reading them also allocates
@@ -25,6 +25,7 @@ from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset
 from ottla.model.limits import MIB, READ_AHEAD_BYTES_MIN
 from ottla.runtime.futures import may_go_unretrieved
+from ottla.runtime.scheduler import Work, running_scheduler
 from ottla.storage.segment.reader import LogRead
 
 READ_AHEAD_BYTES_MAX: Final = 32 * MIB
@@ -90,7 +91,7 @@ class ReadAhead:
             wanted.on_thread = may_go_unretrieved(reading)
             return
         if not self._unread:
-            loop.call_soon(loop.call_soon, self._read_one)  # The response is sent in between.
+            loop.call_soon(self._plan_read)  # The response is sent in between.
         self._unread.append(place)
 
     def on_thread(self, partition: Partition, offset: Offset) -> asyncio.Future[None] | None:
@@ -110,10 +111,13 @@ class ReadAhead:
             return None
         return read if 0 < len(read.records) <= max_bytes and read.next_offset <= end else None
 
+    def _plan_read(self) -> None:
+        running_scheduler().lanes[Work.BULK].queue(self._read_one)
+
     def _read_one(self) -> None:
         place = self._unread.popleft()
         if self._unread:
-            asyncio.get_running_loop().call_soon(self._read_one)
+            self._plan_read()
         wanted = self._wanted.get(place)
         if wanted is not None:
             _read(place, wanted, cached_only=True)
@@ -137,4 +141,5 @@ def _read(place: _Place, wanted: _Wanted, *, cached_only: bool = False) -> None:
                 end_offset=wanted.end,
                 minimum_one=False,
                 cached_only=cached_only,
+                brief=True,
             )

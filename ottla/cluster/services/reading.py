@@ -7,6 +7,9 @@ read is repeated on a thread. So a consumer of old data does not slow down consu
 The usual read, of a few batches from memory, is a plain function call. Only a read that needs more
 (the disk, memory for a large batch, reading ahead, skipping batches) continues as a coroutine.
 
+Consumers that follow the end of a log ask for the same batches. Each passes all checks itself, and
+if these give the same offsets, it gets the result of the first one, with its encoded forms.
+
 Offsets below the local log start are read from the archive (:mod:`ottla.cluster.archive.reader`).
 
 A consumer that allows it may read from a follower (KIP-392), up to the follower's high watermark.
@@ -24,7 +27,7 @@ beyond the end of the log  OFFSET_NOT_AVAILABLE: this follower lags behind the p
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Hashable, Sequence
 from concurrent.futures import Executor
 from functools import partial
 from typing import Final, TypeVar
@@ -41,6 +44,7 @@ from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.partitions.settings import incomplete_restore
 from ottla.cluster.replication.divergence import epoch_divergence
 from ottla.cluster.services.aborted_records import without_aborted
+from ottla.cluster.services.brief_reads import completed
 from ottla.cluster.services.read_ahead import ReadAhead
 from ottla.model.errors import (
     FencedLeaderEpochError,
@@ -54,12 +58,15 @@ from ottla.model.ids import BrokerId, LeaderEpoch, Offset
 from ottla.model.image import ClusterImage
 from ottla.model.limits import (
     FETCH_PARTITION_BYTES_DEFAULT,
+    MIB,
     READ_AHEAD_BYTES_MIN,
 )
 from ottla.model.replacing import replace
 from ottla.record.batch import HEADER_BYTES, without_inner_empty_batches
 from ottla.runtime.files import Buffer
 from ottla.runtime.response_memory import Reservation
+from ottla.runtime.scheduler import give_way
+from ottla.runtime.sharing import Recent
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.segment.damage import DamagedLogError
 from ottla.storage.segment.reader import LogRead
@@ -69,6 +76,9 @@ FETCH_EMPTY_READS_MAX: Final = 100
 """Consecutive reads of a partition that find only empty batches, before the consumer is sent the
 last of them. Compaction merges emptied segments, so there are rarely more than a few.
 """
+
+SHARED_READS_BYTES_MAX: Final = 4 * MIB
+"""Records that a broker keeps for further consumers at the same offsets."""
 
 T = TypeVar("T")
 
@@ -81,6 +91,10 @@ class ReadLimits(Struct, frozen=True):
     """Return a batch even if it is larger than ``max_bytes``."""
     reservation: Reservation | None = None
     """The memory of the response, which may allow less, or make its first batch wait."""
+
+    def available_bytes(self) -> int:
+        """Return how much may be read without waiting for memory."""
+        return self.reservation.available(self.max_bytes) if self.reservation else self.max_bytes
 
 
 class _Position(Struct, frozen=True):
@@ -136,6 +150,7 @@ class ConsumerReader:
         self._hosted = partitions.partitions
         self._readers = readers
         self._ahead = ReadAhead()
+        self._shared: Recent[Hashable, PartitionFetched] = Recent(SHARED_READS_BYTES_MAX)
         self._replicas = replicas
 
     @property
@@ -158,12 +173,13 @@ class ConsumerReader:
         *,
         minimum_one: bool,
         reservation: Reservation | None = None,
+        shares: bool = False,
     ) -> PartitionFetched | Awaitable[PartitionFetched]:
         """Read committed batches from ``offset``; the limits are those of :class:`ReadLimits`.
 
         ``max_bytes`` below 1 means that there is no room. Returns the result, or an awaitable for
         it that the caller must await at once. Nothing committed at ``offset`` yet gives an empty
-        result.
+        result. ``shares`` says that other consumers probably read the same.
 
         Raises:
             UnknownTopicOrPartitionError, UnknownTopicIdError, NotLeaderOrFollowerError: not here.
@@ -180,26 +196,56 @@ class ConsumerReader:
         position = self._position(requested, offset, has_room=minimum_one or max_bytes > 0)
         if not position.is_readable:
             return position.empty
-        partition = position.partition
-        read = None
+        partition, limits = position.partition, ReadLimits(max_bytes, minimum_one, reservation)
         has_grant = reservation is not None and minimum_one and reservation.held_bytes
         is_local = partition.archive is None or _is_local(partition, offset)
-        if is_local and not has_grant and (partition, offset) not in self._ahead.places:
-            try:
-                read = partition.log.read(
-                    offset,
-                    max_bytes=reservation.available(max_bytes) if reservation else max_bytes,
-                    minimum_one=minimum_one and reservation is None,
-                    end_offset=position.end_offset,
-                    cached_only=True,
-                )
-            except DamagedLogError as error:
-                partition.damage_found(error)
-                raise
+        if not is_local or has_grant or (partition, offset) in self._ahead.places:
+            return self._continue_read(requested, position, limits, None)
+        # Compaction changes closed segments without changing any offset.
+        if shares and offset >= partition.log.closed_end_offset:
+            return self._read_shared(requested, position, limits)
+        return self._read_at_once(requested, position, limits)
+
+    def _read_shared(
+        self, requested: PartitionToFetch, position: _Position, limits: ReadLimits
+    ) -> PartitionFetched | Awaitable[PartitionFetched]:
+        """Share a read that reaches the end, for that does not depend on the reader's limits."""
+        partition, reservation = position.partition, limits.reservation
+        isolation = requested.read_committed, requested.without_aborted
+        key = partition, partition.log.cuts, isolation, position.empty
+        if (shared := self._shared.get(key)) is not None:
+            size_bytes = len(shared.records)
+            if size_bytes <= limits.available_bytes():
+                partition.instruments.fetched(size_bytes)
+                if reservation is not None:
+                    reservation.add(_allocated_bytes(shared.records))
+                return shared
+        read = self._read_at_once(requested, position, limits)
+        if isinstance(read, PartitionFetched) and read.next_offset == position.end_offset:
+            read = replace(read, encodings={})
+            self._shared.put(key, read, _allocated_bytes(read.records))
+        return read
+
+    def _read_at_once(
+        self, requested: PartitionToFetch, position: _Position, limits: ReadLimits
+    ) -> PartitionFetched | Awaitable[PartitionFetched]:
+        partition, offset = position.partition, position.empty.offset
+        try:
+            read = partition.log.read(
+                offset,
+                max_bytes=limits.available_bytes(),
+                minimum_one=limits.minimum_one and limits.reservation is None,
+                end_offset=position.end_offset,
+                cached_only=True,
+            )
+        except DamagedLogError as error:
+            partition.damage_found(error)
+            raise
         if (
             read is not None
-            and not read.has_empty_batches
-            and 0 < (size_bytes := len(read.records)) < READ_AHEAD_BYTES_MIN
+            and not (read.has_empty_batches or read.is_cut_short)
+            and (size_bytes := len(read.records))
+            and (size_bytes < READ_AHEAD_BYTES_MIN or read.next_offset == position.end_offset)
         ):
             aborted: Sequence[AbortedTransaction] | None = ()
             if requested.read_committed:
@@ -207,10 +253,9 @@ class ConsumerReader:
                     start_offset=offset, end_offset=Offset(read.next_offset)
                 )
             if aborted is not None and not (aborted and requested.without_aborted):
-                if reservation is not None:
-                    reservation.add(_allocated_bytes(read.records))
+                if limits.reservation is not None:
+                    limits.reservation.add(_allocated_bytes(read.records))
                 return position.fetched(read, size_bytes, aborted)
-        limits = ReadLimits(max_bytes, minimum_one, reservation)
         return self._continue_read(requested, position, limits, read)
 
     def _position(
@@ -351,7 +396,7 @@ class ConsumerReader:
             if records:
                 return replace(read, records=records), ()
             offset, first = Offset(read.next_offset), None
-            await asyncio.sleep(0)
+            await give_way()
 
     async def _read_log(
         self,
@@ -397,13 +442,7 @@ class ConsumerReader:
                 f"offset {offset} of {partition.topic_partition} is out of range; the log covers "
                 f"offsets {partition.start_offset} to {partition.log.log_end_offset}"
             )
-        return await partition.archive_reader.read(
-            partition,
-            offset,
-            max_bytes=limits.max_bytes,
-            end_offset=end_offset,
-            minimum_one=limits.minimum_one,
-        )
+        return await _read_archive(partition, offset, limits, end_offset)
 
     async def _read_local(
         self,
@@ -419,8 +458,9 @@ class ConsumerReader:
             max_bytes=limits.max_bytes,
             minimum_one=limits.minimum_one,
             end_offset=end_offset,
+            brief=True,
         )
-        threads = None
+        threads, cuts = None, partition.log.cuts
         if (reading := self._ahead.on_thread(partition, offset)) is not None:
             threads = self._readers
             if not reading.done():
@@ -433,10 +473,22 @@ class ConsumerReader:
             threads = self._readers
             read = await self._on_reader_thread(partition, read_log)
             assert read is not None, "a read that may wait does not give up"
+        if read.is_cut_short:
+            read_on = partial(self._read_on, partition, end_offset)
+            read = await completed(partition, read, read_on, max_bytes=limits.max_bytes, cuts=cuts)
         self._ahead.go_on(
             partition, read, max_bytes=limits.max_bytes, end=end_offset, threads=threads
         )
         return read
+
+    async def _read_on(
+        self, partition: Partition, end: Offset, offset: Offset, max_bytes: int
+    ) -> LogRead | None:
+        read_log = partial(
+            partition.log.read, offset, max_bytes=max_bytes, end_offset=end, minimum_one=False
+        )
+        read = read_log(cached_only=True)
+        return read or await self._on_reader_thread(partition, partial(read_log, brief=True))
 
     async def _on_reader_thread(self, partition: Partition, read: Callable[[], T]) -> T:
         reading = asyncio.get_running_loop().run_in_executor(self._readers, read)
@@ -449,6 +501,23 @@ class ConsumerReader:
             partition.following.serve_readers()
             return partition
         return self._partitions.led(requested.topic_partition)  # raises the reason
+
+
+async def _read_archive(
+    partition: Partition, offset: Offset, limits: ReadLimits, end_offset: Offset
+) -> LogRead:
+    read_chunk = partial(partition.archive_reader.read, partition, end_offset=end_offset)
+
+    async def read_on(offset: Offset, max_bytes: int) -> LogRead | None:
+        if not partition.start_offset <= offset < min(end_offset, partition.local_start_offset):
+            return None
+        return await read_chunk(offset, max_bytes=max_bytes, minimum_one=False)
+
+    cuts = partition.log.cuts
+    read = await read_chunk(offset, max_bytes=limits.max_bytes, minimum_one=limits.minimum_one)
+    if not read.is_cut_short:
+        return read
+    return await completed(partition, read, read_on, max_bytes=limits.max_bytes, cuts=cuts)
 
 
 def _is_local(partition: Partition, offset: Offset) -> bool:
@@ -525,11 +594,12 @@ class Cursor(Watch):
         self.read_committed = requested.read_committed
         self.offset = requested.offset
         self.has_news = True
+        self.has_company = False
         self.max_bytes = requested.max_bytes or FETCH_PARTITION_BYTES_DEFAULT
         self.room_bytes = 0
         """In a fetch: how much more the response may hold of this partition."""
         self.end_offset = requested.offset
-        """In a fetch: up to where the partition was readable at the last read."""
+        """Up to where the partition was readable at the last read."""
         self.is_ready = False
         """In a stream: whether the cursor is queued to be read."""
         self.is_removed = False

@@ -139,8 +139,9 @@ class _ThrottledStream:
     async def responses(self) -> AsyncIterator[list[PartitionFetched | FetchFailed]]:
         responses = aiter(self._inner.responses())
         while True:
+            rate = self._quotas.time_rate(*caller_names()) if self._quotas.has_quotas else None
             try:
-                response = await _timed(anext(responses), self._quotas.time_rate(*caller_names()))
+                response = await _timed(anext(responses), rate)
             except StopAsyncIteration:
                 return
             wait_ms = wait_after(self._quotas, response)
@@ -151,6 +152,8 @@ class _ThrottledStream:
 
 def wait_after(quotas: QuotasService, results: Sequence[PartitionFetched | FetchFailed]) -> int:
     """Take note of records that are sent; return for how long that should wait."""
+    if not quotas.has_quotas:
+        return 0
     names = caller_names()
     rate = quotas.consumer_rate(*names, (each.topic_partition.topic for each in results))
     if rate is not None:

@@ -18,7 +18,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import DECODED_RECORD_BYTES_MAX, KIB, MIB
-from ottla.record.batch import RecordBatch, split_batches
+from ottla.record.batch import RecordBatch, iterate_batches
 from ottla.record.records import Record, iterate_records
 from ottla.runtime.memory import decompression_slots
 from ottla.runtime.scheduler import give_way
@@ -104,7 +104,7 @@ class Decoder:
         decoding = _Decoding(Chunk(offset), end_offset)
         chunk = decoding.chunk
         try:
-            for batch in split_batches(batches):
+            for batch in iterate_batches(batches):
                 header = batch.header
                 is_wanted = header.base_offset + header.last_offset_delta >= offset
                 if is_wanted and not header.is_control and not await self._add(decoding, batch):

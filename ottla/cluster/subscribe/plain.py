@@ -1,6 +1,9 @@
 """A subscription without a group. Its position is its whole state, so any broker can resume it.
 
 An unclean election ends the subscription, and the next one verifies the position with the leader.
+
+Subscriptions that take the same records and reach the same position get one delivery, which is
+encoded once. Each has passed its own checks of rights and quotas by then.
 """
 
 from __future__ import annotations
@@ -51,6 +54,7 @@ class PlainSubscription(BaseSubscription):
         self._varints: list[bytes] = []
         """The next offset of each partition; empty until the start is known."""
         self._epochs = b""
+        self._taken_bytes = 0
 
     async def open(self) -> None:
         offsets = await self._first_offsets()
@@ -127,13 +131,26 @@ class PlainSubscription(BaseSubscription):
             )
 
     def delivery(self, parts: Sequence[DeliveredRecords] = ()) -> Delivery:
-        return Delivery(parts=parts, position=join_offsets(self._tag, self._varints, self._epochs))
+        if not (parts and self._reader.has_company(parts[0].partition)):
+            return Delivery(parts=parts, position=self._position())
+        # A record object belongs to one feed, and the kept delivery keeps its identity in use.
+        taken = frozenset([(id(part.records[0]), len(part.records)) for part in parts])
+        key = taken, b"".join(self._varints), self._epochs
+        delivery = self._shared.deliveries.get(key)
+        if delivery is None:
+            delivery = Delivery(parts=parts, position=self._position(), encodings={})
+            self._shared.deliveries.put(key, delivery, self._taken_bytes + len(delivery.position))
+        return delivery
+
+    def _position(self) -> str:
+        return join_offsets(self._tag, self._varints, self._epochs)
 
     def _next_bytes(self) -> int:
         return self._reader.next_bytes()
 
     def _take(self, max_records: int, max_bytes: int) -> tuple[list[DeliveredRecords], int]:
-        return self._reader.take(max_records=max_records, max_bytes=max_bytes)
+        parts, self._taken_bytes = self._reader.take(max_records=max_records, max_bytes=max_bytes)
+        return parts, self._taken_bytes
 
     def _let_go(self) -> None:
         self._reader.let_go()

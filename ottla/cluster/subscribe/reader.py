@@ -96,6 +96,10 @@ class TopicReader:
         for partition in list(self._cursors):
             self.remove(partition)
 
+    def has_company(self, partition: int) -> bool:
+        """Return whether other subscriptions use the feed of a partition that is read."""
+        return self._cursors[partition].feed.users > 1
+
     def let_go(self) -> None:
         """Leave all chunks to the cache."""
         self._held.clear()

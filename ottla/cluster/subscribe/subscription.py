@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Hashable, Sequence
 from typing import Final
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from ottla.cluster.api.access import CALLER
 from ottla.cluster.api.services import QuotasService
@@ -32,10 +32,11 @@ from ottla.cluster.subscribe.queue_setup import QueueSetup
 from ottla.model.errors import BrokerNotAvailableError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import TopicImage
-from ottla.model.limits import KIB
+from ottla.model.limits import KIB, MIB
 from ottla.runtime.clock import Clock
 from ottla.runtime.response_memory import Reservation
 from ottla.runtime.scheduler import Work, give_way, turn
+from ottla.runtime.sharing import Recent
 from ottla.runtime.tasks import TaskSupervisor
 
 OFFSET_LOOKUPS_AT_ONCE: Final = 50
@@ -43,6 +44,9 @@ OFFSET_LOOKUPS_AT_ONCE: Final = 50
 
 LIVE_DELIVERY_BYTES_MAX: Final = 64 * KIB
 """A subscription that gets more at once is catching up, which is bulk work."""
+
+SHARED_DELIVERIES_BYTES_MAX: Final = 1 * MIB
+"""Records of deliveries that a broker keeps, with their encodings, for further subscriptions."""
 
 _RECORD_COST_US: Final = 5
 _RECORD_OVERHEAD_BYTES: Final = size_of((0, 0, None, None, ()))  # type: ignore[arg-type]
@@ -60,6 +64,9 @@ class Shared(Struct, frozen=True, kw_only=True):
     quotas: QuotasService
     queues: QueueSetup
     ended: Callable[[BaseSubscription], None]
+    deliveries: Recent[Hashable, Delivery] = field(
+        default_factory=lambda: Recent(SHARED_DELIVERIES_BYTES_MAX)
+    )
 
 
 class Throttle:

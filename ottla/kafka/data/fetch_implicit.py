@@ -33,6 +33,7 @@ from ottla.kafka.handling import RequestContext
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
+from ottla.runtime.sharing import encoded_once
 from ottla.wire.fetch_layout import FetchLayout, IrregularFetchError, Runs, fetch_layout
 from ottla.wire.frames import EncodedResponse
 from ottla.wire.malformed import MalformedError
@@ -190,7 +191,9 @@ class ImplicitSession:
             if isinstance(result, FetchFailed):  # The service returns it again next time.
                 news[number] = self.layout.entry(failures.entry(result))
             else:
-                news[number], topic.idle[number] = self._encode(result)
+                news[number], topic.idle[number] = encoded_once(
+                    result.encodings, self.layout, self._encode, result
+                )
         return news
 
     def _encode(self, result: PartitionFetched) -> tuple[list[Buffer], Buffer]:

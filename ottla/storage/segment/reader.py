@@ -12,7 +12,7 @@ Each batch's checksum is verified on every read, because data that was written o
 may now come from the disk, and many clients do not verify it. The checksum does not cover offsets,
 so each batch must also follow the previous one. A read stops before a corrupt batch, and a read
 that starts there fails. So does a read at the end of a closed segment that does not reach the next
-one.
+one. Small batches are verified in runs (:mod:`ottla.storage.segment.verified_runs`).
 
 Every index entry is checked against the header that it points to. If they disagree, the index of a
 closed segment is rebuilt, and that of the active segment is bypassed.
@@ -27,7 +27,7 @@ from msgspec import Struct
 
 from ottla.model.errors import CorruptMessageError, StorageError
 from ottla.model.limits import KIB
-from ottla.record.batch import HEADER_BYTES, BatchHeader, read_header, sound_prefix
+from ottla.record.batch import HEADER_BYTES, BatchHeader, read_header
 from ottla.record.rewriting import gap, has_removal_mark, is_gap
 from ottla.storage.segment.batch_scan import read_bytes, walk_headers
 from ottla.storage.segment.entry_file import WouldWaitError
@@ -35,9 +35,9 @@ from ottla.storage.segment.indexes import check_entry
 from ottla.storage.segment.segment import KnownPositions, Segment
 from ottla.storage.segment.time_index import TimeIndex
 
-BATCHES_CHECKED_AT_ONCE_MAX: Final = 10_000
-"""Batches of one read whose checksums are verified on the event loop, which takes a few
-milliseconds. A read with more batches runs in a thread.
+BATCHES_CHECKED_AT_ONCE_MAX: Final = 400
+"""Batches that a *brief* read verifies one by one, in less than half a millisecond. Every read on
+the event loop is brief. One on a thread may be, because it holds the interpreter's lock meanwhile.
 """
 
 Result = TypeVar("Result")
@@ -61,6 +61,8 @@ class LogRead(Struct, frozen=True, kw_only=True):
     """The size of the first batch, if nothing was read because that exceeds ``max_bytes``."""
     leader_epoch: int | None = None
     """The epoch in the headers of all batches; ``None`` if they may differ."""
+    is_cut_short: bool = False
+    """Whether a brief read stopped at :data:`BATCHES_CHECKED_AT_ONCE_MAX`; more may fit."""
 
     @property
     def size_bytes(self) -> int:
@@ -85,7 +87,14 @@ class SegmentReader:
         self._use_index = use_index
 
     def read(
-        self, offset: int, *, max_bytes: int, end_offset: int, minimum_one: bool, closed: bool
+        self,
+        offset: int,
+        *,
+        max_bytes: int,
+        end_offset: int,
+        minimum_one: bool,
+        closed: bool,
+        brief: bool = False,
     ) -> LogRead:
         """Read from the batch that holds ``offset``, which must be in the segment."""
         end_offset = min(end_offset, self._extent.next_offset)
@@ -116,15 +125,14 @@ class SegmentReader:
         wanted = max(wanted, first.size_bytes)
         if len(content) < wanted:
             content = self._read(start, wanted)
-        sound = sound_prefix(
+        sound, is_cut_short = self._segment.log.verified.sound_prefix(
             content,
+            start,
             base_offset=base_offset,
             end_offset=end_offset,
-            batches_max=BATCHES_CHECKED_AT_ONCE_MAX if self._cached_only else len(content),
+            checks_max=BATCHES_CHECKED_AT_ONCE_MAX if brief else len(content),
         )
-        if sound is None:
-            raise WouldWaitError
-        size, next_offset, has_empty_batches, leader_epoch = sound
+        size, next_offset = sound.size_bytes, sound.next_offset
         if not size:
             raise self._unsound(start)
         self._positions.note(next_offset, start + size)
@@ -132,8 +140,9 @@ class SegmentReader:
             records=content if size == len(content) else memoryview(content)[:size],
             base_offset=first.base_offset,
             next_offset=next_offset,
-            has_empty_batches=has_empty_batches,
-            leader_epoch=leader_epoch,
+            has_empty_batches=sound.has_empty_batches,
+            leader_epoch=sound.leader_epoch,
+            is_cut_short=is_cut_short,
         )
 
     def place_of(self, offset: int) -> tuple[int, int]:
@@ -219,12 +228,12 @@ def read_segment(
     minimum_one: bool,
     cached_only: bool,
     closed: bool,
+    brief: bool = False,
 ) -> LogRead:
     """Read whole batches from the one that holds ``offset``, which must be in the segment.
 
     Raises:
-        WouldWaitError: ``cached_only``, and something has to come from the disk, or there are too
-            many batches to check while others wait.
+        WouldWaitError: ``cached_only``, and something has to come from the disk.
         DamagedLogError: there are no sound batches where they should be.
     """
 
@@ -235,6 +244,7 @@ def read_segment(
             end_offset=end_offset,
             minimum_one=minimum_one,
             closed=closed,
+            brief=brief or cached_only,
         )
         return _from_within_gap(result, offset) if result.base_offset < offset else result
 
@@ -262,6 +272,7 @@ def _from_within_gap(read: LogRead, offset: int) -> LogRead:
         base_offset=offset,
         next_offset=read.next_offset,
         has_empty_batches=True,
+        is_cut_short=read.is_cut_short,
     )
 
 

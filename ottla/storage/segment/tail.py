@@ -22,7 +22,9 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.model.ids import Offset
+from ottla.record.batch import STAMPED, SoundBatches
 from ottla.runtime.files import Buffer, File
+from ottla.storage.segment.verified_runs import RUN_BATCHES_MAX, RUN_BATCHES_MIN, VerifiedRuns
 
 
 class HeldBatches(Struct, frozen=True, gc=False):
@@ -44,7 +46,7 @@ _POSITION: Final = attrgetter("position")
 class SegmentFile:
     """A :class:`~ottla.runtime.files.File`; see the module."""
 
-    __slots__ = ("_file", "_written", "has_empty_batches", "tail")
+    __slots__ = ("_file", "_written", "has_empty_batches", "tail", "verified")
 
     def __init__(self, file: File) -> None:
         self._file = file
@@ -54,6 +56,7 @@ class SegmentFile:
         """How many batches of the tail are in the file."""
         self.has_empty_batches = False
         """Whether the tail may have batches without records."""
+        self.verified: Final = VerifiedRuns()
 
     # --- The tail ---
 
@@ -94,8 +97,23 @@ class SegmentFile:
     def write_behind(self) -> None:
         """Write what is in memory only. :exc:`OSError`: it stays there."""
         if unwritten := self.tail[self._written :]:
-            self._file.append([b"".join(map(_RECORDS, unwritten))])
+            content = b"".join(map(_RECORDS, unwritten))
+            self._file.append([content])
             self._written = len(self.tail)
+            if len(unwritten) >= RUN_BATCHES_MIN and not self.has_empty_batches:
+                self._note_runs(unwritten, memoryview(content))
+
+    def _note_runs(self, written: Sequence[HeldBatches], content: memoryview) -> None:
+        """The batches were verified before they were appended, and their epochs never decrease."""
+        for index in range(0, len(written), RUN_BATCHES_MAX):
+            run = written[index : index + RUN_BATCHES_MAX]
+            first, last = run[0], run[-1]
+            size_bytes = last.position + last.size_bytes - first.position
+            epoch = STAMPED.unpack_from(first.records)[2]
+            if epoch == STAMPED.unpack_from(last.records)[2]:
+                batches = SoundBatches(size_bytes, last.next_offset, len(run), leader_epoch=epoch)
+                self.verified.note(content[:size_bytes], first.position, first.base_offset, batches)
+            content = content[size_bytes:]
 
     def trim(self) -> bool:
         """Drop from memory what is in the file; return whether a tail is left."""
@@ -161,8 +179,10 @@ class SegmentFile:
 
     def truncate(self, size: int) -> None:
         self.settle()
+        self.verified.clear()
         self._file.truncate(size)
 
     def close(self) -> None:
         self.tail, self._written = [], 0
+        self.verified.clear()
         self._file.close()

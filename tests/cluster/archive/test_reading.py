@@ -613,3 +613,10 @@ async def test_partitions_that_are_due_together_close_their_segments_a_few_at_a_
         closed.append(sum(world.partition("web", n).log.closed_end_offset for n in range(20)))
 
     assert closed == [3, 6, 9, 12, 15, 18, 20]
+
+
+async def test_one_response_has_more_archived_batches_than_one_brief_read(world):
+    await world.write(*[batch(value(offset)) for offset in range(900)])
+    await world.archive(chunk_bytes=1_000_000)
+
+    assert records_of((await world.read(0)).records) == numbered(range(900))

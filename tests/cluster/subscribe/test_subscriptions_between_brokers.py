@@ -1,5 +1,7 @@
 """Whole brokers, in virtual time, serve subscriptions through rebalances and failures."""
 
+from functools import partial
+
 import pytest
 
 from ottla.cluster.api.access import CALLER, Caller
@@ -376,3 +378,20 @@ def test_a_queue_delivers_the_records_after_an_undecodable_first_batch(cluster):
     cluster.wait(20_000)
 
     assert (subscriber.records, subscriber.errors) == ([(0, b"after")], [])
+
+
+def test_only_subscriptions_at_one_isolation_level_share_a_delivery(cluster):
+    async def next_delivery(services, request):
+        subscription = await services.subscribe.subscribe(replace(request, start=Start.LATEST))
+        opened.append(await subscription.receive())
+        return await subscription.receive()
+
+    opened, requests = [], (ALL, ALL, replace(ALL, read_uncommitted=True))
+    results = [begin(cluster.machines[0], partial(next_delivery, request=r)) for r in requests]
+    cluster.until(lambda: len(opened) == len(requests), 20_000)
+    publish(cluster, b"a", [0])
+    cluster.until(lambda: all(results), 20_000)
+
+    (first,), (second,), (uncommitted,) = results
+    assert first is second is not uncommitted
+    assert values_of(first) == values_of(uncommitted) == [b"a"]

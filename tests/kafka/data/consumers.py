@@ -1,10 +1,15 @@
 """A consumer without fetch sessions, whose responses are compared with those of the plain path."""
 
 import asyncio
+import gc
+import sys
 from itertools import count, groupby
+
+import pytest
 
 from ottla.model.limits import MIB
 from ottla.model.replacing import replace
+from ottla.storage.log.log import PartitionLog
 from ottla.wire.codec import read_message, write_message
 from ottla.wire.frames import EncodedResponse
 from ottla.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
@@ -60,3 +65,24 @@ class ListingConsumer:
 
 def entries(response):
     return [entry for topic in response.responses for entry in topic.partitions]
+
+
+def calls_of(send):
+    """Count the Python and C calls of a fetch, without those inside ``PartitionLog.read``."""
+    calls, in_read = 0, False
+
+    def note(frame, event, _):
+        nonlocal calls, in_read
+        if frame.f_code is PartitionLog.read.__code__ and event in ("call", "return"):
+            in_read = event == "call"
+        calls += event in ("call", "c_call") and not in_read
+
+    gc.disable()
+    sys.setprofile(note)
+    try:
+        with pytest.raises(StopIteration):
+            send().send(None)
+    finally:
+        sys.setprofile(None)
+        gc.enable()
+    return calls

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
-import sys
 
 import pytest
 
@@ -20,7 +18,6 @@ from ottla.record.batch import split_batches
 from ottla.replication.follower import LeaderDiverged
 from ottla.runtime.response_memory import ResponseMemory
 from ottla.storage.format import segment_file
-from ottla.storage.log.log import PartitionLog
 from ottla.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic
 from tests.cluster.services.test_follower_reads import THERE, Reading
 from tests.cluster.world import (
@@ -33,6 +30,7 @@ from tests.cluster.world import (
     broker,
     receive,
 )
+from tests.kafka.data.consumers import calls_of
 from tests.kafka.data.server import FETCH_NEWEST, DataServer, begun, context
 
 NOT_LEADER, NOT_AUTHORIZED, INVALID_EPOCH, FENCED_EPOCH = 6, 29, 71, 74
@@ -85,25 +83,8 @@ class Consumer:
         return self
 
     async def calls(self, offsets=None, **fields):
-        """Count the Python and C calls of a fetch, without those inside ``PartitionLog.read``."""
-        fetch = self.send(self.request(offsets, **fields))
-        calls, in_read = 0, False
-
-        def count(frame, event, _):
-            nonlocal calls, in_read
-            if frame.f_code is PartitionLog.read.__code__ and event in ("call", "return"):
-                in_read = event == "call"
-            calls += event in ("call", "c_call") and not in_read
-
-        gc.disable()
-        sys.setprofile(count)
-        try:
-            with pytest.raises(StopIteration):
-                fetch.send(None)
-        finally:
-            sys.setprofile(None)
-            gc.enable()
-        return calls
+        request = self.request(offsets, **fields)
+        return calls_of(lambda: self.send(request))
 
 
 def rule(operation=Operation.READ, *, host="*", topic="*"):
@@ -151,13 +132,14 @@ async def racks():
 async def test_idle_partitions_of_a_session_cost_nothing(kafka_server, has_rules, isolation_level):
     server = await enforce(kafka_server, rule()) if has_rules else kafka_server
     await server.world.create_topic("wide", partitions=40)
-    few, many = [
+    first, few, many = [
         await Consumer(server, "wide", isolation_level=isolation_level).idle_at(
             dict.fromkeys(range(count), 0)
         )
-        for count in (2, 40)
+        for count in (2, 2, 40)
     ]
     await server.produced(name="wide")
+    await first.fetch()  # whose read the others share
 
     assert await many.calls() == await few.calls()
     assert await many.calls({0: 1}) == await few.calls({0: 1})
