@@ -44,8 +44,8 @@ _ONE_BYTE_MAX: Final = 0x7F
 _WITHOUT_SESSION: Final = (_INT32.pack(0) + _INT32.pack(-1), _INT32.pack(-1) * 2)
 """The session id and epoch; clients differ in the id."""
 
-Runs: TypeAlias = list[tuple[bytes, bytes]]
-"""The key and the rows of each element of a request's topics. A topic may have several."""
+Run: TypeAlias = tuple[bytes, bytes]
+"""The key and the rows of an element of a request's topics. A topic may have several."""
 
 
 class IrregularFetchError(Exception):
@@ -86,23 +86,22 @@ class FetchLayout:
         """Whether a request neither starts, continues nor closes a session."""
         return body.endswith(self._plain_head_ends, 0, self._head_bytes)
 
-    def split(self, body: bytes) -> tuple[bytes, Runs]:
-        """Return a request without its topics, for :meth:`request`, and the topics."""
-        runs: Runs = []
-        row_bytes, flexible, by_id = self.row_bytes, self._flexible, self._by_id
-        try:
-            topic_count, position = self._count_at(body, self._head_bytes)
-            for _ in range(topic_count):
-                key_end = position + _TOPIC_ID_BYTES if by_id else self._name_end(body, position)
-                count, start = self._count_at(body, key_end)
-                end = start + count * row_bytes
-                if end > len(body) or (flexible and body[end]):
-                    raise IrregularFetchError
-                runs.append((body[position:key_end], body[start:end]))
-                position = end + flexible
-        except IndexError:
-            raise IrregularFetchError from None
-        return body[: self._head_bytes] + self._empty_array + body[position:], runs
+    def run_count(self, body: bytes) -> tuple[int, int]:
+        """Return the number of runs, and where they begin; may raise :exc:`IndexError`."""
+        return self._count_at(body, self._head_bytes)
+
+    def run_at(self, body: bytes, position: int) -> tuple[Run, int]:
+        """Return a run and its end; may raise :exc:`IndexError`."""
+        key_end = position + _TOPIC_ID_BYTES if self._by_id else self._name_end(body, position)
+        count, start = self._count_at(body, key_end)
+        end = start + count * self.row_bytes
+        if end > len(body) or (self._flexible and body[end]):
+            raise IrregularFetchError
+        return (body[position:key_end], body[start:end]), end + self._flexible
+
+    def without_topics(self, body: bytes, topics_end: int) -> bytes:
+        """Return a request with an empty array of topics."""
+        return body[: self._head_bytes] + self._empty_array + body[topics_end:]
 
     def _name_end(self, body: bytes, position: int) -> int:
         if self._flexible:
@@ -130,7 +129,7 @@ class FetchLayout:
         return self._row.iter_unpack(rows)
 
     def request(self, without_topics: bytes) -> FetchRequest:
-        """Decode what :meth:`split` left of a request; raises :exc:`MalformedError`."""
+        """Decode the result of :meth:`without_topics`; raises :exc:`MalformedError`."""
         return read_message(FetchRequest, self.version, without_topics)
 
     def topic(self, key: bytes) -> str | UUID:

@@ -19,14 +19,21 @@ Everything that changes the result of a read must be reported here: a new high w
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterable
-from typing import Any, Generic, TypeVar
+from heapq import heapify, heappop, heappush
+from itertools import count
+from typing import Any, Final, Generic, TypeVar
 
-from ottla.model.errors import OttlaError, ThrottlingQuotaExceededError
+from ottla.model.errors import ThrottlingQuotaExceededError
 from ottla.model.ids import Offset, TopicPartition
+from ottla.model.limits import WAITERS_MAX
 from ottla.runtime.clock import Clock
-from ottla.runtime.purgatory import Purgatory
+from ottla.runtime.deadline_timer import DeadlineTimer
 from ottla.storage.log.log import PartitionLog
+
+_ENDED_WAITS_MIN: Final = 64
+"""Ended waits are dropped from the heap when they outnumber the others by this many."""
 
 
 class Watch:
@@ -55,13 +62,60 @@ class Watch:
 W = TypeVar("W", bound=Watch)
 
 
-class Readers(Purgatory["Watchlist[Any]"]):
+class Readers:
     """The readers of one broker: their armed watches, and the requests that wait for one."""
 
     def __init__(self, clock: Clock) -> None:
-        super().__init__(clock)
+        self._clock = clock
+        self._waiters_max = WAITERS_MAX
+        self._waiters = 0
+        self._waits: dict[asyncio.Future[None], int] = {}
+        """The weight of each wait."""
+        self._deadlines: list[tuple[int, int, asyncio.Future[None]]] = []
+        """A heap, in which ended waits stay for a while."""
+        self._numbers = count()
+        self._timer = DeadlineTimer(clock, self.expire_due)
         self.armed: dict[TopicPartition, dict[Watch, None]] = {}
         """The armed watches by partition. Only this module changes them."""
+
+    def __len__(self) -> int:
+        return self._waiters
+
+    def begin_wait(self, deadline_ms: int, weight: int) -> asyncio.Future[None]:
+        """Return a future for :meth:`end_wait`; see :meth:`Watchlist.wait`."""
+        if self._waiters >= self._waiters_max:
+            raise ThrottlingQuotaExceededError(
+                f"the limit of {self._waiters} waiting requests is reached; retry shortly"
+            )
+        if len(self._deadlines) > 2 * len(self._waits) + _ENDED_WAITS_MIN:
+            self._deadlines = [each for each in self._deadlines if each[2] in self._waits]
+            heapify(self._deadlines)
+        wait = asyncio.get_running_loop().create_future()
+        self._waits[wait] = weight
+        self._waiters += weight
+        heappush(self._deadlines, (deadline_ms, next(self._numbers), wait))
+        self._timer.ring_by(deadline_ms + 1)  # The clock counts whole milliseconds.
+        return wait
+
+    def end_wait(self, wait: asyncio.Future[None]) -> None:
+        """End a wait, unless it has ended."""
+        if wait in self._waits:
+            self._waiters -= self._waits.pop(wait)
+            if not wait.cancelled():
+                wait.set_result(None)
+
+    def end_all_waits(self) -> None:
+        """Wake all readers, which then find that the broker has stopped serving."""
+        for wait in list(self._waits):
+            self.end_wait(wait)
+
+    def expire_due(self) -> None:
+        """End the waits whose deadline has passed. The timer calls it."""
+        deadlines, now_ms = self._deadlines, self._clock.now_ms()
+        while deadlines and (deadlines[0][0] <= now_ms or deadlines[0][2] not in self._waits):
+            self.end_wait(heappop(deadlines)[2])
+        if deadlines:
+            self._timer.ring_by(deadlines[0][0] + 1)
 
     def committed(self, log: PartitionLog, high_watermark: Offset) -> None:
         """Report a new high watermark.
@@ -99,10 +153,11 @@ class Readers(Purgatory["Watchlist[Any]"]):
 class Watchlist(Generic[W]):
     """The watches of one reader. A watch joins the list by being put into :attr:`due`."""
 
-    __slots__ = ("_readers", "due", "is_woken")
+    __slots__ = ("_readers", "_wait", "due", "is_woken")
 
     def __init__(self, readers: Readers) -> None:
         self._readers = readers
+        self._wait: asyncio.Future[None] | None = None
         self.due: dict[W, None] = {}
         """The watches whose partitions are to be read, in this order."""
         self.is_woken = False
@@ -135,7 +190,8 @@ class Watchlist(Generic[W]):
     def wake(self) -> None:
         """End the current :meth:`wait`, or else the next one."""
         self.is_woken = True
-        self._readers.advance(self, 1)
+        if self._wait is not None:
+            self._readers.end_wait(self._wait)
 
     async def wait(self, *, deadline_ms: int, weight: int = 1) -> None:
         """Wait until woken, until the deadline, or until the broker stops serving.
@@ -145,9 +201,8 @@ class Watchlist(Generic[W]):
         """
         if self.is_woken:
             return
+        self._wait = wait = self._readers.begin_wait(deadline_ms, weight)
         try:
-            await self._readers.wait(((self, 1),), deadline_ms=deadline_ms, weight=weight)
-        except ThrottlingQuotaExceededError:
-            raise
-        except OttlaError:
-            pass  # The caller finds the gate closed.
+            await wait
+        finally:
+            self._readers.end_wait(wait)

@@ -41,10 +41,6 @@ class Waiters(Struct, frozen=True):
         self.commits.fail_all(reason)
         self.deletions.fail_all(reason)
 
-    def refuse_readers(self, reason: OttlaError) -> None:
-        """Fail all reads that wait, because the broker stops or is suspended."""
-        self.reads.fail_all(reason)
-
 
 class SharedParts(Struct, frozen=True, kw_only=True):
     """The parts that every role needs."""

@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Collection, Iterator
 from functools import partial
+from itertools import chain
 from typing import Final, TypeAlias
 
 from ottla.cluster.api.request_errors import unknown_topic_id
@@ -34,7 +35,8 @@ from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
 from ottla.runtime.sharing import encoded_once
-from ottla.wire.fetch_layout import FetchLayout, IrregularFetchError, Runs, fetch_layout
+from ottla.wire.fetch_diff import SplitFetch, split_fetch
+from ottla.wire.fetch_layout import FetchLayout, IrregularFetchError, fetch_layout
 from ottla.wire.frames import EncodedResponse
 from ottla.wire.malformed import MalformedError
 from ottla.wire.messages.fetch import FetchRequest, FetchResponse
@@ -50,20 +52,17 @@ _News: TypeAlias = dict[int, list[Buffer]]
 class _Topic:
     """One topic of a session: what is requested, and what is sent while nothing changes."""
 
-    __slots__ = ("idle", "key", "name", "requested", "response", "rows", "start")
+    __slots__ = ("idle", "key", "name", "requested", "start")
 
     def __init__(self, key: TopicKey, name: str | None) -> None:
         self.key = key
         self.name = name
-        self.rows = b""
         self.requested: dict[int, bytes] = {}
         """The rows by partition, in the order of the request."""
         self.start = b""
         """What precedes the entries in a response."""
         self.idle: dict[int, Buffer] = {}
         """The entry of each partition, without records."""
-        self.response = b""
-        """The topic's part of a response in which all partitions are idle; empty if outdated."""
 
 
 class ImplicitSession:
@@ -75,48 +74,55 @@ class ImplicitSession:
         self.translation: Final = reader.translation
         self.request = FetchRequest()
         """The current request, without its topics."""
-        self.request_bytes = b""
+        self.split = SplitFetch()
+        """The current request, as bytes."""
         self.weight = 0
         """As how many partitions the session counts."""
-        self._runs: Runs = []
         self._topics: dict[bytes, _Topic] = {}
-        self._listed: Collection[bytes] = ()
-        """The keys, in the order of the request."""
+        self._keys: dict[str | None, bytes] = {}
+        """The key of each topic, by its name."""
+        self._idle: dict[bytes, list[Buffer]] = {}
+        """Each topic's part of a response in which all its partitions are idle."""
+        self._outdated: set[bytes] = set()
+        """The topics whose idle part must be encoded again."""
+        self._is_closed = False
 
     def close(self) -> None:
         """Stop watching the partitions; a fetch that waits returns."""
-        self._listed = ()
+        self._is_closed = True
         self.reader.session.close()
 
     # --- Requests ---
 
-    def update(self, runs: Runs, image: ClusterImage) -> None:
+    def update(self, split: SplitFetch, image: ClusterImage) -> None:
         """Apply the topics of the next request. After an exception, the session must be closed."""
-        listed, topics = dict(runs), self._topics
-        if len(listed) < len(runs):
-            listed = dict.fromkeys(listed, b"")
-            for key, rows in runs:
-                listed[key] += rows
-        self._runs, self._listed = runs, listed
-        if listed.keys() != topics.keys():
-            self._change_topics(image)
-        for key, rows in listed.items():
-            if topics[key].rows != rows:
-                self._change_rows(key, rows)
-
-    def _change_topics(self, image: ClusterImage) -> None:
-        topics = self._topics
-        gone = [topics.pop(key) for key in list(topics) if key not in self._listed]
-        self.reader.update((), [(topic.key, list(topic.requested)) for topic in gone], ())
-        for key in self._listed:
-            if key not in topics:
+        self.split = split
+        changed: dict[bytes, list[bytes]] = {key: [] for key in split.changed}
+        for key, rows in split.runs:
+            if key in changed:
+                changed[key].append(rows)
+        self._outdated |= split.changed
+        for key, runs in changed.items():
+            if not runs:
+                self._remove_topic(key)
+                continue
+            if key not in self._topics:
                 decoded = self.layout.topic(key)
-                topics[key] = _Topic(decoded, name_of(decoded, image))
+                self._topics[key] = topic = _Topic(decoded, name_of(decoded, image))
+                self._keys[topic.name] = key
+            self._change_rows(key, b"".join(runs))
+
+    def _remove_topic(self, key: bytes) -> None:
+        topic = self._topics.pop(key)
+        self.reader.update((), [(topic.key, list(topic.requested))], ())
+        self._keys.pop(topic.name, None)
+        self._idle.pop(key, None)
+        self._outdated.remove(key)
 
     def _change_rows(self, key: bytes, rows: bytes) -> None:
         layout, topic = self.layout, self._topics[key]
-        before, requested = topic.requested, dict(layout.rows(rows))
-        topic.rows, topic.requested, topic.response = rows, requested, b""
+        before = topic.requested
+        topic.requested = requested = dict(layout.rows(rows))
         if requested == before:  # in another order
             return
         if topic.name is not None and requested.keys() == before.keys():
@@ -140,11 +146,11 @@ class ImplicitSession:
 
     def _in_order(self, partitions: Collection[TopicPartition]) -> Iterator[TopicPartition]:
         """The first partitions of a request get the room in its response (KIP-74)."""
-        by_name: dict[str | None, dict[int, TopicPartition]] = {}
+        by_key: dict[bytes, dict[int, TopicPartition]] = {}
         for each in partitions:
-            by_name.setdefault(each.topic, {})[each.partition] = each
-        for key, rows in self._runs:
-            if left := by_name.get(self._topics[key].name):
+            by_key.setdefault(self._keys[each.topic], {})[each.partition] = each
+        for key, rows in self.split.runs:
+            if key in by_key and (left := by_key[key]):
                 for number, _ in self.layout.rows(rows):
                     if number in left:
                         yield left.pop(number)
@@ -155,46 +161,44 @@ class ImplicitSession:
         self, results: Results, failures: Failures, image: ClusterImage
     ) -> EncodedResponse | FetchResponse:
         """Return the complete response for the results of :meth:`fetch`."""
-        if not self._listed:
+        if self._is_closed:
             return FetchResponse()  # The client is gone.
-        by_name: dict[str | None, Results] = {}
-        for result in results:
-            by_name.setdefault(result.topic_partition.topic, []).append(result)
-        has_unknown = self.translation.unknown or not self.translation.advance(image)
+        news = self._news(results, failures)
+        if self.translation.unknown or not self.translation.advance(image):
+            news |= self._unknown_topics(image)
+        for key in self._outdated.difference(news):
+            self._idle[key] = self._write(self._topics[key], {})
+        self._outdated = set(news)
+        by_key = self._idle.copy()
+        for key, entries in news.items():
+            by_key[key] = self._write(self._topics[key], entries)
         layout = self.layout
-        parts: list[Buffer] = []
-        output = bytearray(layout.response_head + layout.count(len(self._listed)))
-        for key in self._listed:
-            topic = self._topics[key]
-            if has_unknown and (topic.name is None or name_of(topic.key, image) is None):
-                output = self._write(topic, self._unknown(topic), output, parts)
-            elif topic.name in by_name:
-                news = self._news(topic, by_name[topic.name], failures)
-                output = self._write(topic, news, output, parts)
-            else:
-                if not topic.response:
-                    topic.response = bytes(self._write(topic, {}, bytearray(), parts))
-                output += topic.response
-        output += layout.response_tail(failures.endpoints())
-        parts.append(output)
-        return EncodedResponse(parts)
+        topics = list(chain.from_iterable(map(by_key.__getitem__, dict(self.split.runs))))
+        head = layout.response_head + layout.count(len(by_key))
+        parts = [head, *topics, layout.response_tail(failures.endpoints())]
+        has_large_records = len(topics) > len(by_key)
+        return EncodedResponse(parts if has_large_records else [b"".join(parts)])
 
-    def _unknown(self, topic: _Topic) -> _News:
-        layout, error = self.layout, unknown_topic_id(topic.key)
-        return {n: layout.entry(failed_entry(n, error, layout.version)) for n in topic.requested}
-
-    def _news(self, topic: _Topic, results: Results, failures: Failures) -> _News:
-        news: _News = {}
-        topic.response = b""
+    def _news(self, results: Results, failures: Failures) -> dict[bytes, _News]:
+        news: dict[bytes, _News] = {}
         for result in results:
-            number = result.topic_partition.partition
+            name, number = result.topic_partition
+            key = self._keys[name]
             if isinstance(result, FetchFailed):  # The service returns it again next time.
-                news[number] = self.layout.entry(failures.entry(result))
+                entry = self.layout.entry(failures.entry(result))
             else:
-                news[number], topic.idle[number] = encoded_once(
-                    result.encodings, self.layout, self._encode, result
-                )
+                entry, idle = encoded_once(result.encodings, self.layout, self._encode, result)
+                self._topics[key].idle[number] = idle
+            news.setdefault(key, {})[number] = entry
         return news
+
+    def _unknown_topics(self, image: ClusterImage) -> Iterator[tuple[bytes, _News]]:
+        """Yield errors for the topic ids that were unknown before the fetch, or are by now."""
+        encode, version = self.layout.entry, self.layout.version
+        for key, topic in self._topics.items():
+            if topic.name is None or name_of(topic.key, image) is None:
+                error = unknown_topic_id(topic.key)
+                yield key, {n: encode(failed_entry(n, error, version)) for n in topic.requested}
 
     def _encode(self, result: PartitionFetched) -> tuple[list[Buffer], Buffer]:
         """Return the entry of a result, and the entry for when its records have been consumed."""
@@ -207,12 +211,10 @@ class ImplicitSession:
             idle = self.layout.entry(entry)
         return parts, idle[0]
 
-    def _write(
-        self, topic: _Topic, news: _News, output: bytearray, parts: list[Buffer]
-    ) -> bytearray:
-        """Append a topic, as a :data:`~ottla.wire.writer.Writer` does."""
-        idle = topic.idle
-        output += topic.start
+    def _write(self, topic: _Topic, news: _News) -> list[Buffer]:
+        """Return a topic's part of a response: one buffer, unless it has large records."""
+        parts: list[Buffer] = []
+        idle, output = topic.idle, bytearray(topic.start)
         for number in topic.requested:
             if number not in news:
                 output += idle[number]
@@ -223,7 +225,7 @@ class ImplicitSession:
                 parts += output, entry[1]
                 output = bytearray(entry[2])
         output += self.layout.no_tags
-        return output
+        return [*parts, output]
 
 
 class ImplicitSessions:
@@ -256,26 +258,27 @@ class ImplicitSessions:
         partition_count = len(body) // layout.row_bytes
         if partition_count > PARTITIONS_PER_REQUEST_MAX:
             return None
-        request_bytes, runs = layout.split(body)
         session = self._sessions.get(context.connection.number)
         if session is not None and not (
             session.layout is layout and session.translation.advance(image)
         ):
             session = None
-        if session is None or request_bytes != session.request_bytes:
-            request = layout.request(request_bytes)
+        split = split_fetch(layout, body, SplitFetch() if session is None else session.split)
+        if session is None or split.without_topics != session.split.without_topics:
+            request = layout.request(split.without_topics)
             if replica_id_of(request) >= 0 or request.forgotten_topics_data:
                 return None
             options = ReadOptions.of(request, layout.version)
             if session is None or options != session.translation.options:
                 session = ImplicitSession(layout, SessionReader(self._service, (), options, image))
                 self._replace(context, session)
-            session.request, session.request_bytes = request, request_bytes
-        weight = _SESSION_WEIGHT + partition_count + len(runs)
+                split.changed = set(dict(split.runs))
+            session.request = request
+        weight = _SESSION_WEIGHT + partition_count + len(split.runs)
         if weight != session.weight and not self._bound.resize_implicit(weight - session.weight):
             return None
         session.weight = weight
-        session.update(runs, image)
+        session.update(split, image)
         return session
 
     def _replace(self, context: RequestContext, session: ImplicitSession) -> None:

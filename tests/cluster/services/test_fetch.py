@@ -312,7 +312,7 @@ async def test_long_poll_is_answered_when_the_broker_stops(world: World) -> None
     await wait_until_waiting(world)
 
     world.gate.close()
-    world.waiters.reads.fail_all(world.gate.refusal())
+    world.waiters.reads.end_all_waits()
 
     assert (await poll).records == b""
 

@@ -31,6 +31,22 @@ async def test_idle_partitions_cost_no_calls_in_any_order(kafka_server, version)
     assert costs[0] == costs[1]
 
 
+async def test_idle_topics_cost_almost_no_calls_when_the_partitions_rotate(kafka_server):
+    for number in range(24):
+        await kafka_server.world.create_topic(f"t{number}")
+    costs = []
+    for count in (6, 24):
+        consumer = ListingConsumer(kafka_server)
+        for number in range(count):
+            consumer.add(f"t{number}", 0)
+        await consumer.fetch()
+        await consumer.fetch()
+        consumer.rows.append(consumer.rows.pop(0))
+        costs.append(calls_of(partial(consumer.send, consumer.body())))
+
+    assert costs[1] - costs[0] <= 4
+
+
 async def test_array_whose_length_takes_two_bytes_is_served(kafka_server):
     consumer = ListingConsumer(kafka_server).add("web", *range(200))
 
