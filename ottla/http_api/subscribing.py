@@ -24,7 +24,6 @@ from ottla.cluster.api.subscribe import (
     Start,
     SubscribeRequest,
     SubscribeService,
-    Subscription,
 )
 from ottla.http import events
 from ottla.http.api import Session
@@ -50,7 +49,7 @@ if TYPE_CHECKING:
     from ottla.http_api.converting import Converting, DecodedParts
 
 KEEP_ALIVE_S: Final = 15.0
-"""An idle stream gets a comment this often. That keeps proxies from closing it, and reveals a
+"""A stream gets a comment this often. That keeps proxies from closing it, and reveals a
 client that has vanished.
 """
 
@@ -157,26 +156,20 @@ class Subscribing:
             first = subscribed_event(await subscription.receive())
             await request.start_stream(events.HEADERS)
             await request.write(events.RETRY + first)
-            while True:
-                try:
-                    await request.write(await self._next(request, subscription, reservation, query))
-                finally:
+            writing = asyncio.Lock()
+            comments = may_go_unretrieved(asyncio.create_task(_keep_alive(request, writing)))
+            try:
+                while True:
+                    delivery = await subscription.receive(reservation=reservation)
+                    body = await self._encoded(record_events, delivery, query, reservation)
+                    del delivery  # a slow reader holds only the JSON
+                    async with writing:
+                        await request.write(_charged(body, reservation, request))
+                    del body  # and an idle one nothing
                     reservation.release()
-
-    async def _next(
-        self,
-        request: Request,
-        subscription: Subscription,
-        reservation: Reservation,
-        query: SubscribeQuery,
-    ) -> bytes:
-        try:
-            async with asyncio.timeout(KEEP_ALIVE_S):
-                delivery = await subscription.receive(reservation=reservation)
-        except TimeoutError:
-            return events.KEEP_ALIVE
-        body = await self._encoded(record_events, delivery, query, reservation)
-        return _charged(body, reservation, request)
+            finally:
+                comments.cancel()
+                reservation.release()
 
     async def _encoded(
         self,
@@ -190,6 +183,14 @@ class Subscribing:
             decoded, encodings = await self._converting().decode(delivery, parts, reservation), None
         pieces = encode(delivery, query.format, decoded)
         return await joined_once(encodings, (encode, query.format), pieces)
+
+
+async def _keep_alive(request: Request, writing: asyncio.Lock) -> None:
+    """A timeout around each delivery would cost a sixth of it. A failed write disconnects."""
+    while True:
+        await asyncio.sleep(KEEP_ALIVE_S)
+        async with writing:
+            await request.write(events.KEEP_ALIVE)
 
 
 def _charged(body: bytes, reservation: Reservation, request: Request) -> bytes:

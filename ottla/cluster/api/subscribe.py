@@ -10,9 +10,9 @@ Positions and acknowledgement ids are opaque text that is safe in a URL.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from enum import Enum
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from msgspec import Struct
 
@@ -27,7 +27,6 @@ from ottla.record.subscription_ids import (
     parse_group_position,
 )
 from ottla.record.varint import encode
-from ottla.runtime.sharing import Encodings
 
 if TYPE_CHECKING:
     from ottla.runtime.response_memory import Reservation
@@ -99,8 +98,8 @@ class Delivery(Struct, frozen=True, kw_only=True):
     first_number: int = 0
     expired_ack_ids: Sequence[str] = ()
     """Those given to :meth:`Subscription.acknowledge` that came too late to count."""
-    encodings: Encodings | None = None
-    """Set if other subscriptions may get this very delivery."""
+    encodings: dict[Hashable, Any] | None = None
+    """Set if other subscriptions may get this very delivery; see :mod:`ottla.runtime.sharing`."""
 
     @property
     def record_count(self) -> int:
