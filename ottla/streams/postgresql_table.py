@@ -13,6 +13,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
+from ottla.streams._digits import exact_json
+
 if TYPE_CHECKING:
     from psycopg import Connection
 
@@ -64,6 +66,14 @@ class Column:
         """Whether its values are sent as JSON text."""
         return self.base in {"json", "jsonb"}
 
+    def unrounded(self, value: object, text: str | None) -> object:
+        """Return a field with the digits of its JSON text, if there is one."""
+        if text is None:
+            return value
+        if not self.is_array:
+            return value if isinstance(value, dict) and not self.is_json else text
+        return value if "{" in text else json.loads(text, parse_float=str)
+
     def converted(self, value: object) -> object:
         """Return a field as PostgreSQL must get it; :exc:`ValueError` if there is no such form."""
         if value is None or (self.is_array and isinstance(value, str)):
@@ -110,7 +120,7 @@ class Table:
             if column is None:
                 raise ValueError(f"table {self.name} has no column {name!r}")
             if (column.is_key or not column.is_generated) and value != _UNAVAILABLE:
-                row[name] = column.converted(value)
+                row[name] = column.converted(column.unrounded(value, exact_json(fields, name)))
         return row
 
     def deletion(self) -> str:

@@ -44,6 +44,7 @@ from ottla.model.errors import InvalidConfigError
 from ottla.schemas.codec.base import SchemaMismatchError
 from ottla.schemas.codec.framing import frame_of, looks_like_json
 from ottla.schemas.codec.json_values import check_untyped
+from ottla.streams import _digits
 
 T = TypeVar("T")
 
@@ -127,8 +128,7 @@ class SchemaDeserializer(Deserializer):
     def __init__(self, schemas: Schemas) -> None:
         super().__init__()
         self._schemas = schemas
-        # orjson, the default, turns integers of more than 64 bits into floats.
-        self._json = JSONDeserializer(loads=msgspec.json.decode)
+        self._json = JSONDeserializer(loads=_digits.decode)
 
     def __call__(self, value: bytes, ctx: SerializationContext) -> object:
         frame = frame_of(value, ctx.headers or (), ctx.field)
@@ -166,6 +166,7 @@ class SchemaSerializer(Serializer):
 
     def __call__(self, value: object, ctx: SerializationContext) -> bytes:
         writer, is_key = self._schemas.writer, ctx.field == "key"
+        value = dict(value) if isinstance(value, _digits.RoundedFields) else value
         record = (ctx.topic, value, None) if is_key else (ctx.topic, None, value)
         try:
             key, content = writer.try_encode(*record) or _call(writer.encode(*record))

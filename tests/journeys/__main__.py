@@ -1,6 +1,8 @@
 """``make journeys``: prints each journey that is not right, then the counts per way in and out."""
 
 import argparse
+import gc
+import logging
 import os
 import sys
 from collections import Counter, defaultdict
@@ -19,6 +21,7 @@ def travel(seed, numbers, *, has_database):
     with Site() as site, postgres() if has_database else nullcontext() as database:
         judge = Judge(site, seed, database)
         judge.enter(numbers)
+        gc.freeze()  # or each collection would visit every original row
         for number in numbers:
             yield from judge.journeys(number)
 
@@ -36,6 +39,7 @@ def main():
         parser.error("no table is selected")
     os.environ["LC_ALL"] = "C.UTF-8"  # decides the encoding of the database
     print(f"seed {given.seed}, {len(numbers)} tables, {Path(ottla.__file__).parent}", flush=True)
+    logging.getLogger("ottla.tables").disabled = True  # A note does not excuse a wrong answer.
     counts = defaultdict(Counter)
     try:
         for journey in travel(given.seed, numbers, has_database=not given.no_postgres):

@@ -27,6 +27,11 @@ class Exit:
     """Per table. With none, the whole table is compared."""
     has_types: bool = False
     """Whether its values are Python's numbers and times, instead of text."""
+    is_copy: bool = False
+
+    def fidelity_with(self, is_typed):
+        """A copy declares its types only if it was read with them."""
+        return Fidelity.JSON if self.is_copy and not is_typed else self.fidelity
 
 
 @dataclass(frozen=True)
@@ -120,8 +125,10 @@ EXITS = {
     "Polars": Exit(Fidelity.TYPED, _polars, has_types=True),
     "CSV re-imported": Exit(Fidelity.CSV, partial(_reimport, "csv"), 1, has_types=True),
     "JSON lines re-imported": Exit(Fidelity.JSON, partial(_reimport, "jsonl"), 1, has_types=True),
-    "Parquet re-imported": Exit(Fidelity.TYPED, partial(_reimport, "parquet"), 1, has_types=True),
-    "read and written back": Exit(Fidelity.TYPED, _write_back, 1, has_types=True),
+    "Parquet re-imported": Exit(
+        Fidelity.TYPED, partial(_reimport, "parquet"), 1, has_types=True, is_copy=True
+    ),
+    "read and written back": Exit(Fidelity.TYPED, _write_back, 1, has_types=True, is_copy=True),
     "console's CSV": Exit(Fidelity.CSV, partial(_download, "csv")),
     "console's JSON lines": Exit(Fidelity.TYPED, partial(_download, "jsonl")),
     SINK: Exit(Fidelity.TYPED, None),

@@ -25,11 +25,11 @@ VERDICTS = RIGHT, REFUSED, DIFFERENT, CRASHED = ("right", "refused", "different"
 class Table:
     """An original with its entrance."""
 
-    def __init__(self, seed, number):
+    def __init__(self, seed, number, rows=None):
         self.seed, self.number = seed, number
         self.way_in = list(ENTRANCES)[number % len(ENTRANCES)]
         self.entrance, draw = ENTRANCES[self.way_in], self.draw("rows")
-        count = draw.choice((20, 40, 60, 200, LONG_ROWS))
+        count = rows or (LONG_ROWS if number % 7 == 1 else draw.choice((20, 40, 100)))
         self.original = originals.generate(draw, f"t{number}", self.entrance.fidelity, count=count)
         self.partitions = 1 if count == LONG_ROWS else draw.choice((1, 3))
         self.topic = postgres.TOPIC_PREFIX * (self.way_in == CAPTURE) + self.original.name
@@ -74,7 +74,8 @@ def partner_of(number):
 class Judge:
     """Without a database, it leaves out capture and the sink."""
 
-    def __init__(self, site, seed, database=None):
+    def __init__(self, site, seed, database=None, rows=None):
+        self._rows = rows
         self._site, self._seed, self._database = site, seed, database
         self._duckdb = site.enter_context(duckdb.connect(config={"threads": 1}))
         self._duckdb.execute("set timezone = 'UTC'")
@@ -83,7 +84,7 @@ class Judge:
     def enter(self, numbers):
         """Fill the topics of these tables and their partners, and copy them by the sink."""
         needed = sorted({*numbers, *map(partner_of, numbers)} - self._tables.keys())
-        new = [Table(self._seed, number) for number in needed]
+        new = [Table(self._seed, number, self._rows) for number in needed]
         for table in new:
             self._tables[table.number] = table
             if table.way_in != CAPTURE:
@@ -100,9 +101,10 @@ class Judge:
             if way_out == SINK and not (self._database and table.fits_sink):
                 continue
             draw = table.draw(way_out)
-            for query in _queries(draw, table.original, other.original, EXITS[way_out]):
-                is_typed = draw.random() < 0.5 and HAS_TYPES
-                question = Question(table.topic, other.topic, query, is_typed)
+            for _ in range(EXITS[way_out].queries or 1):
+                is_typed = draw.random() < 0.5
+                query = _query(draw, table.original, other.original, EXITS[way_out], is_typed)
+                question = Question(table.topic, other.topic, query, is_typed and HAS_TYPES)
                 outcome = table.failure or _attempt(self._leave, table, other, way_out, question)
                 yield Journey(table, way_out, question, *outcome)
 
@@ -123,7 +125,9 @@ class Judge:
             postgres.answer(self._database, query) if is_captured else right.to_pylist(),
             self._sunk(table, question) if way_out == SINK else way.leave(self._site, question),
             is_strict=question.is_typed and way.has_types,
-            is_exact=table.entrance.fidelity == way.fidelity == Fidelity.TYPED,
+            is_exact=table.entrance.fidelity
+            == way.fidelity_with(question.is_typed)
+            == Fidelity.TYPED,
         )
         return (DIFFERENT, problem) if problem else (RIGHT, "")
 
@@ -134,10 +138,11 @@ class Judge:
         return postgres.answer(self._database, question.sql(copy))
 
 
-def _queries(draw, original, other, way):
+def _query(draw, original, other, way, is_typed):
+    if way.queries:
+        return queries.generate(draw, original, other, way.fidelity_with(is_typed))
     names = ", ".join(each.name for each in original.columns if each.needs <= way.fidelity)
-    generated = [queries.generate(draw, original, other, way.fidelity) for _ in range(way.queries)]
-    return generated or [f"select {names} from $this order by id"]
+    return f"select {names} from $this order by id"
 
 
 def _attempt(step, *arguments):

@@ -73,6 +73,7 @@ def _worker(site):
     ensure_connect(os.environ, print)
     port, command = str(free_port()), [sys.executable, "-m", "ottla", "connect"]
     environment = os.environ | {
+        "JAVA_TOOL_OPTIONS": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC",  # for a short run
         "XDG_DATA_HOME": str(site.folder),
         "OTTLA_CONNECT_WORKER": f"http://127.0.0.1:{port}",
         "OTTLA_BOOTSTRAP": site.cluster.bootstrap,
