@@ -35,7 +35,7 @@ T = TypeVar("T")
 SLICE_S: Final = 0.0005
 """After this much of a turn, :func:`give_way` ends it. A write waits for two or three slices."""
 
-SWITCH_INTERVAL_S: Final = 0.0003
+SWITCH_INTERVAL_S: Final = 0.001
 """How long a broker's threads wait for the GIL before they demand it. With Python's 5 ms, the
 journal's thread would wait for many slices, and the loop for any thread that computes."""
 
