@@ -10,6 +10,9 @@ journal, and each follower gets those of its partitions in one message
 Appends wait until the followers of some waiting partition have acknowledged all earlier rounds, so
 that they share messages and journal writes. A slow follower therefore delays only the partitions
 that it replicates, and those by ``WAIT_MAX_S`` at most.
+
+A broker that is busy with writes waits longer. There a late round means a lack of CPU time, and
+overlapping rounds would cost more of it: followers append and acknowledge their parts one by one.
 """
 
 from __future__ import annotations
@@ -21,9 +24,16 @@ from typing import Final, Protocol
 from ottla.cluster.partitions.log_flushes import LogFlushes
 from ottla.model.ids import BrokerId
 from ottla.model.limits import MIB
+from ottla.runtime.scheduler import Work, running_scheduler
 
 WAIT_MAX_S: Final = 0.05
 """How long appends wait for followers to acknowledge earlier rounds, and then for the journal."""
+
+BUSY_WAITS_MAX: Final = 8
+"""How many times a busy broker repeats that wait."""
+
+BUSY_SHARE: Final = 0.1
+"""A broker is busy if writes took this much of a wait. Their commits take several times as long."""
 
 WAITING_BYTES_MAX: Final = 1 * MIB
 """Bytes of appends that begin a round at once: a larger one would save nothing."""
@@ -53,6 +63,10 @@ class OutgoingRounds:
         """The followers of each waiting partition."""
         self._is_due = False
         self._deadline_s = 0.0
+        self._writes = running_scheduler().lanes[Work.WRITE]
+        self._busy_from_s = 0.0
+        """The time used by writes at which the current wait counts as busy."""
+        self._busy_waits = 0
         self._timer: asyncio.TimerHandle | None = None
 
     # --- Followers ---
@@ -121,7 +135,9 @@ class OutgoingRounds:
         self._is_due = True
         self._begin()
 
-    def _wait(self) -> None:
+    def _wait(self, busy_waits: int = 0) -> None:
+        self._busy_waits = busy_waits
+        self._busy_from_s = self._writes.used_s + BUSY_SHARE * WAIT_MAX_S
         self._deadline_s = self._loop.time() + WAIT_MAX_S
         if self._timer is None:
             self._timer = self._loop.call_at(self._deadline_s, self._expire, self._deadline_s)
@@ -132,6 +148,8 @@ class OutgoingRounds:
             return
         if deadline_s < self._deadline_s:  # it was set for an earlier round
             self._timer = self._loop.call_at(self._deadline_s, self._expire, self._deadline_s)
+        elif self._writes.used_s >= self._busy_from_s and self._busy_waits < BUSY_WAITS_MAX:
+            self._wait(self._busy_waits + 1)
         elif not self._is_due:
             self._make_due()
             self._wait()

@@ -12,12 +12,18 @@ from ottla.cluster.partitions.incoming_rounds import (
     ReceivedRound,
 )
 from ottla.cluster.partitions.log_flushes import LogFlushes
-from ottla.cluster.partitions.outgoing_rounds import WAITING_BYTES_MAX, OutgoingRounds
+from ottla.cluster.partitions.outgoing_rounds import (
+    BUSY_WAITS_MAX,
+    WAIT_MAX_S,
+    WAITING_BYTES_MAX,
+    OutgoingRounds,
+)
 from ottla.cluster.partitions.readers import Readers, Watch, Watchlist
 from ottla.cluster.partitions.write_behind import WRITE_BEHIND_BYTES, WriteBehind
 from ottla.model.errors import DiskFullError, StorageError, ThrottlingQuotaExceededError
 from ottla.model.limits import WRITE_BEHIND_INTERVAL_MS
 from ottla.runtime.purgatory import Outcome
+from ottla.runtime.scheduler import Work, running_scheduler
 from ottla.simulation.loop import let_pass, now_ms
 from ottla.storage.journal.entries import Part
 from ottla.storage.log_config import LogConfig
@@ -77,6 +83,18 @@ def outgoing_with_busy_follower():
     rounds.add_stream(2, idle)
     rounds.send()
     return rounds, begun, busy
+
+
+@in_virtual_time
+async def test_broker_that_is_busy_with_writes_waits_longer_before_it_overlaps_rounds():
+    (rounds, begun, _), scheduler = outgoing_with_busy_follower(), running_scheduler()
+    rounds.add(Log(), ONE, 1)
+
+    for _ in range(100):
+        scheduler.lanes[Work.WRITE].run(lambda: scheduler.charge(0.005))
+        await let_pass(10)
+
+    assert begun == [round((1 + BUSY_WAITS_MAX) * WAIT_MAX_S * 1000)]
 
 
 @pytest.mark.parametrize(
