@@ -35,9 +35,15 @@ T = TypeVar("T")
 SLICE_S: Final = 0.0005
 """After this much of a turn, :func:`give_way` ends it. A write waits for two or three slices."""
 
-SWITCH_INTERVAL_S: Final = 0.001
+SWITCH_INTERVAL_S: Final = SLICE_S
 """How long a broker's threads wait for the GIL before they demand it. With Python's 5 ms, the
 journal's thread would wait for many slices, and the loop for any thread that computes."""
+
+PAUSE_MAX_S: Final = 0.002
+"""How long waiting turns leave the core and the GIL to the journal's thread: a fast disk's sync."""
+
+PAUSED_SHARE_MAX: Final = 1 / 3
+"""Of the loop's time, however many writes there are and however slow the disk is."""
 
 IDLE_ITERATION_S: Final = 50e-6
 """An iteration that is shorter than this had nothing to do."""
@@ -89,15 +95,17 @@ class Allowance(Struct, frozen=True):
     fixed_s: float
     share: float
     """The lane also gets this share of the previous iteration's duration."""
+    pauses: bool = False
+    """Whether its waiting turns obey :meth:`Scheduler.pause`."""
 
 
 ALLOWANCES: Final = {
     Work.BROKER: Allowance(WorkClass.CONTROL, 0.0003, 0.15),
     Work.CONTROL: Allowance(WorkClass.CONTROL, 0.0005, 0.1),
     Work.WRITE: Allowance(WorkClass.LIVE, 0.002, 0.2),
-    Work.READ: Allowance(WorkClass.LIVE, 0.0003, 0.15),
-    Work.REQUEST: Allowance(WorkClass.LIVE, 0.0002, 0.1),
-    Work.BULK: Allowance(WorkClass.BULK, 0.0001, 0.1),
+    Work.READ: Allowance(WorkClass.LIVE, 0.0003, 0.15, pauses=True),
+    Work.REQUEST: Allowance(WorkClass.LIVE, 0.0002, 0.1, pauses=True),
+    Work.BULK: Allowance(WorkClass.BULK, 0.0001, 0.1, pauses=True),
 }
 """The shares add up to less than one, which bounds an iteration when all lanes are full. Writes get
 most, because those of one iteration share a round."""
@@ -217,6 +225,10 @@ class Scheduler:
         self._context = Context()
         self._closed: list[Lane] = []
         """The lanes that are not free."""
+        self._will_serve = False
+        self._pause_end: asyncio.TimerHandle | None = None
+        self._paused_at_s = 0.0
+        self._may_pause_at_s = 0.0
         self._costs_s: dict[Client, float] = {}
         setattr(loop, _LOOP_ATTRIBUTE, self)
 
@@ -244,25 +256,53 @@ class Scheduler:
         costs_s[client] = costs_s.get(client, 0.0) + used_s
         return used_s
 
+    def pause(self) -> None:
+        """Hold back waiting reads, requests and bulk work briefly, or until :meth:`resume`.
+
+        Beside a loop that never sleeps, a thread waits for a slice each time that it needs the GIL.
+        """
+        is_needed = any(lane.allowance.pauses and lane.waiting for lane in self._closed)
+        if is_needed and self._pause_end is None and self.stopwatch() >= self._may_pause_at_s:
+            self._paused_at_s = self.stopwatch()
+            self._pause_end = self._loop.call_later(PAUSE_MAX_S, self.resume, context=self._context)
+
+    def resume(self) -> None:
+        """End the pause, if there is one."""
+        if self._pause_end is not None:
+            self._pause_end.cancel()
+            self._pause_end = None
+            paused_s = min(self.stopwatch() - self._paused_at_s, CHARGE_MAX_S)
+            self._may_pause_at_s = self._paused_at_s + paused_s / PAUSED_SHARE_MAX
+            self._serve_soon(self._paused_at_s)
+
     def serve_until_free(self, lane: Lane) -> None:
         """Serve ``lane`` in each iteration of the loop, from the next one on."""
-        if not self._closed:
-            self._loop.call_soon(self._serve, self.stopwatch(), context=self._context)
         if lane not in self._closed:
             self._closed.append(lane)
+        self._serve_soon(self.stopwatch())
+
+    def _due_lanes(self) -> list[Lane]:
+        if self._pause_end is None:
+            return self._closed.copy()
+        return [lane for lane in self._closed if not lane.allowance.pauses]
+
+    def _serve_soon(self, since_s: float) -> None:
+        if not self._will_serve and self._due_lanes():
+            self._will_serve = True
+            self._loop.call_soon(self._serve, since_s, context=self._context)
 
     def _serve(self, since_s: float) -> None:
-        now_s = self.stopwatch()
+        now_s, lanes = self.stopwatch(), self._due_lanes()
         elapsed_s, iterations = min(now_s - since_s, CHARGE_MAX_S), 1.0
         if elapsed_s < IDLE_ITERATION_S:
-            iterations += min(lane.iterations_in_debt for lane in self._closed)
+            iterations += min((lane.iterations_in_debt for lane in lanes), default=0)
         try:
-            for lane in self._closed.copy():
+            for lane in lanes:
                 lane.serve(iterations, elapsed_s)
         finally:
             self._closed = [lane for lane in self._closed if not lane.is_free]
-            if self._closed:
-                self._loop.call_soon(self._serve, now_s, context=self._context)
+            self._will_serve = False
+            self._serve_soon(now_s)
 
 
 class _Turn(asyncio.Future[None]):

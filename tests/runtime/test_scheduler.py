@@ -15,15 +15,18 @@ from ottla.runtime.scheduler import (
     CLIENT,
     COSTED_CLIENTS_MAX,
     OTHERS,
+    PAUSE_MAX_S,
     SLICE_S,
     Client,
     Scheduler,
     Work,
     give_way,
     paced,
+    running_scheduler,
     scheduled,
     turn,
 )
+from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
 
 MS = 0.001
 
@@ -185,6 +188,33 @@ def test_lone_bulk_work_does_not_spin_the_loop_to_repay_its_debt(machine):
         return count
 
     assert machine.run(count_iterations()) < 30
+
+
+def test_pause_holds_back_bulk_work_but_not_writes():
+    async def scenario():
+        scheduler, served = running_scheduler(), {}
+        for work in (Work.BULK, Work.WRITE):
+            scheduler.lanes[work].queue(lambda work=work: served.update({work: now_ms()}))
+        scheduler.pause()
+        await let_pass(10)
+        return served
+
+    assert run_in_virtual_time(scenario()) == {Work.WRITE: 0, Work.BULK: PAUSE_MAX_S * 1000}
+
+
+def test_consecutive_pauses_leave_most_of_the_time_to_waiting_turns(machine):
+    async def sync_all_the_time():
+        while machine.now_s < 0.3:
+            machine.scheduler.pause()
+            before_s = machine.now_s
+            for _ in range(4):
+                await asyncio.sleep(0)
+            machine.now_s = max(machine.now_s, before_s + MS)
+            machine.scheduler.resume()
+
+    machine.flood("reader", Work.BULK)
+    machine.run(sync_all_the_time())
+    assert machine.used_s["reader"] > 0.6 * machine.now_s
 
 
 def test_giving_way_within_a_slice_takes_no_further_turn(machine):

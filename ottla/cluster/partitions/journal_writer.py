@@ -13,6 +13,7 @@ from typing import Final, TypeAlias
 
 from ottla.model.errors import StorageError
 from ottla.runtime.disk_waits import DiskWait
+from ottla.runtime.scheduler import running_scheduler
 from ottla.runtime.worker import Nothing, Rounds, Worker
 from ottla.storage.io_errors import storage_error
 from ottla.storage.journal.journal import Journal
@@ -39,6 +40,7 @@ class JournalWriter:
         self._grower = grower
         self._guard = guard
         self._loop = asyncio.get_running_loop()
+        self._scheduler = running_scheduler()
         self._given = 0
         self._done = 0
         self._grow_at_s: float | None = 0.0
@@ -69,6 +71,7 @@ class JournalWriter:
     def write(self, body: bytes, written: Written) -> None:
         """Make an entry durable."""
         self._given += 1
+        self._scheduler.pause()
         self._worker.put((partial(self._journal.write, body), written))
 
     async def release(self, number: int) -> None:
@@ -104,6 +107,7 @@ class JournalWriter:
         self._done += 1
         self.end_number = end_number
         written(outcome)
+        self._scheduler.resume()
         if self._journal.wants_file:
             self._grow()
 
