@@ -224,10 +224,7 @@ class HttpServer:
         elif path == _METRICS:
             await _read_body(connection, body_max=0)
             with self._connections.busy(_closer(), pool):
-                scraped = _wrong_method(request) or await scheduled(
-                    self._scrape(request, connection.client), Work.BULK
-                )
-                await _send(connection, scraped)
+                await _send(connection, await self._scrape_in_turns(request, connection.client))
             return
         elif self._pages is None:
             response = _sentence(
@@ -240,6 +237,11 @@ class HttpServer:
                     return
             response = _sentence(500, "This page failed; the broker's log says why.")
         await _send(connection, response)
+
+    async def _scrape_in_turns(self, request: h11.Request, client: Client) -> Response:
+        if (refusal := _wrong_method(request)) is not None:
+            return refusal
+        return await scheduled(self._scrape(request, client), Work.BULK)
 
     async def _scrape(self, request: h11.Request, client: Client) -> Response:
         if (refusal := await self._refusal_of_metrics(request, client)) is not None:
