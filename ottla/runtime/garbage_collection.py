@@ -7,7 +7,9 @@ which exempts them from further collections.
 
 A frozen object is still freed with its last reference, unless it is part of a cycle. Only a full
 collection finds those. It runs when the process has half again as many allocations as expected:
-those after the previous one, adjusted for the replicas that were added or removed since.
+those after the previous one, adjusted for the replicas that were added or removed since. Most such
+growth is a wave of readers or connections, so it must first last a minute, unless it is very large
+or memory is short.
 
 The collector counts objects, not bytes. But a rejected request usually ends in a cycle, because its
 error refers to the frames that hold the error, and a few such objects keep megabytes alive. So
@@ -23,7 +25,7 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from ottla.model.limits import MIB
-from ottla.runtime.memory import memory_used_bytes
+from ottla.runtime.memory import memory_budget, memory_used_bytes
 
 OLD_OBJECTS_MAX: Final = 4_000
 """Collecting that many takes about a millisecond."""
@@ -34,7 +36,11 @@ BLOCKS_PER_REPLICA: Final = 200
 REQUEST_GARBAGE_BYTES: Final = 16 * MIB
 """Bytes of large requests between two measurements, and the growth that starts collections."""
 
+PATIENCE_CHECKS: Final = 60
+"""Consecutive checks that must find growth."""
+
 _GROWTH: Final = 1.5
+_URGENT_GROWTH: Final = 4
 _CHECK_INTERVAL_S: Final = 1.0
 _OLDEST: Final = 2
 _NEVER: Final = 2**31 - 1
@@ -101,14 +107,23 @@ def count_large_request(size_bytes: int) -> None:
 class FullCollections:
     """Frees the cycles among frozen objects."""
 
-    def __init__(self, replicas: int) -> None:
+    def __init__(self, replicas: int, patience_checks: int = PATIENCE_CHECKS) -> None:
+        self._patience_checks = patience_checks
+        self._grown_checks = 0
         self._replicas = replicas
         self._blocks = sys.getallocatedblocks()
 
     def collect_if_due(self, replicas: int) -> None:
         """Run a full collection if there are far more allocations than ``replicas`` explain."""
         expected = self._blocks + (replicas - self._replicas) * BLOCKS_PER_REPLICA
-        if sys.getallocatedblocks() > _GROWTH * expected:
+        blocks = sys.getallocatedblocks()
+        self._grown_checks = self._grown_checks + 1 if blocks > _GROWTH * expected else 0
+        if self._grown_checks and (
+            self._grown_checks >= self._patience_checks
+            or blocks > _URGENT_GROWTH * expected
+            or 2 * memory_used_bytes() > memory_budget().limit_bytes
+        ):
+            self._grown_checks = 0
             gc.unfreeze()
             gc.collect()
             # Python postpones a collection in proportion to the survivors of the previous one.

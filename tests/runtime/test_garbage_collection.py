@@ -32,7 +32,7 @@ visited, replicas = [], []
 gc.collect()
 freeze_survivors()
 gc.collect()
-full = FullCollections(0)
+full = FullCollections(0, patience_checks=1)
 gc.callbacks.append(count_visited)
 
 def add_replicas(count):
@@ -85,6 +85,21 @@ def test_large_requests_cause_collections_while_they_may_leave_garbage(used_byte
         garbage.count(REQUEST_GARBAGE_BYTES // 4)
 
     assert len(collections) == expected
+
+
+def test_only_growth_that_lasts_causes_a_full_collection():
+    program = """
+full = FullCollections(0, patience_checks=3)
+for checks in (2, 2, 3):
+    assert not visited
+    wave = [object() for _ in range(sys.getallocatedblocks())]
+    for _ in range(checks):
+        full.collect_if_due(0)
+    del wave
+    full.collect_if_due(0)
+print(len(visited))
+"""
+    assert printed(program) > 0
 
 
 def test_removed_replicas_are_freed():
