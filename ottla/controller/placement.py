@@ -4,8 +4,8 @@ Goals, in order of priority:
 
 1. A partition has no broker twice and no draining broker, and its first replica, which will lead,
    is on a serving broker. (A broker in a controlled shutdown does not count as serving here.)
-2. A partition's replicas are in as many racks as possible and, within a rack, on as many machines
-   as possible, so that one failure does not take them all. A broker without a rack uses its host as
+2. A partition's replicas are on as many machines as possible, and in as many racks as
+   possible, so that one failure does not take them all. A broker without a rack uses its host as
    its rack, so by default each machine is a rack.
 3. All serving brokers lead the same number of partitions, give or take one.
 4. Replicas are on serving brokers, and different partitions use different combinations of brokers,
@@ -95,7 +95,7 @@ class _Ring:
         self.brokers = _interleaved(rows)
         self.machines = [machine_of(broker) for broker in self.brokers]
         self.racks = len(racks)
-        self.machines_in_rack = {rack: len(machines) for rack, machines in racks.items()}
+        self.machine_count = len(set(self.machines))
 
 
 class _Choice:
@@ -134,7 +134,7 @@ class _Choice:
         return min(self._remaining, key=self._disturbance)
 
     def _keeps_even(self, position: int) -> bool:
-        """Whether the broker's rack, and its machine in it, has no more than the emptiest may.
+        """Whether the broker's rack and its machine have no more than the emptiest may.
 
         By the pigeonhole principle: of ``n`` replicas over ``r`` racks, the emptiest rack has at
         most ``n // r``.
@@ -143,13 +143,13 @@ class _Choice:
         in_rack = self._in_rack[machine[0]]
         return (
             in_rack <= len(self._chosen) // self._ring.racks
-            and self._on_machine[machine] <= in_rack // self._ring.machines_in_rack[machine[0]]
+            and self._on_machine[machine] <= len(self._chosen) // self._ring.machine_count
         )
 
     def _disturbance(self, position: int) -> tuple[int, int, bool]:
         machine = self._ring.machines[position]
         idle = not _serves(self._ring.brokers[position])
-        return self._in_rack[machine[0]], self._on_machine[machine], idle
+        return self._on_machine[machine], self._in_rack[machine[0]], idle
 
     def _take(self, position: int) -> None:
         machine = self._ring.machines[position]

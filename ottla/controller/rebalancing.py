@@ -365,12 +365,12 @@ class _Plan:
         return self._crowding((receiver, *(r for r in partition.replicas if r != replica)))
 
     def _crowding(self, replicas: Iterable[BrokerId]) -> tuple[int, int]:
-        """Return how many pairs of replicas share a rack, and how many a machine."""
+        """Return how many pairs of replicas share a machine, and how many a rack."""
         machines = Counter(self._machines[replica] for replica in replicas)
         racks: Counter[str] = Counter()
         for (rack, _), count in machines.items():
             racks[rack] += count
-        return _pairs(racks.values()), _pairs(machines.values())
+        return _pairs(machines.values()), _pairs(racks.values())
 
 
 _WORTH_A_MOVE = 2

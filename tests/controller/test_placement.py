@@ -193,3 +193,18 @@ def test_every_goal_holds_in_every_cluster(
     leaders = Counter({b.broker_id: 0 for b in serving})
     leaders.update(replicas[0] for replicas in assignment)
     assert max(leaders.values()) - min(leaders.values()) <= 1
+
+
+@pytest.mark.parametrize("racks", ["abb", "abc", "aaa", "abbb", "aabbb"])
+@pytest.mark.parametrize("fenced", [None, 1])
+def test_servers_with_several_brokers_get_one_replica_each_in_any_racks(racks, fenced):
+    count = len(racks)
+    brokers = [
+        broker(n, rack=racks[n % count], host=f"server-{n % count}", fenced=n % count == fenced)
+        for n in range(6 * count)
+    ]
+
+    for factor in (3, count):
+        for replicas in placed(brokers, 100, factor):
+            assert len({each % count for each in replicas}) == factor
+            assert {racks[each % count] for each in replicas} == set(racks)
