@@ -9,7 +9,7 @@ groups:
           severity: critical
         annotations:
           summary: "A broker does not respond to Prometheus."
-          description: "Read its log, and start it; if it runs, check `http.listen`."
+          description: "Read its log, and start it; if it runs, check its load and `http.listen`."
       - alert: OttlaBrokerNotReady
         expr: '1 - ottla_broker_is_ready{job=~"ottla.*"} > 0'
         for: 5m
@@ -194,6 +194,14 @@ groups:
         annotations:
           summary: "Consumers of archived records wait, because the store or an object has failed."
           description: "The log event `archive.read_failed` gives the offsets and the reason."
+      - alert: OttlaBrokerSaturated
+        expr: 'avg_over_time(ottla_broker_is_saturated{job=~"ottla.*"}[5m]) > 0.5'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A broker has more work than it can do without delay."
+          description: "`ottla doctor` names the costliest clients; reduce the load or add brokers (docs/sizing.md#a-saturated-broker), and do not restart it."
       - alert: OttlaConnectionsRefused
         expr: 'sum by (job, instance) (rate(ottla_kafka_refused_connections_total{job=~"ottla.*"}[5m])) > 0'
         for: 1m

@@ -9,7 +9,8 @@ import sys
 from collections.abc import Iterator
 from typing import Any, Final
 
-from monitoring_signals import CRITICAL, ROWS, Alert, Signal
+from monitoring_signals import ROWS
+from monitoring_types import CRITICAL, Alert, Signal
 from page_tables import DOCS, run, table
 
 FOLDER: Final = DOCS.parent / "monitoring"

@@ -8,38 +8,9 @@ In a query, ``$job`` selects the brokers and ``$window`` is the range of a rate.
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from typing import Final
 
-CRITICAL: Final = "critical"
-"""Clients fail, or data is in danger."""
-WARNING: Final = "warning"
-
-
-class Alert(NamedTuple):
-    """Fires when the query of its signal has met a condition for some time."""
-
-    name: str
-    condition: str
-    lasting: str
-    severity: str
-    meaning: str
-    remedy: str
-    """Markdown, with links as from a page in ``docs``."""
-
-
-class Signal(NamedTuple):
-    """One query."""
-
-    title: str
-    query: str
-    legend: str = "{{instance}}"
-    unit: str = "short"
-    """Grafana's name of it."""
-    alert: Alert | None = None
-    is_tile: bool = False
-    """Shown as one number, the sum, that is red if the alert's condition holds."""
-    is_ranked: bool = False
-    """There may be thousands of series; the panel shows the largest."""
+from monitoring_types import CRITICAL, WARNING, Alert, Signal
 
 
 def _rate(selector: str, by: str) -> str:
@@ -65,7 +36,7 @@ ROWS: Final = {
                 "1m",
                 CRITICAL,
                 "a broker does not respond to Prometheus",
-                "read its log, and start it; if it runs, check `http.listen`",
+                "read its log, and start it; if it runs, check its load and `http.listen`",
             ),
         ),
         Signal(
@@ -463,6 +434,46 @@ ROWS: Final = {
             _rate("ottla_compaction_removed_bytes_total{$job}", "instance"),
             unit="Bps",
         ),
+    ),
+    "Load": (
+        Signal(
+            "Time saturated",
+            "avg_over_time(ottla_broker_is_saturated{$job}[$window])",
+            unit="percentunit",
+            alert=Alert(
+                "OttlaBrokerSaturated",
+                "> 0.5",
+                "5m",
+                WARNING,
+                "a broker has more work than it can do without delay",
+                "`ottla doctor` names the costliest clients; [reduce the load or add brokers]"
+                "(sizing.md#a-saturated-broker), and do not restart it",
+            ),
+        ),
+        Signal(
+            "Event loop busy",
+            _rate("ottla_event_loop_busy_seconds_total{$job}", "instance"),
+            unit="percentunit",
+        ),
+        Signal(
+            "Event loop waiting for a processor",
+            _rate("ottla_event_loop_cpu_wait_seconds_total{$job}", "instance"),
+            unit="percentunit",
+        ),
+        Signal(
+            "Time by class of work",
+            _rate("ottla_scheduler_used_seconds_total{$job}", "instance, class"),
+            "{{instance}} {{class}}",
+            unit="percentunit",
+        ),
+        Signal(
+            "Mean wait for a turn",
+            _rate("ottla_scheduler_waited_seconds_total{$job}", "instance, class")
+            + f" / ({_rate('ottla_scheduler_turns_total{$job}', 'instance, class')} > 0)",
+            "{{instance}} {{class}}",
+            unit="s",
+        ),
+        Signal("Waiting turns", "ottla_scheduler_waiting_turns{$job}", "{{instance}} {{class}}"),
     ),
     "Brokers": (
         Signal(

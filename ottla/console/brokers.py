@@ -1,4 +1,4 @@
-"""Pages of brokers: the metadata quorum, and the settings with their descriptions."""
+"""Pages of brokers: their load, the metadata quorum, and the settings with their descriptions."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from starlette.responses import Response
 from ottla.client.admin import consequences
 from ottla.client.admin.admin import Admin
 from ottla.config.quantities import setting_text_of
+from ottla.console.cluster_view import brokers_of
 from ottla.console.page import Page, number_in, typed_by_user
 from ottla.model.administration import (
     ConfigChange,
@@ -21,6 +22,8 @@ from ottla.model.administration import (
     ConfigSource,
 )
 from ottla.model.replacing import replace
+
+CLIENTS_SHOWN: Final = 15
 
 ALL: Final = "all"
 """In an address, in place of a broker's number: the defaults of all brokers."""
@@ -40,11 +43,19 @@ SOURCES: Final = {
 
 
 async def brokers_page(page: Page) -> Response:
-    """Show the metadata quorum."""
+    """Show the load, the costliest clients and the metadata quorum."""
     admin = await page.admin()
     cluster, quorum = await asyncio.gather(admin.describe_cluster(), admin.describe_quorum())
+    loads = {
+        row.address.broker_id: row.description.load
+        for row in await brokers_of(admin, cluster)
+        if row.description is not None and row.description.load is not None
+    }
+    costs = [(broker_id, client) for broker_id, load in loads.items() for client in load.clients]
     return await page.render(
         "brokers.html",
+        loads=loads,
+        costs=sorted(costs, key=lambda each: -each[1].share)[:CLIENTS_SHOWN],
         cluster=cluster,
         quorum=quorum,
         addresses={each.broker_id: each for each in cluster.brokers},

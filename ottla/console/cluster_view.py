@@ -60,12 +60,12 @@ class BrokerRow(NamedTuple):
             return "disk problem" if is_stalled else "not serving"
         if self.address.is_shutting_down:
             return "stopping"
-        if self.is_hidden:
-            return "serving"
         if self.description is None:
-            return "no response"
+            return "serving" if self.is_hidden else "no response"
         if any(directory.error for directory in self.description.log_directories):
             return "disk problem"
+        if self.description.load is not None and self.description.load.is_saturated:
+            return "saturated"
         return "draining" if self.address.is_draining else "serving"
 
     @property

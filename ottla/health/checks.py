@@ -11,6 +11,7 @@ from ottla.health import (
     client_checks,
     cluster_checks,
     connector_checks,
+    load_checks,
     machine_checks,
     settings_checks,
 )
@@ -21,6 +22,7 @@ Check = Callable[[Facts], Iterator[Finding]]
 
 CHECKS: Final[tuple[Check, ...]] = (
     cluster_checks.check_brokers,
+    load_checks.check_saturation,
     cluster_checks.check_quorum,
     cluster_checks.check_voter_racks,
     cluster_checks.check_partitions,
@@ -38,6 +40,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     machine_checks.check_memory,
     machine_checks.check_clocks,
     cluster_checks.check_replication,
+    load_checks.check_shared_machines,
     cluster_checks.check_retention,
     settings_checks.check_retained_sizes,
     settings_checks.check_record_sizes,

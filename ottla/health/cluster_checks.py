@@ -37,9 +37,16 @@ def check_brokers(facts: Facts) -> Iterator[Finding]:
         if broker.broker_id not in down:
             continue
         state = "is not serving" if broker.is_fenced else "does not respond"
-        remedy = "Check that it is running and reachable."
-        if broker.is_fenced:
-            remedy = "Check its log and restart it; if it is permanently lost, remove it."
+        remedy = "Check that it is running and reachable, and that its machine is not overloaded."
+        if broker.broker_id in facts.saturated_brokers:
+            remedy = "It is running but saturated: reduce its load, and it returns by itself."
+        elif broker.broker_id in facts.loads:
+            remedy = "It is running: check its log, and its connection to the controller."
+        elif broker.is_fenced:
+            remedy = (
+                "Start it if it has stopped; otherwise check its log and its machine's load. If it "
+                "is permanently lost, remove it."
+            )
         if broker.broker_id in voters:
             remedy += " It is a voter, and the controller needs a majority of them."
         affected = lacking if is_explained and broker.broker_id == min(down) else []

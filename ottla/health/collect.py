@@ -15,7 +15,7 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.checked_access import known_users
 from ottla.client.admin.lags import CONSUMER_GROUP_TYPES, GroupLag, lags_of_groups
 from ottla.client.admin.queue_state import QueueDescription, describe_queues, list_queues
-from ottla.client.admin.stalled_brokers import describe_if_stalled
+from ottla.client.admin.stalled_brokers import describe_fenced
 from ottla.client.admin.transactions import TransactionDescription
 from ottla.client.admin.values import BrokerAddress, ClusterDescription, TopicDescription
 from ottla.health.connector_facts import (
@@ -23,7 +23,7 @@ from ottla.health.connector_facts import (
     ConnectFacts,
     collect_connect,
 )
-from ottla.health.facts import Answered, Endpoint, Facts, Unmatchable
+from ottla.health.facts import NO_RESPONSE, Answered, Endpoint, Facts, Unmatchable
 from ottla.health.group_watch import WATCH_MS, GroupWatch, Observation
 from ottla.health.machine_checks import GRPC
 from ottla.model.acls import Permission
@@ -35,10 +35,12 @@ from ottla.model.errors import (
     SecurityDisabledError,
 )
 from ottla.model.limits import TOPICS_PER_REQUEST_MAX
+from ottla.model.load import BrokerLoad
+from ottla.model.replacing import replace
 from ottla.model.unmatchable import quota_problem, rule_problem
 
 ANSWER_TIMEOUT_S: Final = 5.0
-"""A broker that needs longer hangs."""
+"""A broker that needs longer hangs, or is overloaded."""
 CONNECT_TIMEOUT_S: Final = 2.0
 DESCRIBED_MAX: Final = 200
 """Groups and open transactions, each of which costs a request."""
@@ -86,6 +88,7 @@ class Collector:
         self._looks_twice = watch is None
         self._watch = watch or GroupWatch()
         self._unseen: list[str] = []
+        self._loads: dict[int, BrokerLoad] = {}
         self._hidden_brokers: set[int] = set()
 
     async def collect(self) -> Facts:
@@ -118,6 +121,7 @@ class Collector:
             topics=tuple(topics or ()),
             quorum=quorum,
             answers=answers,
+            loads=self._loads,
             hidden_brokers=frozenset(self._hidden_brokers),
             endpoints=endpoints,
             topic_settings=settings,
@@ -154,19 +158,29 @@ class Collector:
         async def ask(address: BrokerAddress) -> Answered | None:
             admin, broker_id, asked_at_ms = self._admin, address.broker_id, _now_ms()
             if address.is_fenced:
-                broker = await describe_if_stalled(admin, broker_id)
+                broker = await describe_fenced(admin, broker_id)
             else:
                 broker = await self._seen(f"broker {broker_id}", self._describe(broker_id))
             if broker is None:
                 return None
-            return Answered(broker=broker, asked_at_ms=asked_at_ms, answered_at_ms=_now_ms())
+            if broker.load is not None:
+                self._loads[broker_id] = broker.load
+            if not address.is_fenced:
+                # This is bulk work, for which a saturated broker may have no time.
+                whole = admin.describe_broker(broker_id)
+                broker = await self._seen(f"replicas of broker {broker_id}", whole) or broker
+            elif not broker.has_stalled_disk:
+                return None
+            return Answered(
+                broker=replace(broker, load=None), asked_at_ms=asked_at_ms, answered_at_ms=_now_ms()
+            )
 
         answers = await _each(cluster.brokers, ask)
         return {each.broker.broker_id: each for each in answers if each is not None}
 
     async def _describe(self, broker_id: int) -> BrokerDescription:
         try:
-            return await self._admin.describe_broker(broker_id)
+            return await self._admin.describe_broker(broker_id, with_partitions=False)
         except ClusterAuthorizationError:
             self._hidden_brokers.add(broker_id)
             raise
@@ -322,7 +336,7 @@ async def why_unreachable(address: Address) -> str:
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
             _, writer = await asyncio.open_connection(address.host, address.port)
     except TimeoutError:
-        return "no response"
+        return NO_RESPONSE
     except OSError as error:
         return error.strerror or str(error)
     writer.close()

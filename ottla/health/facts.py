@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import Final
 
 from ottla.client.addresses import Address
 from ottla.client.admin.groups import GroupDescription
@@ -16,6 +17,10 @@ from ottla.client.admin.values import ClusterDescription, TopicDescription
 from ottla.health.connector_facts import ConnectFacts
 from ottla.model.administration import BrokerDescription, QuorumDescription, RecentChange
 from ottla.model.ids import TopicPartition
+from ottla.model.load import BrokerLoad
+
+NO_RESPONSE: Final = "no response"
+"""The failure of a connection attempt that timed out."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,6 +78,8 @@ class Facts:
     quorum: QuorumDescription | None = None
     answers: Mapping[int, Answered] = field(default_factory=dict)
     """By broker id; a broker that did not respond is left out."""
+    loads: Mapping[int, BrokerLoad] = field(default_factory=dict)
+    """By broker id, also of fenced brokers that respond. Only these name clients and users."""
     hidden_brokers: frozenset[int] = frozenset()
     """Brokers that responded, but that this user may not describe."""
     endpoints: tuple[Endpoint, ...] = ()
@@ -92,6 +99,11 @@ class Facts:
     """No check needs them; a bug report does."""
     unseen: tuple[str, ...] = ()
     """What could not be looked at, each with the reason."""
+
+    @property
+    def saturated_brokers(self) -> set[int]:
+        """The brokers that are running, and have too much work."""
+        return {broker_id for broker_id, load in self.loads.items() if load.is_saturated}
 
 
 def number(settings: Mapping[str, str], key: str) -> int | None:

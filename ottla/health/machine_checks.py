@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from ottla.health.archive_checks import archives_of
-from ottla.health.facts import Endpoint, Facts, number
+from ottla.health.facts import NO_RESPONSE, Endpoint, Facts, number
 from ottla.health.finding import Finding, Severity
 from ottla.model.administration import BrokerDescription, LogDirectory
 from ottla.model.limits import DISK_GROWTH_MEASURED_MIN_MS
@@ -262,6 +262,8 @@ def check_addresses(facts: Facts) -> Iterator[Finding]:
             continue
         if endpoint.address in facts.bootstrap:
             continue  # the user says that it is right; a broker that is not there is reported
+        if endpoint.failure == NO_RESPONSE and endpoint.broker_id in facts.saturated_brokers:
+            continue  # its queue of new connections may be full
         if endpoint.failure or (is_remote and _is_loopback(endpoint.address.host)):
             failed[endpoint.listener].append(endpoint)
         elif endpoint.listener != GRPC:
@@ -284,7 +286,8 @@ def check_addresses(facts: Facts) -> Iterator[Finding]:
             f"{named([each.broker_id for each in endpoints])} at {addresses}, {reason}.",
             remedy="No action is needed if that listener is for another network."
             if is_other_network
-            else "If the broker runs, advertise an address that clients reach, and restart it.",
+            else "If the broker runs and is not overloaded, advertise an address that clients "
+            "reach.",
             command="" if is_other_network else f"ottla broker --set {setting}={example}",
         )
 

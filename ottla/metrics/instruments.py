@@ -50,6 +50,7 @@ class Instruments:
 
     def __init__(self, metrics: BrokerMetrics) -> None:
         self._metrics = metrics
+        self.load = metrics.load.describe
         self._transferred = _Transferred()
         self._of_requests: dict[tuple[str, str], tuple[CounterSeries, HistogramSeries]] = {}
 

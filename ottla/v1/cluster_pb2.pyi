@@ -92,7 +92,7 @@ class DescribeBrokerRequest(_message.Message):
     def __init__(self, without_partitions: _Optional[bool] = ..., with_history: _Optional[bool] = ...) -> None: ...
 
 class DescribeBrokerResponse(_message.Message):
-    __slots__ = ("id", "version", "started_at_ms", "log_directories", "produced_bytes", "fetched_bytes", "machine", "kafka_listeners", "accepts_unauthenticated_brokers", "history")
+    __slots__ = ("id", "version", "started_at_ms", "log_directories", "produced_bytes", "fetched_bytes", "machine", "kafka_listeners", "accepts_unauthenticated_brokers", "history", "load")
     class History(_message.Message):
         __slots__ = ("age_ms", "produced_bytes", "fetched_bytes")
         AGE_MS_FIELD_NUMBER: _ClassVar[int]
@@ -112,6 +112,7 @@ class DescribeBrokerResponse(_message.Message):
     KAFKA_LISTENERS_FIELD_NUMBER: _ClassVar[int]
     ACCEPTS_UNAUTHENTICATED_BROKERS_FIELD_NUMBER: _ClassVar[int]
     HISTORY_FIELD_NUMBER: _ClassVar[int]
+    LOAD_FIELD_NUMBER: _ClassVar[int]
     id: int
     version: str
     started_at_ms: int
@@ -122,7 +123,35 @@ class DescribeBrokerResponse(_message.Message):
     kafka_listeners: _containers.RepeatedCompositeFieldContainer[KafkaListener]
     accepts_unauthenticated_brokers: bool
     history: DescribeBrokerResponse.History
-    def __init__(self, id: _Optional[int] = ..., version: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., log_directories: _Optional[_Iterable[_Union[LogDirectory, _Mapping]]] = ..., produced_bytes: _Optional[int] = ..., fetched_bytes: _Optional[int] = ..., machine: _Optional[_Union[Machine, _Mapping]] = ..., kafka_listeners: _Optional[_Iterable[_Union[KafkaListener, _Mapping]]] = ..., accepts_unauthenticated_brokers: _Optional[bool] = ..., history: _Optional[_Union[DescribeBrokerResponse.History, _Mapping]] = ...) -> None: ...
+    load: BrokerLoad
+    def __init__(self, id: _Optional[int] = ..., version: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., log_directories: _Optional[_Iterable[_Union[LogDirectory, _Mapping]]] = ..., produced_bytes: _Optional[int] = ..., fetched_bytes: _Optional[int] = ..., machine: _Optional[_Union[Machine, _Mapping]] = ..., kafka_listeners: _Optional[_Iterable[_Union[KafkaListener, _Mapping]]] = ..., accepts_unauthenticated_brokers: _Optional[bool] = ..., history: _Optional[_Union[DescribeBrokerResponse.History, _Mapping]] = ..., load: _Optional[_Union[BrokerLoad, _Mapping]] = ...) -> None: ...
+
+class BrokerLoad(_message.Message):
+    __slots__ = ("busy_share", "cpu_wait_share", "bulk_share", "live_wait_ms", "clients")
+    class ClientCost(_message.Message):
+        __slots__ = ("principal", "client_id", "host", "hosts", "share")
+        PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
+        CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
+        HOST_FIELD_NUMBER: _ClassVar[int]
+        HOSTS_FIELD_NUMBER: _ClassVar[int]
+        SHARE_FIELD_NUMBER: _ClassVar[int]
+        principal: str
+        client_id: str
+        host: str
+        hosts: int
+        share: float
+        def __init__(self, principal: _Optional[str] = ..., client_id: _Optional[str] = ..., host: _Optional[str] = ..., hosts: _Optional[int] = ..., share: _Optional[float] = ...) -> None: ...
+    BUSY_SHARE_FIELD_NUMBER: _ClassVar[int]
+    CPU_WAIT_SHARE_FIELD_NUMBER: _ClassVar[int]
+    BULK_SHARE_FIELD_NUMBER: _ClassVar[int]
+    LIVE_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    CLIENTS_FIELD_NUMBER: _ClassVar[int]
+    busy_share: float
+    cpu_wait_share: float
+    bulk_share: float
+    live_wait_ms: float
+    clients: _containers.RepeatedCompositeFieldContainer[BrokerLoad.ClientCost]
+    def __init__(self, busy_share: _Optional[float] = ..., cpu_wait_share: _Optional[float] = ..., bulk_share: _Optional[float] = ..., live_wait_ms: _Optional[float] = ..., clients: _Optional[_Iterable[_Union[BrokerLoad.ClientCost, _Mapping]]] = ...) -> None: ...
 
 class Machine(_message.Message):
     __slots__ = ("now_ms", "machine_id", "open_files", "open_files_max", "memory_bytes", "available_memory_bytes", "swap_bytes", "used_swap_bytes", "disk", "file_system", "disk_growth_bytes_per_hour", "disk_reserved_bytes")

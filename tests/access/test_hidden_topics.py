@@ -1,4 +1,4 @@
-"""Services reveal nothing about topics and groups for which the caller lacks the right."""
+"""Services reveal nothing about topics, groups and clients for which the caller lacks the right."""
 
 from types import SimpleNamespace
 
@@ -10,7 +10,7 @@ from ottla.cluster.access.coordination import AuthorizedGroupsService
 from ottla.cluster.access.records import AuthorizedFetchStream
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.coordinator.requests import ConsumerHeartbeat, DescribeConsumerGroup
-from ottla.model.administration import ChangeKind, RecentChange
+from ottla.model.administration import BrokerDescription, ChangeKind, RecentChange
 from ottla.model.errors import (
     GroupAuthorizationError,
     TopicAuthorizationError,
@@ -18,6 +18,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
+from ottla.model.load import BrokerLoad
 from tests.access.secured_broker import USER, rule
 
 OPEN_ID, SECRET_ID = 1, 2
@@ -48,6 +49,9 @@ class Cluster:
 
     async def find_topics(self, names, *, allow_auto_creation):
         return [(name, UnknownTopicOrPartitionError(name)) for name in names]
+
+    async def describe_broker(self, *, with_partitions):
+        return BrokerDescription(0, "", 0, (), load=BrokerLoad(busy_share=1, clients=("shop",)))
 
     def recent_changes(self):
         topics = (("open", 1), ("secret", 1))
@@ -149,3 +153,12 @@ async def test_stream_stops_fetching_a_topic_that_may_not_be_read():
 
     assert len([response async for response in stream.responses()]) == 1
     assert removed == partitions[1:]
+
+
+@pytest.mark.parametrize(("right", "clients"), [("describe", ()), ("alter", ("shop",))])
+async def test_costliest_clients_need_the_right_to_alter_the_cluster(right, clients):
+    cluster = Cluster(rule(f"{right} cluster", "kafka-cluster"))
+
+    broker = await AuthorizedClusterService(cluster, cluster.authorizer).describe_broker()
+
+    assert broker.load == BrokerLoad(busy_share=1, clients=clients)

@@ -37,6 +37,7 @@ IN_THE_BACKGROUND = {
     "in-sync sets": "who does not keep up is not waited for",
     "kafka connections": "silent clients are disconnected",
     "leader balance": "preferred leaders lead again",
+    "load": "saturation is reported",
     "log reports": "the controller knows what the logs hold",
     "log starts": "deleted records stay deleted",
     "loop watch": "clients leave a broker that hangs, once there are other voters",

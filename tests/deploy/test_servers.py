@@ -225,3 +225,23 @@ def test_connect_unit_runs_a_worker_and_stops_cleanly(site):
     server.run(f"systemctl stop {unit}")
     state = server.run(f"systemctl show {unit} --property=Result --property=ExecMainCode").stdout
     assert state.split() == ["Result=success", "ExecMainCode=1"]
+
+
+def test_further_brokers_of_a_server_share_no_partition_and_do_not_vote(site):
+    certificates, start, rebalance = pages.blocks("sizing.md", "Several brokers per server")
+    admin = {"OTTLA_CERTS": "certs", "OTTLA_BOOTSTRAP": "a.example:7092"}
+    site.type_in("echo x | ottla produce orders", **admin)
+    site.type_in("ottla consume orders --group early --from-beginning --max 1", **admin)
+
+    site.type_in(certificates)
+    for number, server in enumerate(site.servers.values()):
+        server.run(start, PATH=SYSTEM_PATH, ID=str(number), MORE="1")
+    site.type_in(f"{rebalance}\nottla topic create later --partitions 12", **admin)
+
+    site.type_in("ottla doctor --bundle facts.json", check=False, **admin)
+    facts = json.loads(site.type_in("cat facts.json").stdout)["facts"]
+    replicas = {it["name"]: [p["replicas"] for p in it["partitions"]] for it in facts["topics"]}
+    assert [it["broker_id"] for it in facts["quorum"]["nodes"] if it["is_voter"]] == [0, 1, 2]
+    assert {each for its in replicas["__consumer_offsets"] for each in its} == set(range(6))
+    for topic in ("orders", "later", "__consumer_offsets"):
+        assert all(sorted(each % 3 for each in its) == [0, 1, 2] for its in replicas[topic])

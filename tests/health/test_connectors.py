@@ -76,7 +76,7 @@ def test_bundle_names_a_failed_connector_without_its_error(worker, tmp_path):
     worker.fail("shop", "a.B: cannot convert ann@example.com")
     found = facts(reports=reports_for_checks(worker.url, tmp_path))
 
-    write_bundle(tmp_path / "bundle", found, examine(found), {})
+    write_bundle(tmp_path / "bundle", found, {})
 
     text = (tmp_path / "bundle").read_text()
     assert ("shop has failed" in text, "ann@" in text) == (True, False)

@@ -3,10 +3,11 @@
 import asyncio
 import re
 import sys
+from contextlib import closing
+from http.client import HTTPConnection
 from pathlib import Path
 
 import grpc
-import httpx
 import pytest
 
 from ottla.model.limits import MIB
@@ -40,9 +41,13 @@ async def invalid_batch(cluster, topic):
 
 
 async def oversized_record(cluster, topic):
-    async with httpx.AsyncClient(verify=False, timeout=30) as client:
-        url = f"{cluster.brokers[0].http}/v1/topics/{topic}/records"
-        assert (await client.post(url, json={"text": LARGE[: 4 * MIB]})).status_code == 413
+    def post():
+        with closing(HTTPConnection(cluster.brokers[0].http.removeprefix("http://"))) as client:
+            body, headers = f'{{"a": "{LARGE[: 4 * MIB]}"}}', {"content-type": "application/json"}
+            client.request("POST", f"/v1/topics/{topic}/records", body, headers)
+            return client.getresponse().status
+
+    assert await asyncio.to_thread(post) == 413
 
 
 def peak_bytes(pid):

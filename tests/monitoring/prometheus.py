@@ -33,6 +33,7 @@ SIZES = {
     "alone": 1,
     "queues": 1,
     "small": 1,
+    "busy": 1,
     "broken": 1,
     "closed": 1,
     "upgraded": 2,

@@ -1,6 +1,6 @@
 """Writes all facts and findings as JSON, for a bug report.
 
-The facts hold no records, users, rules, keys or credentials. Values of broker settings are filtered
+A bundle holds no records, users, rules, keys or credentials. Values of broker settings are filtered
 by :mod:`ottla.health.public_settings`, and log events by :mod:`ottla.runtime.recent_events`.
 """
 
@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import os
 import platform
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
 from enum import Enum
 from functools import partial
@@ -17,6 +17,7 @@ from pathlib import Path
 
 from ottla import __version__
 from ottla.cli.doctor.broker_logs import BrokerLog
+from ottla.health.checks import examine
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding
 from ottla.health.public_settings import shown
@@ -24,10 +25,10 @@ from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
 
 
-def write_bundle(
-    path: Path, facts: Facts, findings: Sequence[Finding], logs: Mapping[int, BrokerLog]
-) -> None:
+def write_bundle(path: Path, facts: Facts, logs: Mapping[int, BrokerLog]) -> None:
     """Write a new file that only its owner can read; raises :exc:`OSError`."""
+    loads = {broker_id: replace(load, clients=()) for broker_id, load in facts.loads.items()}
+    facts = replace(facts, loads=loads)
     settings = {
         broker_id: {key: shown(key, value) for key, value in its.items()}
         for broker_id, its in facts.broker_settings.items()
@@ -38,7 +39,7 @@ def write_bundle(
             "python": platform.python_version(),
             "platform": platform.platform(),
         },
-        "findings": list(map(_without_reason, findings)),
+        "findings": list(map(_without_reason, examine(facts, with_consequences=True))),
         "facts": replace(facts, broker_settings=settings, connect=None),
         "logs": logs,
     }

@@ -57,7 +57,7 @@ def examine_cluster(
         print("\n".join(report(facts, examine(facts))))
     if bundle is not None:
         try:
-            write_bundle(bundle, facts, findings, logs)
+            write_bundle(bundle, facts, logs)
         except OSError as error:
             raise CouldNotLookError(
                 f"cannot write {bundle}: {error.strerror}; specify another file with --bundle"

@@ -1,4 +1,4 @@
-"""Finds out whether a broker is fenced because its disk is stalled. Only that broker knows."""
+"""Finds out whether a fenced broker has a stalled disk or too much work. Only that broker knows."""
 
 from __future__ import annotations
 
@@ -15,6 +15,12 @@ FENCED_BROKER_TIMEOUT_S: Final = 2.0
 
 async def describe_if_stalled(admin: Admin, broker_id: int) -> BrokerDescription | None:
     """Describe a fenced broker; ``None`` unless it responds and reports a stalled disk."""
+    broker = await describe_fenced(admin, broker_id)
+    return broker if broker is not None and broker.has_stalled_disk else None
+
+
+async def describe_fenced(admin: Admin, broker_id: int) -> BrokerDescription | None:
+    """Describe a fenced broker; ``None`` unless it responds."""
     try:
         async with asyncio.timeout(FENCED_BROKER_TIMEOUT_S):
             broker = await admin.describe_broker(
@@ -23,4 +29,4 @@ async def describe_if_stalled(admin: Admin, broker_id: int) -> BrokerDescription
     except (OttlaError, TimeoutError):
         return None
     # Another broker may have taken over the address.
-    return broker if broker.broker_id == broker_id and broker.has_stalled_disk else None
+    return broker if broker.broker_id == broker_id else None

@@ -346,7 +346,10 @@ class AuthorizedClusterService:
 
     async def describe_broker(self, *, with_partitions: bool = True) -> BrokerDescription:
         self._authorizer.check(Operation.DESCRIBE, CLUSTER)
-        return await self._inner.describe_broker(with_partitions=with_partitions)
+        broker = await self._inner.describe_broker(with_partitions=with_partitions)
+        if broker.load is None or self._authorizer.allows(Operation.ALTER, CLUSTER):
+            return broker
+        return replace(broker, load=replace(broker.load, clients=()))
 
     def log_events(self) -> Sequence[str]:
         self._authorizer.check(Operation.ALTER, CLUSTER)  # they name all topics and groups

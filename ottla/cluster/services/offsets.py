@@ -46,7 +46,7 @@ from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.runtime.clock import Clock
 from ottla.runtime.purgatory import Outcome, Purgatory
-from ottla.runtime.scheduler import Work, paced
+from ottla.runtime.scheduler import Work, paced, turn
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log.removal import RemovedSegments
 
@@ -152,6 +152,8 @@ class BrokerOffsetsService:
     # --- Finding ---
 
     async def _answer(self, query: OffsetToFind, counting_until_ms: int) -> Result[OffsetFound]:
+        if isinstance(query.position, FirstFrom) and query.position.count_until is not None:
+            await turn(Work.BULK)
         try:
             partition = self._partitions.led(query.topic_partition)
             partition.check_leader_epoch(query.leader_epoch)

@@ -27,8 +27,7 @@ from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.runtime.files import FileSystem
 from ottla.runtime.machine import describe_machine
 from ottla.runtime.scheduler import give_way, paced
-from ottla.storage.directory.kept_records import list_kept
-from ottla.storage.directory.partition_directories import truncated_partition
+from ottla.storage.directory.kept_directories import KeptDirectories
 
 
 class ReplicaDescription:
@@ -41,7 +40,11 @@ class ReplicaDescription:
         file_system: FileSystem,
         instruments: Instruments,
         archive_of: Callable[[Partition], ArchiveStatus | None],
+        *,
+        kept: KeptDirectories,
     ) -> None:
+        self._kept = kept
+        self.load = instruments.load
         self._archive_of = archive_of
         self.transferred = instruments.transferred
         self._replicas = replicas
@@ -126,7 +129,7 @@ class ReplicaDescription:
         return BrokerSample(
             metadata_offset=MetadataOffset(image.metadata_offset),
             offline_partitions=len(self._replicas.offline),
-            kept_truncations=await self._count_kept_truncations(),
+            kept_truncations=len(self._kept_truncations()),
             partitions=[_sampled(p, self._archive_of(p)) async for p in self._hosted()],
             directories=[
                 DirectorySample(
@@ -149,17 +152,9 @@ class ReplicaDescription:
 
     def _kept_truncations(self) -> tuple[KeptTruncation, ...]:
         try:
-            return tuple(list_kept(self._directory.path, file_system=self._file_system))
+            return self._kept.truncations()
         except OSError:
             return ()  # an operator removes one, or the disk has failed, which is reported
-
-    async def _count_kept_truncations(self) -> int:
-        await give_way()
-        try:
-            names = self._file_system.list(self._directory.path)
-        except OSError:
-            return 0  # other figures say that the disk has failed
-        return sum([truncated_partition(name) is not None async for name in paced(names)])
 
     def _space(self) -> tuple[int, int]:
         """Return usable and total bytes; -1 each if the disk does not report them."""

@@ -6,13 +6,14 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from uuid import UUID
 
+from ottla.model.administration import KeptTruncation
 from ottla.model.ids import (
     Offset,
     TopicId,
     TopicPartition,
 )
 from ottla.runtime.files import FileSystem
-from ottla.storage.directory.kept_records import KeptRecords, keep_records
+from ottla.storage.directory.kept_records import KeptRecords, keep_records, list_kept
 from ottla.storage.directory.partition_directories import (
     damaged_directories,
     truncated_directory,
@@ -36,6 +37,8 @@ class KeptDirectories:
         self._directory = directory
         self._topic_ids = topic_ids
         self._file_system = file_system
+        self._kept_ends = 0
+        self._kept_ends_when_empty: int | None = None
         self.damaged_at_start: tuple[str, ...] = ()
         """The directories of damaged replicas that existed when the logs were opened."""
 
@@ -63,7 +66,21 @@ class KeptDirectories:
             StorageError: the log is damaged, or the disk is full or failed.
         """
         target = self.unused_name(log.topic_partition, truncated_directory)
-        return keep_records(log, offset, target, file_system=self._file_system)
+        try:
+            return keep_records(log, offset, target, file_system=self._file_system)
+        finally:
+            self._kept_ends += 1
+
+    def truncations(self) -> tuple[KeptTruncation, ...]:
+        """List what :meth:`keep_end` has left, also before the start; raises :exc:`OSError`.
+
+        Listing thousands of directories takes milliseconds, so an empty result is remembered.
+        """
+        if (kept_ends := self._kept_ends) == self._kept_ends_when_empty:
+            return ()
+        found = tuple(list_kept(self._directory, file_system=self._file_system))
+        self._kept_ends_when_empty = None if found else kept_ends
+        return found
 
     def keeps_damaged(self, topic_partition: TopicPartition) -> bool:
         """Whether a damaged replica of the partition was set aside before the start."""

@@ -1,0 +1,52 @@
+"""The load on a broker, and the one rule by which it is saturated."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+FULL_SHARE: Final = 0.85
+"""With this much work that cannot be put off, little time is left for a burst or a failover."""
+
+LIVE_WAIT_MAX_MS: Final = 10
+"""A request takes several turns, so applications see several times this delay."""
+
+WAITING_BUSY_SHARE_MIN: Final = 0.5
+"""Waits in a loop that is mostly idle come from a short burst."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClientCost:
+    """The time that a broker spends on all connections with one principal and client id."""
+
+    principal: str
+    client_id: str
+    host: str
+    """The address that costs most."""
+    hosts: int
+    """The number of addresses."""
+    share: float
+    """Of the elapsed time, from 0 to 1."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BrokerLoad:
+    """The last ten seconds of a broker's event loop. Shares are of that time, from 0 to 1."""
+
+    busy_share: float = 0
+    """The loop was running, or waiting for a processor."""
+    cpu_wait_share: float = 0
+    """The loop was waiting for a processor. Measured only on Linux."""
+    bulk_share: float = 0
+    """The loop did bulk work, which takes any time that is left."""
+    live_wait_ms: float = 0
+    """The mean wait for a turn of live work: writes, commits, reads of new records."""
+    clients: tuple[ClientCost, ...] = ()
+    """The costliest first. Empty unless the caller may alter the cluster."""
+
+    @property
+    def is_saturated(self) -> bool:
+        """Whether live work fills the loop, or waits long. Bulk work alone never saturates it."""
+        return self.busy_share - self.bulk_share >= FULL_SHARE or (
+            self.live_wait_ms >= LIVE_WAIT_MAX_MS and self.busy_share >= WAITING_BUSY_SHARE_MIN
+        )
