@@ -12,6 +12,8 @@ from pyarrow import types
 Path: TypeAlias = tuple[str, ...]
 """The names of the fields that lead to a scalar. Lists and maps add nothing to it."""
 
+_Change: TypeAlias = Callable[[Path, pa.Array, Any], pa.Array]
+
 
 def leaves_of(kind: pa.DataType, path: Path = ()) -> Iterator[tuple[Path, pa.DataType]]:
     """Yield the scalar types in a type."""
@@ -37,25 +39,28 @@ def with_leaf_types(
     return change(path, kind)
 
 
-def with_leaves(array: pa.Array, change: Callable[[Path, pa.Array, Any], pa.Array]) -> pa.Array:
+def with_leaves(array: pa.Array, change: _Change) -> pa.Array:
     """Return an array with other scalars. ``change`` also gets the row number of each scalar."""
+    return _visit(change, array, (), np.arange(len(array)))
 
-    def visit(part: pa.Array, path: Path, rows: Any) -> pa.Array:
-        kind = part.type
-        if types.is_struct(kind):
-            fields = zip(kind.names, part.flatten(), strict=True)
-            children = [visit(child, (*path, name), rows) for name, child in fields]
-            return pa.StructArray.from_arrays(children, kind.names, mask=part.is_null())
-        if not types.is_map(kind) and not types.is_list(kind):
-            return change(path, part, rows)
-        edges = part.offsets.to_numpy() if len(part) else np.zeros(1, np.int32)
-        items, offsets = part.values[edges[0] : edges[-1]], pa.array(edges - edges[0])
-        rows = np.repeat(rows, np.diff(edges))
-        if types.is_list(kind):
-            return pa.ListArray.from_arrays(offsets, visit(items, path, rows), mask=part.is_null())
-        keys, values = items.flatten()
-        return pa.MapArray.from_arrays(
-            offsets, keys, visit(values, path, rows), mask=part.is_null()
+
+def _visit(change: _Change, part: pa.Array, path: Path, rows: Any) -> pa.Array:
+    """A recursive closure would be a cycle, which holds the records until garbage collection."""
+    kind = part.type
+    if types.is_struct(kind):
+        fields = zip(kind.names, part.flatten(), strict=True)
+        children = [_visit(change, child, (*path, name), rows) for name, child in fields]
+        return pa.StructArray.from_arrays(children, kind.names, mask=part.is_null())
+    if not types.is_map(kind) and not types.is_list(kind):
+        return change(path, part, rows)
+    edges = part.offsets.to_numpy() if len(part) else np.zeros(1, np.int32)
+    items, offsets = part.values[edges[0] : edges[-1]], pa.array(edges - edges[0])
+    rows = np.repeat(rows, np.diff(edges))
+    if types.is_list(kind):
+        return pa.ListArray.from_arrays(
+            offsets, _visit(change, items, path, rows), mask=part.is_null()
         )
-
-    return visit(array, (), np.arange(len(array)))
+    keys, values = items.flatten()
+    return pa.MapArray.from_arrays(
+        offsets, keys, _visit(change, values, path, rows), mask=part.is_null()
+    )

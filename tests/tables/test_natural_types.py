@@ -1,6 +1,8 @@
 """Declared, recognised and specified types give the values that were sent, or a clear message."""
 
+import gc
 import json
+import weakref
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 
@@ -11,6 +13,7 @@ import pytest
 from ottla import tables
 from ottla.record.declared_types import types_header
 from ottla.tables.evidence import Evidence
+from ottla.tables.leaves import with_leaves
 from tests.tables.test_json import with_middle
 from tests.tables.topics import fields
 
@@ -197,3 +200,17 @@ def test_json_schema_declares_columns(topics):
         ("days", "list<item: date32[day]>"),
         ("parent", "null"),
     ]
+
+
+def test_visiting_values_frees_their_records_without_garbage_collection():
+    def change(_path, leaf, _rows):
+        return leaf
+
+    held = weakref.ref(change)
+    gc.disable()
+    try:
+        with_leaves(pa.array([{"a": [1]}]), change)
+        del change
+        assert held() is None
+    finally:
+        gc.enable()
