@@ -3,7 +3,8 @@
     make demo-cdc
 
 Rows are inserted, changed and deleted all the time. At the end, the copy that a reader of the topic
-has is compared with the table, and each version of each row must have come once.
+has is compared with the table, and each version of each row must have come once. Then the
+table is truncated and copied again, and PostgreSQL and ``ottla sql`` must agree both times.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
+from checks import answers_agree, deletions_are_tombstones
 from copy_table import Row, follow
 from database import Database, postgres
 
@@ -38,7 +40,8 @@ OTTLA = [sys.executable, "-m", "ottla"]
 TABLE = """
 create table items (
   id serial primary key, name text not null, price numeric(10, 2) not null,
-  version int not null default 1, description text not null);
+  version int not null default 1, description text not null,
+  listed date not null default date '2026-12-01' + (random() * 30)::int);
 create function description() returns text language sql volatile as
   $$ select string_agg(md5(random()::text), '') from generate_series(1, 100) $$;
 insert into items (name, price, description)
@@ -51,9 +54,15 @@ update items set price = random() * 100, version = version + 1
   where id in (select id from items order by random() limit 10);
 delete from items where id in (select id from items order by random() limit 3);
 """
-# As records have them: the key without spaces, the price as text.
+TRUNCATE = """
+create temporary table kept as select * from items where id % 10 <> 0;
+truncate items;
+insert into items table kept;
+"""
+# As records have them: the key without spaces, the price as text, the date with a Z.
 ROWS = """
-select '{"id":' || id || '}', to_jsonb(items) || jsonb_build_object('price', price::text) from items
+select '{"id":' || id || '}',
+  to_jsonb(items) || jsonb_build_object('price', price::text, 'listed', listed || 'Z') from items
 """
 STARTED = time.monotonic()
 
@@ -161,6 +170,12 @@ async def run(
     return not wrong and not repeated
 
 
+def readers_agree(cluster: ClusterProcesses, database: Database) -> bool:
+    """Return whether a Kafka client and ``ottla sql`` see what the table has."""
+    right = deletions_are_tombstones(database, cluster.kafka_bootstrap, TOPIC, say)
+    return answers_agree(database, cluster.bootstrap, TOPIC, say) and right
+
+
 def main() -> int:
     """Run the demonstration; 1 if the copy is not as the table, 77 if it cannot be run."""
     parser = argparse.ArgumentParser(description=__doc__)
@@ -177,8 +192,14 @@ def main() -> int:
         ):
             database.run(TABLE.format(rows=1_000 if quick else 10_000))
             add = ["connect", "add", "shop", "--from", database.address, "--table", "items"]
-            subprocess.run([*OTTLA, *add], env=environment, check=True)
+            subprocess.run([*OTTLA, *add, "--wait"], env=environment, check=True)
             right = asyncio.run(run(cluster, database, environment, 3 if quick else 10))
+            right &= readers_agree(cluster, database)
+            say("truncating the table, restoring most of its rows, and taking a snapshot")
+            database.run(TRUNCATE)
+            snapshot = ["connect", "snapshot", "shop", "--table", "items"]
+            subprocess.run([*OTTLA, *snapshot], env=environment, check=True)
+            right &= readers_agree(cluster, database)
     except (NotAvailableError, SetupFailedError) as error:
         return status_of(error)
     except KeyboardInterrupt:
