@@ -10,10 +10,16 @@ RUN python -c "import tomllib; project = tomllib.load(open('pyproject.toml', 'rb
  && pip --python /opt/ottla/bin/python install --no-cache-dir --no-compile -c constraints.txt -r requirements.txt
 COPY README.md LICENSE ./
 COPY ottla ottla
-RUN pip --python /opt/ottla/bin/python install --no-cache-dir --no-compile --no-deps . \
+# More extras, separated by commas: --build-arg EXTRAS=tables adds `ottla sql`.
+ARG EXTRAS=
+RUN pip --python /opt/ottla/bin/python install --no-cache-dir --no-compile -c constraints.txt ".${EXTRAS:+[$EXTRAS]}" \
  && /opt/ottla/bin/python -m compileall -q -j 0 /opt/ottla/lib
 
 FROM python:3.11-slim-bookworm
+# More Debian packages, as in docker-compose.connect.yml. Java's need the folder for manual pages.
+ARG PACKAGES=
+RUN [ -z "$PACKAGES" ] || { mkdir -p /usr/share/man/man1 && apt-get update \
+ && apt-get install -y --no-install-recommends $PACKAGES && rm -rf /var/lib/apt/lists/*; }
 RUN groupadd --system --gid 10001 ottla \
  && useradd --system --uid 10001 --gid ottla --home-dir /var/lib/ottla --shell /usr/sbin/nologin ottla \
  && install -d -o ottla -g ottla -m 0750 /var/lib/ottla
