@@ -58,6 +58,13 @@ def snapshot_in(offsets: postgres.Offsets) -> Snapshot | None:
     return msgspec.convert(state, Snapshot, strict=False) if state else None
 
 
+def predates_progress(offsets: postgres.Offsets) -> bool:
+    """Whether a connector finished its snapshot with a plugin that stored no progress."""
+    positions = [each["offset"] for each in offsets if "server" in each["partition"]]
+    is_past = any(each.get("snapshot_completed", True) for each in positions)
+    return is_past and snapshot_in(offsets) is None
+
+
 def with_request(
     config: Mapping[str, str], request: str, tables: Sequence[str], dropped: Collection[str]
 ) -> dict[str, str]:

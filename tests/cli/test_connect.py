@@ -125,6 +125,13 @@ def test_list_shows_the_progress_of_a_snapshot(worker, capsys):
     assert capsys.readouterr().out == f"shop\tsource\trunning\t1\t\t{shown}\n"
 
 
+def test_wait_ends_for_a_connector_whose_snapshot_stored_no_progress(worker):
+    worker.capture("shop")
+    worker.offsets = [{"partition": {"server": "shop"}, "offset": {"lsn": 7}}]
+
+    assert connect("add", "shop", "--from", ADDRESS, "--replace", "--wait") == 0
+
+
 def test_failed_snapshot_fails_its_command(worker, capsys):
     worker.capture("shop")
     worker.snapshot["failure"] = "permission denied"

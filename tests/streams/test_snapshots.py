@@ -111,6 +111,22 @@ def test_snapshot_of_a_new_table_includes_a_transaction_from_before_it_was_publi
     assert source.records("later", 1) == [({"id": 1}, {"id": 1})]
 
 
+def test_snapshot_that_loses_its_connection_deletes_nothing_and_is_retried(source):
+    source.sql("CREATE TABLE users (id int PRIMARY KEY); INSERT INTO users VALUES (1), (2)")
+    source.add("--wait")
+    disconnect = """SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+        WHERE wait_event_type = 'Lock' AND application_name LIKE 'Debezium%'"""
+    with psycopg.connect(source.address, autocommit=True) as blocker:
+        blocker.execute("BEGIN; LOCK users IN ROW EXCLUSIVE MODE")
+        source.connect("snapshot", source.name, "--no-wait")
+        blocker.execute("COMMIT; BEGIN; LOCK users")
+        source.until(lambda: source.sql(disconnect) and "retry" in reported(source).snapshot.phase)
+
+    source.until(lambda: reported(source).snapshot.is_finished)
+
+    assert [each.value() for each in source.messages("users")] == [b'{"id":1}', b'{"id":2}'] * 2
+
+
 def test_connector_that_wrote_null_for_deletions_is_mended_with_its_topic(source):
     source.sql("CREATE TABLE users (id int PRIMARY KEY); INSERT INTO users VALUES (1), (2), (3)")
     config = postgres.connector_config(source.name, source.address, [], {})

@@ -17,7 +17,7 @@ from ottla.connect import postgres
 from ottla.connect.errors import ConnectError, UnknownConnectorError
 from ottla.connect.reports import report
 from ottla.connect.secrets import secrets_directory
-from ottla.connect.snapshots import REQUEST, Snapshot, snapshot_in, with_request
+from ottla.connect.snapshots import REQUEST, Snapshot, predates_progress, snapshot_in, with_request
 from ottla.connect.table_warnings import dropped_tables
 from ottla.connect.tasks import RUNNING, ConnectorStatus
 from ottla.connect.worker_client import WorkerClient
@@ -77,6 +77,9 @@ def await_end(url: str, name: str) -> None:
     """Wait until the latest snapshot has finished, and print its result."""
     client = WorkerClient(url)
     with explained():
+        if predates_progress(client.offsets(name)):
+            print(f"the snapshot of {name} finished with an earlier version of Ottla")
+            return
         snapshot = _follow(client, name, lambda now: now.is_finished)
         if snapshot.failure:
             raise ConnectError(f"the snapshot of {name} {snapshot}")

@@ -109,7 +109,7 @@ record Table(String schema, String name, boolean isTable, String root, boolean i
 
     static long estimatedRows(Database database, List<Table> tables) throws SQLException {
         return Long.parseLong(database.value("""
-            SELECT coalesce(sum(greatest(reltuples::bigint, pg_stat_get_live_tuples(oid))), 0)
+            SELECT coalesce(sum(CASE WHEN reltuples > 0 THEN reltuples::bigint ELSE pg_stat_get_live_tuples(oid) END), 0)
             FROM pg_class WHERE relkind = 'r' AND oid = ANY (?::oid[])""", ids(tables)));
     }
 
