@@ -15,11 +15,16 @@ from ottla.cluster.metadata_cache import MetadataCache
 from ottla.config.archive_settings import ARCHIVE_LOCATION
 from ottla.model.archive import ArchiveEntry
 from ottla.model.ids import TopicId, TopicPartition
+from ottla.model.limits import KIB
 from ottla.record.checksum import crc32c
 from ottla.runtime.futures import may_go_unretrieved, shield
 from ottla.runtime.objects import ObjectMissingError, ObjectStore, StoreError, StoreRejectedError
+from ottla.runtime.scheduler import paced
 from ottla.storage.chunks.manifest import Load, decode_page
 from ottla.storage.chunks.names import directory_of, identity_name
+
+_CHECKSUM_STEP_BYTES: Final = 512 * KIB
+"""A whole chunk would hold the event loop for milliseconds."""
 
 CACHED_ENTRIES_MAX: Final = 32_768
 """Entries of cached pages, which then take about 16 MB."""
@@ -136,7 +141,7 @@ class ArchiveObjects:
         except ObjectMissingError:
             await self.check_identity()
             raise
-        if len(content) != entry.size_bytes or crc32c(content) != entry.crc32c:
+        if len(content) != entry.size_bytes or await _checksum(content) != entry.crc32c:
             raise DamagedObjectError(
                 f"{name} in {self.store.location} does not match its checksum; restore it from a "
                 "copy of the store, or delete the records before its end"
@@ -162,3 +167,10 @@ class ArchiveObjects:
         entries = decode_page(await self.get(partition, page))
         self.remember(partition, page, entries)
         return entries
+
+
+async def _checksum(content: memoryview) -> int:
+    checksum = 0
+    async for start in paced(range(0, len(content), _CHECKSUM_STEP_BYTES)):
+        checksum = crc32c(content[start : start + _CHECKSUM_STEP_BYTES], checksum)
+    return checksum

@@ -7,6 +7,9 @@ slow one finds its chunk evicted, and reads it again.
 
 At the end of a log, or while a leader is unknown, a read *waits*, and brings only a few records or
 the new end. Otherwise it is a *bulk* read, of which each leader serves a few at a time.
+
+A waiting read takes its turns among the deliveries. While a crowd of subscriptions is being served,
+records therefore collect into one chunk, and the crowd stays at one position and shares a response.
 """
 
 from __future__ import annotations
@@ -142,7 +145,7 @@ class Feeds:
             if feed.needs_bulk_read(offset):
                 result = await scheduled(self._read_bulk(feed, offset), Work.BULK)
             else:
-                result = await self._read_waiting(feed, offset)
+                result = await scheduled(self._read_waiting(feed, offset), Work.READ)
         except OttlaError as error:
             result = error.with_traceback(None)
         if isinstance(result, Chunk):
