@@ -7,7 +7,14 @@ from typing import Final
 from ottla.runtime.scheduler import Work
 
 _METHODS: Final = {
-    Work.CONTROL: ("Groups/Heartbeat", "ShareGroups/Heartbeat", "ShareGroups/Consume"),
+    Work.CONTROL: (
+        "Groups/Heartbeat",
+        "ShareGroups/Heartbeat",
+        "ShareGroups/Consume",
+        # These tell a saturated broker from a hung one. Listing replicas continues as bulk work.
+        "Cluster/DescribeCluster",
+        "Cluster/DescribeBroker",
+    ),
     Work.WRITE: (
         "Log/Produce",
         "Log/ProduceStream",
@@ -23,8 +30,6 @@ _METHODS: Final = {
     Work.REQUEST: (
         "Cluster/GetMetadata",
         "Cluster/WatchMetadata",
-        "Cluster/DescribeCluster",
-        "Cluster/DescribeBroker",
         "Groups/FindCoordinator",
         "Groups/FetchOffsets",
         "Log/ListOffsets",

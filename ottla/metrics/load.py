@@ -108,6 +108,11 @@ class LoadMeter:
             "ottla_scheduler_waiting_turns", "Turns that wait to run.", ["class"], registry=registry
         )
 
+    @property
+    def is_saturated(self) -> bool:
+        """As of the latest sample."""
+        return bool(self._is_saturated.value)
+
     async def run(self) -> None:
         """Take samples until cancelled."""
         while True:
@@ -175,7 +180,7 @@ def _load(samples: Sequence[_Sample], clients: tuple[ClientCost, ...] = ()) -> B
 async def _costliest(samples: Sequence[_Sample]) -> tuple[ClientCost, ...]:
     by_host: dict[tuple[str, str], dict[str, float]] = defaultdict(lambda: defaultdict(float))
     costs = (each for sample in samples[1:] for each in sample.costs_s.items())
-    async for client, cost_s in paced(costs, Work.REQUEST):
+    async for client, cost_s in paced(costs, Work.CONTROL):
         if client not in (BROKER, OTHERS):
             by_host[client.principal, client.client_id][client.host] += cost_s
     return tuple(

@@ -6,6 +6,7 @@ import pytest
 
 from ottla.metrics.exposition import page
 from ottla.metrics.load import LoadMeter, ThreadTimes
+from ottla.metrics.registry import BrokerMetrics
 from ottla.model.load import BrokerLoad, ClientCost
 from ottla.runtime.scheduler import Scheduler, Work, work_for
 
@@ -51,6 +52,17 @@ async def test_description_and_metric_agree_on_saturation(seconds, load, expecte
 
     assert (await loop.meter.describe()).is_saturated is expected
     assert f"ottla_broker_is_saturated {expected:.1f}" in await loop.lines()
+
+
+@pytest.mark.slow
+async def test_saturated_broker_is_scraped_even_if_it_has_no_time_to_sample():
+    metrics, loop = BrokerMetrics(version="", node_id=0), Loop()
+    metrics.sample_with(asyncio.Event().wait)
+    loop.meter = metrics.load
+
+    loop.run(12, share=1)
+
+    assert b"ottla_broker_is_saturated 1.0" in await metrics.render()
 
 
 def test_long_waits_are_saturation_only_in_a_busy_loop():
