@@ -75,7 +75,7 @@ async def test_waits_are_counted_by_class():
     lane = loop.scheduler.lanes[Work.READ]
     lane.queue(lambda: None)
     loop.run(2, share=0.25, work=Work.BULK)
-    lane.serve(0)
+    await asyncio.sleep(0)
     loop.run(2, share=0, work=Work.BULK)
 
     assert (await loop.meter.describe()).live_wait_ms == 500
