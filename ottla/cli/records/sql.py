@@ -87,9 +87,9 @@ def sql(
     """Query topics and local files with a SELECT statement of DuckDB.
 
     \b
-    ottla sql --typed "describe orders"
-    ottla sql --typed "select country, sum(amount) from orders group by 1"
-    ottla sql --typed "from orders join 'customers.csv' using (customer)" -o orders.parquet
+    ottla sql "describe orders" --typed
+    ottla sql "select country, sum(amount) from orders group by 1" --typed
+    ottla sql "from orders join 'customers.csv' using (customer)" --typed -o orders.parquet
 
     A topic's columns are the fields of its values, or 'value' for text, and _partition, _offset,
     _timestamp and _key. A query can also name _headers, _value (the undecoded bytes) and _type (the

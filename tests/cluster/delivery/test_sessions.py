@@ -56,10 +56,10 @@ async def metrics_of(sharing):
     meter = LagMeter(sharing.replicas.by_topic_id, sharing.clock)
     sample = await sample_delivery(sharing.delivery.partitions(), meter, sessions=0)
     return {
-        (each.name, each.labels.get("state") or each.labels.get("type")): each.value
+        (metric.name, labels.get("state") or labels.get("type")): value
         for metric in delivery_metrics(sample)
-        for each in metric.samples
-        if each.labels.get("partition") == "0"
+        for values, value in metric.series
+        if (labels := dict(zip(metric.labels, values, strict=True))).get("partition") == "0"
     }
 
 
