@@ -28,7 +28,7 @@ class Entrance:
     has_json_keys: bool = True
     """The PostgreSQL sink needs them to delete rows."""
     has_null_text: bool = True
-    """Otherwise a missing text is an empty one."""
+    """Otherwise a missing text would arrive as an empty one, so the originals have none."""
 
 
 def _key(number):

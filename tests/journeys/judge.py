@@ -8,6 +8,7 @@ import random
 import traceback
 from dataclasses import dataclass
 from string import Template
+from uuid import UUID
 
 import duckdb
 
@@ -20,6 +21,7 @@ from tests.journeys.originals import LONG_ROWS, Fidelity
 from tests.journeys.site import HAS_TYPES, RefusedError
 
 VERDICTS = RIGHT, REFUSED, DIFFERENT, CRASHED = ("right", "refused", "different", "crashed")
+_FILLERS = {str: "none", UUID: UUID(int=0)}
 
 
 class Table:
@@ -35,9 +37,11 @@ class Table:
         self.topic = postgres.TOPIC_PREFIX * (self.way_in == CAPTURE) + self.original.name
         self.failure = None
         if not self.entrance.has_null_text:
-            texts = [each for each in self.original.columns if each.python is str]
+            texts = [each for each in self.original.columns if each.python in _FILLERS]
             for row in self.original.written:
-                row.update({each.name: "none" for each in texts if row[each.name] is None})
+                row.update(
+                    {each.name: _FILLERS[each.python] for each in texts if row[each.name] is None}
+                )
         self.arrow = self.original.arrow(self.original.rows)
 
     def draw(self, purpose):
@@ -125,9 +129,9 @@ class Judge:
             postgres.answer(self._database, query) if is_captured else right.to_pylist(),
             self._sunk(table, question) if way_out == SINK else way.leave(self._site, question),
             is_strict=question.is_typed and way.has_types,
-            is_exact=table.entrance.fidelity
-            == way.fidelity_with(question.is_typed)
-            == Fidelity.TYPED,
+            # Without natural types, JSON's fractions are doubles.
+            is_exact=question.is_typed
+            and table.entrance.fidelity == way.fidelity == Fidelity.TYPED,
         )
         return (DIFFERENT, problem) if problem else (RIGHT, "")
 
