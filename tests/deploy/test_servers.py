@@ -218,6 +218,8 @@ def test_connect_unit_runs_a_worker_and_stops_cleanly(site):
     site.type_in(
         rules, OTTLA_CERTS="certs", OTTLA_BOOTSTRAP="a.example:7092", OTTLA_NEW_PASSWORD=PASSWORD
     )
+    # Java fails on a host's cgroup v1 mounts, which these machines list but cannot reach.
+    server.run("systemctl set-environment JAVA_TOOL_OPTIONS=-XX:-UseContainerSupport")
     server.run(script, PATH=SYSTEM_PATH, PASSWORD=PASSWORD)
 
     wait_until(lambda: "Kafka Connect is ready" in server.run("cat /var/lib/log").stdout, unit)
