@@ -689,6 +689,7 @@ ARCHIVE: Final = replace(
 OVERLOAD: Final = replace(
     RESTARTS,
     weights={"preferred leaders": 1},
+    acks_all=1.0,  # NoneStarves counts only these acknowledgements.
     groups=1 / 2,
     members=1 / 2,
     services=(*RESTARTS.services, (1.0, partial(CrowdWorkload, is_only_fault=True))),
