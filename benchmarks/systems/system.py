@@ -135,7 +135,7 @@ class System(ABC):
             time.sleep(0.01 + waited_s / 100)
 
     def check_alive(self) -> None:
-        """Raise :exc:`BenchmarkError` if a broker has ended by itself."""
+        """Raise :exc:`BenchmarkError` if a broker has exited unexpectedly."""
         for broker, process in self._processes.items():
             if process.poll() is not None:
                 said = self._output(broker).read_text(errors="replace")[-2_000:]

@@ -39,7 +39,7 @@ def check_brokers(facts: Facts) -> Iterator[Finding]:
         state = "is not serving" if broker.is_fenced else "does not respond"
         remedy = "Check that it is running and reachable, and that its machine is not overloaded."
         if broker.broker_id in facts.saturated_brokers:
-            remedy = "It is running but saturated: reduce its load, and it returns by itself."
+            remedy = "It is running but saturated: reduce its load, and it rejoins the cluster."
         elif broker.broker_id in facts.loads:
             remedy = "It is running: check its log, and its connection to the controller."
         elif broker.is_fenced:

@@ -32,10 +32,12 @@ async def decode_off_loop(
     """
     if size_bytes <= INLINE_BYTES_MAX:
         return work()
-    return await _on_thread(work, threads)
+    return await decode_on_thread(work, threads)
 
 
-async def _on_thread(work: Callable[[], T], threads: Executor | None) -> T:
+async def decode_on_thread(work: Callable[[], T], threads: Executor | None = None) -> T:
+    """Run ``work`` on a thread, within the limit of concurrent decompressions."""
+
     def in_slot() -> T:
         with decompression_slots():
             return work()
@@ -73,5 +75,5 @@ class SlicedDecoding:
                     await give_way()
                     step = next(steps, None)
                 else:
-                    step = await _on_thread(lambda: next(steps, None), None)
+                    step = await decode_on_thread(lambda: next(steps, None))
         return step

@@ -1,7 +1,7 @@
 """The main loop of a broker's worker processes, which handle users' schemas.
 
 A process reads one request per line, and writes one response per line. It limits its own memory
-and processor time, and exits by itself if the broker is gone. The broker limits the elapsed time
+and processor time, and exits when the broker has exited. The broker limits the elapsed time
 (:mod:`ottla.schemas.worker_process`).
 """
 

@@ -7,9 +7,7 @@ every wake-up of the loop. The codecs release the GIL, so large batches use them
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
 from functools import partial
-from typing import TypeVar
 
 from ottla.cluster.partitions.settings import PartitionSettings
 from ottla.model.errors import CorruptMessageError
@@ -17,11 +15,9 @@ from ottla.record.batch import RecordBatch, crc_matches
 from ottla.record.records import iterate_records
 from ottla.record.rewriting import recompressed
 from ottla.record.validation import RecordCheck, checking_records, need_records
-from ottla.runtime.decoding import INLINE_BYTES_MAX
-from ottla.runtime.memory import decompression_slots, memory_budget
+from ottla.runtime.decoding import INLINE_BYTES_MAX, decode_on_thread
+from ottla.runtime.memory import memory_budget
 from ottla.runtime.scheduler import in_slices
-
-T = TypeVar("T")
 
 
 class BatchPreparation:
@@ -50,7 +46,7 @@ class BatchPreparation:
             batch = await self._checked(batch, settings, check, wall_ms)
         if codec is None or batch.header.codec is codec:
             return batch
-        return await asyncio.to_thread(_in_slot, partial(recompressed, batch, codec))
+        return await decode_on_thread(partial(recompressed, batch, codec))
 
     async def _checked(
         self,
@@ -74,10 +70,5 @@ class BatchPreparation:
         else:
             return await in_slices(checking(records))
         async with self._large:
-            records = await asyncio.to_thread(_in_slot, partial(iterate_records, batch))
+            records = await decode_on_thread(partial(iterate_records, batch))
             return await in_slices(checking(records))
-
-
-def _in_slot(work: Callable[[], T]) -> T:
-    with decompression_slots():
-        return work()
