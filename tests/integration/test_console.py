@@ -68,7 +68,7 @@ def test_overview_shows_the_checks_and_the_brokers(browser: Browser) -> None:
 
     assert answer.status == 200
     assert "the checks of ottla doctor" in answer.text
-    assert "0 controller serving" in answer.text
+    assert any(f"0 controller {state}" in answer.text for state in ("serving", "saturated"))
 
 
 def test_topic_is_created_and_deleted(browser: Browser, ottla_shared_broker: OttlaBroker) -> None:

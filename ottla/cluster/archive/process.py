@@ -38,11 +38,14 @@ class UploadRunner(Protocol):
 class UploadProcess:
     """See :class:`UploadRunner`. Used on the event loop."""
 
-    def __init__(self, location: str, *, stall_ms: int = UPLOAD_STALL_MS) -> None:
+    def __init__(
+        self, location: str, *, stall_ms: int = UPLOAD_STALL_MS, gives_way: bool = True
+    ) -> None:
+        """``gives_way``: whether the first process enters the idle scheduling class."""
         self._location = location
         self._stall_ms = stall_ms
         self._process: ChildProcess | None = None
-        self._gives_way = True
+        self._gives_way = gives_way
         """False from the time that a job was starved, until the process is idle."""
 
     async def run(self, job: UploadJob, uploaded: Uploaded) -> JobEnded:

@@ -89,7 +89,7 @@ async def test_damaged_batch_is_not_uploaded(tmp_path, position):
 @pytest.mark.integration
 async def test_process_reports_a_failure_and_then_does_the_next_job(tmp_path):
     job, chunks = job_for(tmp_path, [batch()] * 9), []
-    process = UploadProcess(str(tmp_path / "store"))
+    process = UploadProcess(str(tmp_path / "store"), gives_way=False)
 
     def take(chunk):
         chunks.append(chunk)

@@ -12,7 +12,7 @@ pytestmark = pytest.mark.slow  # each start of the process takes a moment
 
 async def test_job_that_is_given_up_leaves_no_report_for_the_next(tmp_path):
     job, taken = job_for(tmp_path, [batch()] * 9), []
-    process = UploadProcess(str(tmp_path / "store"))
+    process = UploadProcess(str(tmp_path / "store"), gives_way=False)
 
     try:
         ends = [await process.run(job, taken.append)]

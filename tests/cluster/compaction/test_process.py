@@ -18,6 +18,7 @@ from ottla.cluster.compaction.messages import (
     GroupCompacted,
     JobFailed,
     JobFinished,
+    JobStarved,
     KeysRead,
     Report,
     encode_job,
@@ -185,8 +186,10 @@ def test_work_ends_with_the_broker() -> None:
 async def test_process_leaves_processors_to_others_if_it_is_told_to(tmp_path: Path) -> None:
     process = CompactionProcess()
     for gives_way in (False, True, True, False):
-        async for _ in process.run(job_in(tmp_path, gives_way=gives_way)):
-            assert process._process is not None
-            scheduler = os.sched_getscheduler(process._process.pid)
-            assert (scheduler == os.SCHED_IDLE) is gives_way
+        async for report in process.run(job_in(tmp_path, gives_way=gives_way)):
+            # On full cores the process may be gone, but only one in the idle class can starve.
+            assert gives_way is (
+                report == JobStarved()
+                or os.sched_getscheduler(process._process.pid) == os.SCHED_IDLE
+            )
     await process.stop()

@@ -82,14 +82,9 @@ async def test_full_queue_rejects_at_once_and_stop_fails_the_waiting(make_checke
     assert not is_running(pid)
 
 
-async def test_process_without_a_processor_gives_a_transient_error(make_checker):
-    checker = make_checker(timeout_ms=300, cpu_time_max_ms=100)
-    checking = asyncio.create_task(checker.identify(avro("int")))
-    await until(lambda: checker.pid)
-    os.kill(checker.pid, signal.SIGSTOP)
-
+async def test_deadline_missed_within_the_processor_time_gives_a_transient_error(make_checker):
     with pytest.raises(SchemaCheckerUnavailableError, match="may be overloaded"):
-        await checking
+        await endless(make_checker(timeout_ms=10))
 
 
 async def test_process_that_the_system_kills_twice_gives_a_transient_error(make_checker):
