@@ -122,6 +122,8 @@ class Lookups:
     ) -> Counted:
         """Count the records from ``offset``; see :mod:`ottla.storage.log.counting`."""
         log, end = self._log, self._end_offset
+        if offset >= end:  # Most groups have no lag in most partitions.
+            return Counted(0, None, is_exact=True)
         stable_offset = log.last_stable_offset(self._partition.served_high_watermark)
 
         def count(start: Offset) -> Counted:

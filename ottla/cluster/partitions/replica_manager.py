@@ -65,7 +65,7 @@ from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicIm
 from ottla.model.log_condition import StoppedLog
 from ottla.replication.leader import IsrMember
 from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.scheduler import Work, paced
+from ottla.runtime.scheduler import SLICE_S, Work, paced
 from ottla.storage.directory.log_creation import NewLog
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.log import PartitionLog
@@ -273,7 +273,8 @@ class ReplicaManager:
         while some := list(islice(new, LOGS_MADE_AT_ONCE_MAX)):
             await self._make(some, image)
         unrestarted, self._unrestarted = sorted(self._unrestarted), set()
-        await self._give_roles(image, dict.fromkeys([*comparison.touched(), *unrestarted]))
+        changed = dict.fromkeys([*comparison.touched(), *unrestarted])
+        await self._give_roles(image, changed, slice_s=ROLES_SLICE_S)
         self._is_first = False
 
     async def _compare_incarnation(self, me: BrokerImage | None) -> None:
@@ -487,7 +488,7 @@ class ReplicaManager:
         except StorageError as error:
             failure = error
         made = await self._on_log_thread(partial(self._make_logs, requests, failure))
-        for (assigned, settings), log in zip(requests, made, strict=True):
+        async for (assigned, settings), log in paced(zip(requests, made, strict=True), Work.BROKER):
             topic_partition = assigned.topic_partition
             if isinstance(log, StorageError):
                 self._offline[topic_partition] = log
@@ -539,14 +540,16 @@ class ReplicaManager:
             return None
         return me
 
-    async def _give_roles(self, image: ClusterImage, partitions: Iterable[TopicPartition]) -> None:
+    async def _give_roles(
+        self, image: ClusterImage, partitions: Iterable[TopicPartition], *, slice_s: float = SLICE_S
+    ) -> None:
         """Give these partitions their roles and settings from ``image``.
 
         Partitions that are being truncated come last, so that the others need not wait.
         """
         serving = serving_brokers(image)
         truncating: list[Partition] = []
-        async for topic_partition in paced(partitions, Work.BROKER, slice_s=ROLES_SLICE_S):
+        async for topic_partition in paced(partitions, Work.BROKER, slice_s=slice_s):
             partition = self._partitions.get(topic_partition)
             part = image.partition(topic_partition)
             if partition is None or part is None:

@@ -117,6 +117,8 @@ class Pipeline:
         self._line: deque[Request] = deque()
         self._line_bytes = 0
         self._will_resume = False
+        self._queued_at_s: float | None = None
+        """When the first waiting request began to wait for its turn."""
         self._mute: asyncio.TimerHandle | None = None
         self._is_closing = False
         self._is_cancelled = False
@@ -224,7 +226,7 @@ class Pipeline:
         while self._may_begin():
             lane = self._lanes[WORK_BY_API_KEY[self._waiting[0].api_key]]
             if not lane.is_free:
-                self._will_resume = True
+                self._will_resume, self._queued_at_s = True, self._scheduler.stopwatch()
                 lane.queue(partial(self._context.run, lane.run, self._begin_in_turn))
                 return
             lane.run(self._begin_next)
@@ -233,6 +235,7 @@ class Pipeline:
         self._will_resume = False
         if self._may_begin():
             self._begin_next()
+        self._queued_at_s = None
         if self._worker is None:
             self.resume()
 
@@ -260,6 +263,8 @@ class Pipeline:
         if self._is_full:
             self._check_full()
         request = self._dispatcher.request(frame)
+        if self._queued_at_s is not None:
+            request.queued_s = self._scheduler.stopwatch() - self._queued_at_s
         self.requests_begun += 1
         try:
             if self._connection.sasl is not None:

@@ -11,6 +11,7 @@ from ottla.cluster.partitions.incoming_rounds import (
     IncomingRounds,
     ReceivedRound,
 )
+from ottla.cluster.partitions.journal_writer import JournalWriter
 from ottla.cluster.partitions.log_flushes import LogFlushes
 from ottla.cluster.partitions.outgoing_rounds import (
     BUSY_WAITS_MAX,
@@ -23,7 +24,7 @@ from ottla.cluster.partitions.write_behind import WRITE_BEHIND_BYTES, WriteBehin
 from ottla.model.errors import DiskFullError, StorageError, ThrottlingQuotaExceededError
 from ottla.model.limits import WRITE_BEHIND_INTERVAL_MS
 from ottla.runtime.purgatory import Outcome
-from ottla.runtime.scheduler import Work, running_scheduler
+from ottla.runtime.scheduler import PAUSE_MAX_S, Work, running_scheduler
 from ottla.simulation.loop import let_pass, now_ms
 from ottla.storage.journal.entries import Part
 from ottla.storage.log_config import LogConfig
@@ -351,3 +352,19 @@ async def test_removed_watch_is_neither_due_nor_armed_and_others_still_get_chang
     assert (gone.watchlist.due, gone.has_news, kept.has_news, now_ms()) == ({}, False, True, 0)
     kept.watchlist.remove(kept.watchlist.take())
     assert readers.armed == {}
+
+
+# --- The journal's thread ---
+
+
+@in_virtual_time
+async def test_bulk_work_waits_briefly_for_a_write_to_the_journal():
+    jobs, served_ms = [], []
+    journal, slow_disk = SimpleNamespace(next_number=0, write=len), SimpleNamespace(put=jobs.append)
+    writer = JournalWriter(journal, worker=slow_disk, grower=None, guard=None)
+    running_scheduler().lanes[Work.BULK].queue(lambda: served_ms.append(now_ms()))
+
+    writer.write(b"entry", None)
+    await let_pass(10)
+
+    assert served_ms == [PAUSE_MAX_S * 1000]

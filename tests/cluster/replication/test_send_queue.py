@@ -3,6 +3,8 @@
 import asyncio
 from types import SimpleNamespace
 
+import pytest
+
 from ottla.cluster.replication.catch_up_slices import CatchUpSlices
 from ottla.cluster.replication.send_queue import (
     ROUND_UPDATES_DELAY_MS,
@@ -98,3 +100,22 @@ def test_high_watermark_goes_with_the_records_of_another_partition():
         return await queue.next_response()
 
     assert run_in_virtual_time(scenario()) == ["records", "offsets"]
+
+
+def test_mistake_while_catching_up_ends_the_stream():
+    class Unreadable(Progress):
+        def read(self, **_limits):
+            assert not self.is_catching_up, "a mistake"
+
+    async def scenario():
+        queue = SendQueue(
+            readers=None, failed=None, catch_up_rate=ByteRate(), slices=CatchUpSlices()
+        )
+        queue.grant(1_000)
+        behind = Unreadable()
+        behind.log.log_end_offset, behind.is_catching_up = 1, True
+        queue.changes.add(behind)
+        await queue.next_response()
+
+    with pytest.raises(AssertionError, match="a mistake"):
+        run_in_virtual_time(scenario())

@@ -18,7 +18,9 @@ from ottla.config.listeners import KafkaListener
 from ottla.kafka.handling import RequestContext
 from ottla.kafka.metadata.api_versions import REBOOTSTRAP_REQUIRED
 from ottla.model.replacing import replace
+from ottla.runtime.scheduler import Work, running_scheduler
 from ottla.security.certificates import Authority
+from ottla.security.handshake import HANDSHAKE_COST_S
 from ottla.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from ottla.wire.messages.produce import (
     PartitionProduceData,
@@ -393,6 +395,16 @@ async def test_encrypted_listener_refuses_plain_text_and_clients_without_a_certi
     assert await stranger.is_hung_up_on()
     await until(lambda: kafka_server.counted.connections == {"SSL": 0})
     assert kafka_server.counted.received_bytes == 0
+
+
+async def test_handshake_takes_a_turn(make, files):
+    kafka_server = await make(listeners=[encrypted()], tls=mutual(files))
+
+    await kafka_server.connect(
+        "SSL", ssl=client_context(files, named=True), server_hostname="localhost"
+    )
+
+    assert running_scheduler().lanes[Work.REQUEST].used_s >= HANDSHAKE_COST_S
 
 
 async def test_requests_of_any_size_come_through_tls(make: MakeServer, files: Path) -> None:

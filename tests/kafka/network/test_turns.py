@@ -3,7 +3,7 @@
 import asyncio
 
 from ottla.kafka.handling import KnownResponse
-from ottla.runtime.scheduler import SLICE_S, Client, running_scheduler
+from ottla.runtime.scheduler import SLICE_S, Client, Scheduler, running_scheduler
 from ottla.wire.messages.produce import ProduceResponse
 from tests.kafka.network.servers import alive
 
@@ -66,3 +66,20 @@ async def test_cost_of_a_request_is_charged_to_its_client(make):
     await known_clients(await make(heartbeat=Handlers(1).heartbeat), "billing", 1)
 
     assert running_scheduler().take_costs()[Client("User:ANONYMOUS", "billing", "127.0.0.1")] >= 1
+
+
+async def test_duration_of_a_request_includes_the_wait_for_its_turn(make):
+    hours = []
+    Scheduler(asyncio.get_running_loop(), lambda: 3600 * len(hours))
+
+    def produce(_context, _request):
+        hours.append(1)
+        return KnownResponse(ProduceResponse())
+
+    server = await make(produce=produce)
+    writers = await known_clients(server, "a", 5)
+    for writer in writers:
+        writer.produce()
+    await asyncio.gather(*(writer.produced() for writer in writers))
+
+    assert server.counted.metrics.request_seconds.labels("kafka.Produce").total >= 3600
