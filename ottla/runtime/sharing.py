@@ -72,12 +72,21 @@ async def joined_once(
 
     All readers of a shared value advance the iterator of the first, so none waits for another.
     """
-    done: list[bytes] = []
+    whole: list[bytes] = []
+    steps = _joining(pieces, whole)
     if encodings is not None:
-        done, pieces = encodings.setdefault(form, (done, pieces))
+        whole, steps = encodings.setdefault(form, (whole, steps))
+    for _ in steps:
+        await give_way()
+    assert whole, "computing the pieces failed for another reader"
+    return whole[0]
+
+
+def _joining(pieces: Iterator[bytes], whole: list[bytes]) -> Iterator[None]:
+    """Yield between steps; add the result to ``whole`` only if no piece has failed."""
+    done: list[bytes] = []
     for piece in pieces:
         done.append(piece)
         if len(done) % _PIECES_PER_STEP == 0:
-            await give_way()
-    done[:] = [b"".join(done)]
-    return done[0]
+            yield
+    whole.append(b"".join(done))

@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from ottla.runtime.sharing import RECENT_KEPT_S, Recent, encoded_once, joined_once
 from tests.virtual_time import in_virtual_time
 
@@ -40,3 +42,11 @@ async def test_readers_continue_the_pieces_of_one_that_was_cancelled():
     joined = await asyncio.gather(*(joined_once(encodings, "text", iter(())) for _ in range(3)))
 
     assert joined == [b"".join(pieces)] * 3
+
+
+async def test_no_reader_gets_a_part_of_the_pieces_after_a_failure():
+    encodings, pieces = {}, (b"%d" % (1 // number) for number in (1, 0, 1))
+
+    for error in (ZeroDivisionError, AssertionError):
+        with pytest.raises(error):
+            await joined_once(encodings, "text", pieces)
