@@ -38,6 +38,12 @@ SUPPLY_TIME_MAX_S: Final = 30
 _log = logging.getLogger(__name__)
 
 
+class TokenTimeoutError(AuthenticationError):
+    """The token provider did not respond in time; no credentials were rejected."""
+
+    retriable = True
+
+
 class Authorization(Protocol):
     """Says who the client is."""
 
@@ -95,8 +101,8 @@ class TokenAuthorization:
             async with asyncio.timeout(SUPPLY_TIME_MAX_S):
                 token = await asyncio.to_thread(self._supply)
         except TimeoutError:
-            raise AuthenticationError(
-                f"the token provider returned no token within {SUPPLY_TIME_MAX_S} s"
+            raise TokenTimeoutError(
+                f"the token provider returned no token within {SUPPLY_TIME_MAX_S} s; retry later"
             ) from None
         token = token.strip()
         if not (token.isascii() and token.isprintable()):

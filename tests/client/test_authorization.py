@@ -10,6 +10,7 @@ import pytest
 
 from ottla.client.authorization import TokenAuthorization, authorization_of
 from ottla.client.settings import ConnectionSettings
+from ottla.model.errors import AuthenticationError
 from tests.client.waiting import until
 
 
@@ -55,3 +56,13 @@ async def test_client_does_not_start_without_a_token() -> None:
     assert authorization is not None
     with pytest.raises(LookupError):
         await authorization.begin()
+
+
+async def test_timeout_of_the_token_provider_is_a_transient_authentication_error():
+    def supply():
+        raise TimeoutError
+
+    with pytest.raises(AuthenticationError) as raised:
+        await TokenAuthorization(supply).begin()
+
+    assert raised.value.retriable
