@@ -38,8 +38,9 @@ def check_worker(facts: Facts) -> Iterator[Finding]:
             command="ottla connect up",
         )
     elif connect.has_workers or connect.is_configured:
+        # A worker that runs may be busy, or closed to this machine.
         yield Finding(
-            severity=Severity.WARNING if connect.is_configured else Severity.NOTE,
+            severity=Severity.WARNING if connect.has_workers is False else Severity.NOTE,
             check=_CHECK,
             problem=f"The Kafka Connect worker at {connect.worker} does not respond, so "
             "connectors were not fully checked.",

@@ -44,7 +44,7 @@ class ConnectFacts:
     worker: str
     """The address of the worker to ask."""
     is_configured: bool = False
-    """Whether a worker is expected to respond there."""
+    """Whether that address was specified, so that a worker is expected to run."""
     has_workers: bool | None = False
     """Whether any worker is connected to the cluster; ``None`` if groups were not seen."""
     reports: Sequence[Report] | None = None
@@ -76,8 +76,7 @@ async def collect_connect(
     states = await _recorded_states(admin, topic) if topic and reports is None else {}
     return ConnectFacts(
         worker=redact(url),
-        # The brokers' address of a running worker may not be valid on this machine.
-        is_configured=url != URL_DEFAULT and bool(worker or not has_workers),
+        is_configured=url != URL_DEFAULT,
         has_workers=has_workers,
         reports=reports,
         recorded=sorted(states),

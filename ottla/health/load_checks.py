@@ -18,7 +18,11 @@ CPU_WAIT_SHARE_MAX: Final = 0.25
 
 
 def check_saturation(facts: Facts) -> Iterator[Finding]:
-    """Find brokers with more work than they can do without delay."""
+    """Find brokers with more work than they can do without delay.
+
+    This is a note, because ten seconds cannot tell an import from a cluster that is too small. The
+    alert can, and any harm, such as a replica out of sync, is a finding of its own.
+    """
     for broker_id in sorted(facts.saturated_brokers):
         load = facts.loads[broker_id]
         problem = (
@@ -27,9 +31,7 @@ def check_saturation(facts: Facts) -> Iterator[Finding]:
         )
         if costly := [each for each in load.clients if each.share >= CLIENT_SHARE_MIN]:
             problem += f" Costliest clients: {'; '.join(map(_cost, costly[:CLIENTS_NAMED_MAX]))}."
-        yield Finding(
-            severity=Severity.WARNING, check="load", problem=problem, remedy=_remedy(load)
-        )
+        yield Finding(severity=Severity.NOTE, check="load", problem=problem, remedy=_remedy(load))
 
 
 def _cost(client: ClientCost) -> str:

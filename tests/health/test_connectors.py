@@ -61,6 +61,8 @@ def test_finding_and_metric_agree(worker, tmp_path, slot, trace, expected):
         ({"recorded": ["shop"], "has_workers": True}, ["NOTE"]),
         ({"recorded_as_failed": ["shop"], "has_workers": True}, ["ERROR", "NOTE"]),
         ({"is_configured": True}, ["WARNING"]),
+        ({"is_configured": True, "has_workers": True}, ["NOTE"]),
+        ({"is_configured": True, "has_workers": None}, ["NOTE"]),
     ],
 )
 def test_worker_that_does_not_respond_is_judged_by_what_the_cluster_has(connect, expected):

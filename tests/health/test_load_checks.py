@@ -10,6 +10,7 @@ from ottla.cli.doctor.run import report
 from ottla.client.addresses import Address
 from ottla.health.checks import examine
 from ottla.health.collect import Collector
+from ottla.health.finding import Severity
 from ottla.model.load import BrokerLoad, ClientCost
 from ottla.model.replacing import replace
 from tests.health.test_checks import BROKERS, SOUND, answered, only
@@ -26,6 +27,10 @@ def test_saturated_broker_is_reported_with_its_costliest_clients():
     assert found.problem.startswith("Broker 0 is saturated")
     assert r"'shop\n' (User:ann at 10.9.9.9 and 2 other hosts) 60.0%" in found.problem
     assert "add brokers" in found.remedy
+
+
+def test_saturation_alone_does_not_fail_a_script():
+    assert only(SATURATED).severity is Severity.NOTE
 
 
 def test_broker_on_a_shared_core_needs_a_core_and_not_more_brokers():

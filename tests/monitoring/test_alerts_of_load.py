@@ -52,5 +52,6 @@ def test_flood_saturates_a_broker_until_it_ends(jobs, tmp_path):
         job.wait_quiet("OttlaBrokerSaturated")
 
     assert "Costliest clients: '<flood>'" in report
+    assert "note: Broker 0 is saturated" in report
     assert "saturated" in page
     assert "&lt;flood&gt;" in page
