@@ -8,8 +8,10 @@ import pytest
 from ottla.cluster.replication.catch_up_slices import BATCH_COST_BYTES, SLICE_BYTES, CatchUpSlices
 from ottla.cluster.replication.send_progress import SendProgress
 from ottla.cluster.replication.send_queue import (
+    CATCH_UP_BURST_MESSAGES,
     CATCH_UP_PAUSE_MS,
     FOLLOW_PARTITIONS_PER_MESSAGE_MAX,
+    GATHER_MS_MAX,
     ColdReads,
     SendQueue,
 )
@@ -245,7 +247,7 @@ def test_replica_gains_on_a_producer_that_writes_more_than_a_slice_per_message()
     assert slices.bytes_max() > 2 * SLICE_BYTES
 
 
-def test_unacknowledged_slices_are_sent_with_pauses():
+def test_unacknowledged_slices_are_sent_in_bursts():
     class Silent(Replica):
         def put(self, response, read):
             super().put(response, read)
@@ -253,4 +255,5 @@ def test_unacknowledged_slices_are_sent_with_pauses():
 
     sizes = slices_of(Silent("catching up", batch_bytes=256, batches=10**6), credit_bytes=32 * MIB)
 
-    assert len(sizes) == pytest.approx(1_000 / CATCH_UP_PAUSE_MS, abs=2)
+    burst_ms = (CATCH_UP_BURST_MESSAGES - 1) * CATCH_UP_PAUSE_MS + GATHER_MS_MAX
+    assert len(sizes) == pytest.approx(CATCH_UP_BURST_MESSAGES * 1_000 / burst_ms, rel=0.05)
