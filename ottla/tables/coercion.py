@@ -85,8 +85,9 @@ class Coercion:
         if not isinstance(origin, Scalar):
             self.order_whole(origin)
             return False
+        if self._keeps_text_order(origin):
+            return False
         if self.convert(operand):
-            self._note_guess(origin)
             return True
         self._doubt(origin)
         return False
@@ -97,7 +98,7 @@ class Coercion:
             for field in scalar.texts:
                 if self.type_of(field.alone) is None:
                     self._doubt(field.alone)
-                elif not self.sorts_as_text(scalar):
+                elif not self.sorts_as_text(scalar) and not self._keeps_text_order(scalar):
                     self.whole.add(field)
 
     def sorts_as_text(self, origin: Origin) -> bool:
@@ -118,12 +119,9 @@ class Coercion:
             for each in operands:
                 self.calculate(each)
             return True
-        is_json = any(each.is_json for each in whole.fields)
-        if not is_ordering and whole.literals and not is_json and _evidence(whole).is_guess:
-            return False  # version = '1.10'
+        if (self._keeps_text_order if is_ordering else self._keeps_spellings)(whole):
+            return False
         if not whole.has_text and self._convert_all(operands):
-            if is_ordering:
-                self._note_guess(whole)
             return True
         self._compare_as_text(operands, whole, is_ordering=is_ordering)
         return False
@@ -157,15 +155,22 @@ class Coercion:
     def group(self, origin: Origin) -> None:
         """Prepare a key by which rows are grouped or made distinct."""
         for field in flat(origin).texts:
-            evidence, name = field.topic.evidence(field.path), ".".join(field.path)
-            evidence.watch_spellings()
-            if evidence.two_spellings and evidence.is_guess:
-                self.notes[name] = (
-                    f"column {name} is grouped as text, so {evidence.two_spellings} differ; "
-                    f'specify typed=True to unite them, or types={{"{name}": "text"}} if it is '
-                    "meant as text"
-                )
-            elif self.type_of(field.alone) and (evidence.two_spellings or field.is_json):
+            if self._has_versions(field):
+                continue
+            is_uneven = field.topic.evidence(field.path).two_spellings or field.is_json
+            if is_uneven and self.type_of(field.alone):
+                self.whole.add(field)
+
+    def summarize(self, origin: Origin) -> None:
+        """Prepare columns for their extremes, and those that are surely numbers for their means."""
+        self.order_whole(origin)
+        for field in flat(origin).texts:
+            kind, evidence = self.type_of(field.alone), _evidence(field.alone)
+            if (
+                kind
+                and kind.family == "number"
+                and not (evidence.is_guess and evidence.are_integers)
+            ):
                 self.whole.add(field)
 
     def convert_whole(self, origin: Origin) -> None:
@@ -184,7 +189,7 @@ class Coercion:
     def match(self, origin: Origin) -> None:
         """Prepare columns that are tested for equality where no expression names them."""
         for each in scalars_in(origin):
-            if not each.has_text:
+            if not each.has_text and not self._keeps_spellings(each):
                 self._match(each)
 
     def _match(self, origin: Scalar) -> None:
@@ -201,6 +206,10 @@ class Coercion:
         blanks = [_evidence(each).has_blanks for each in sides]
         is_blank = any(blanks) if origin.has_other else all(blanks)
         is_same |= evidence.layouts == {"9999-99-99"}
+        if origin.has_other:  # DuckDB casts the text, and only a double takes it without rounding
+            is_same |= len(sides) == 1 and any(map(_is_double, origin.fields))
+        elif not is_same and not origin.literals:
+            is_same = Evidence.are_spelled_alike([f.topic.evidence(f.path) for f in origin.texts])
         if is_json or is_blank or not is_same:
             self.whole.update(origin.texts)
 
@@ -220,7 +229,7 @@ class Coercion:
         if not isinstance(origin, Scalar) or len(origin.fields) != 1:
             return None
         (field,) = origin.fields
-        if dict(leaves_of(field.topic.decoder.fields)).get(field.path) != pa.float64():
+        if not _is_double(field):
             return None
         kind = field.topic.evidence(field.path).type
         return kind.name if kind and kind.name.startswith("decimal") else None
@@ -268,16 +277,50 @@ class Coercion:
                     f"column {name} is declared as text; cast it to calculate with it"
                 )
 
-    def _note_guess(self, origin: Scalar) -> None:
-        """A source that writes other numbers without quotes may mean these digits as text."""
-        for field in origin.texts:
-            name, evidence = ".".join(field.path), field.topic.evidence(field.path)
-            is_open = evidence.is_guess and not evidence.sorts_as_text and not field.is_json
-            if is_open and evidence.are_integers and field.topic.decoder.has_numbers:
-                self.notes[name] = (
-                    f"column {name} has digits in quotes, such as {evidence.example()}, which are "
-                    f'sorted as numbers; specify types={{"{name}": "text"}} if it is meant as text'
-                )
+    def _keeps_text_order(self, origin: Scalar) -> bool:
+        """A source that writes other numbers without quotes probably means these digits as text."""
+        found = {".".join(f.path): f.topic.evidence(f.path) for f in origin.texts}
+        if not _is_plain_text(origin) or not all(
+            each.is_beside_numbers and each.is_guess and each.are_integers
+            for each in found.values()
+        ):
+            return False
+        for name, evidence in () if self.sorts_as_text(origin) else found.items():
+            self.notes[name] = (
+                f"column {name} has digits in quotes, such as {evidence.example()}, which are "
+                "sorted as text; specify typed=True to sort them as numbers, or "
+                f'types={{"{name}": "text"}} if it is meant as text'
+            )
+        return True
+
+    def _keeps_spellings(self, origin: Scalar) -> bool:
+        """Return whether equality is that of the texts, as in ``version = '1.10'``."""
+        if not _is_plain_text(origin):
+            return False
+        if origin.literals:
+            return _evidence(origin).is_guess
+        return any(map(self._has_versions, origin.texts))
+
+    def _has_versions(self, field: Field) -> bool:
+        """Return whether a field has texts like 1.1 and 1.10, which may be meant to differ."""
+        evidence, name = field.topic.evidence(field.path), ".".join(field.path)
+        evidence.watch_spellings()
+        if not (evidence.two_spellings and evidence.is_guess):
+            return False
+        self.notes[name] = (
+            f"column {name} is matched and grouped as text, so {evidence.two_spellings} differ; "
+            f'specify typed=True to unite them, or types={{"{name}": "text"}} if it is '
+            "meant as text"
+        )
+        return True
+
+
+def _is_plain_text(origin: Scalar) -> bool:
+    return bool(origin.texts) and not origin.has_other and not any(f.is_json for f in origin.fields)
+
+
+def _is_double(field: Field) -> bool:
+    return (field.path, pa.float64()) in leaves_of(field.topic.decoder.fields)
 
 
 def has_json_literal(origin: Scalar) -> bool:

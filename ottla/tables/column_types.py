@@ -34,8 +34,7 @@ FIELDS_MAX: Final = 1_000
 """Anything deeper or wider becomes JSON text: an object whose keys are data would grow for ever."""
 
 SPARSE_FIELDS_MIN: Final = 64
-SPARSE_RATIO: Final = 12
-"""A struct of so many like fields is a map if it takes this many times the size of a record."""
+"""A struct of so many like fields can be a map."""
 
 _NOT_FINITE: Final = ("NaN", "Infinity", "-Infinity")
 _SCALARS: Final = (pa.bool_(), pa.string(), pa.int64(), pa.float64(), BIG_INTEGER)
@@ -124,9 +123,12 @@ def _widened_scalar(kind: pa.DataType, values: list[Any]) -> pa.DataType:
     return kind
 
 
-def with_maps(fields: pa.StructType, record_bytes: float, named: Collection[str]) -> pa.StructType:
+def with_maps(
+    fields: pa.StructType, is_sparse: Callable[[int], bool], named: Collection[str]
+) -> pa.StructType:
     """Return the fields with maps for objects whose keys are data, such as article numbers.
 
+    ``is_sparse`` gets the bytes that a struct takes in each row.
     An object stays a struct if a key is ``named`` in another case, which only a struct ignores.
     """
 
@@ -136,9 +138,9 @@ def with_maps(fields: pa.StructType, record_bytes: float, named: Collection[str]
         if {n.lower() for n in {*named} - {*kind.names}} & {n.lower() for n in kind.names}:
             return kind
         item = reduce(united, (field.type for field in kind))
-        is_sparse = 8 * len(inner_types(kind)) > SPARSE_RATIO * record_bytes
         is_alike = JSON not in inner_types(item) or all(field.type == item for field in kind)
-        return pa.map_(pa.string(), item) if is_sparse and is_alike else kind
+        is_map = is_alike and is_sparse(8 * len(inner_types(kind)))
+        return pa.map_(pa.string(), item) if is_map else kind
 
     return pa.struct({field.name: _mapped(field.type, change) for field in fields})
 

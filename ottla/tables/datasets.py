@@ -22,7 +22,7 @@ from ottla.model.errors import OttlaError
 from ottla.record.tabular import OFFSET, PARTITION, RECORD_COLUMNS, TIMESTAMP
 from ottla.tables.batches import TIME
 from ottla.tables.decoding import column_name
-from ottla.tables.lineage import OTHER, TEXT, Column, origin_of
+from ottla.tables.lineage import NOTHING, OTHER, TEXT, Column, origin_of
 from ottla.tables.topic import RestartError, Topic
 
 _OFFSET_END: Final = 2**62
@@ -59,7 +59,7 @@ class Dataset(ds.Dataset):
         origins = {
             column_name(field.name): origin_of(self._topic, (field.name,), field.type)
             for field in self._topic.decoder.fields
-        }
+        } | dict.fromkeys(self._topic.assumed, NOTHING)
         return [
             Column(shown.lower(), origins.get(name, TEXT if kind == pa.string() else OTHER))
             for (shown, name), kind in zip(self._names.items(), self._own.types, strict=True)

@@ -9,10 +9,10 @@ until the parts are small, and only those that still fail are decoded value by v
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
-from functools import lru_cache, partial
+from functools import cached_property, lru_cache, partial, reduce
 from typing import Any, Final, Literal, TypeAlias
 
 import numpy as np
@@ -23,6 +23,7 @@ from ottla.client.errors import DeserializationError
 from ottla.client.schemas.errors import NoSchemaRegistryError, SchemaNotFoundError
 from ottla.model.errors import InvalidRecordError
 from ottla.model.ids import TopicPartition
+from ottla.model.limits import MIB
 from ottla.record import tabular
 from ottla.record.builder import Headers
 from ottla.record.records import read_headers
@@ -32,8 +33,9 @@ from ottla.schemas.codec.framing import ID_HEADERS, Part, SchemaId, frame_of, lo
 from ottla.schemas.errors import InvalidSchemaError
 from ottla.tables import column_types
 from ottla.tables.batches import TIME
+from ottla.tables.census import Census, frequent_fields
 from ottla.tables.cluster import Cluster
-from ottla.tables.column_types import JSON, array_of, fields_of, fitter, united
+from ottla.tables.column_types import JSON, NULL, array_of, fields_of, fitter, united
 from ottla.tables.errors import ColumnMismatchError
 from ottla.tables.formats import (
     NO_FIELDS,
@@ -56,15 +58,12 @@ ONE_BY_ONE_MAX: Final = 128
 SPARSE_ROWS_MAX: Final = 2_000
 """Values that are learned at once if their columns are far larger than they are."""
 
+SPARSE_RATIO: Final = 16
+SPARSE_BYTES_MIN: Final = 4 * MIB
+"""A struct that takes so many times the size of the records is a map: if typed, or this large."""
+
 UNKNOWN_IDS_MAX: Final = 20
 """Binary data that only looks framed claims ever new ids. After so many, it is taken as binary."""
-
-STRUCTURED_RATIO: Final = 0.1
-"""If more of the sample are JSON objects or have a schema, the other values are malformed."""
-
-FREQUENT_RATIO: Final = 0.05
-FREQUENT_FIELDS_MAX: Final = 200
-"""Of too many fields, those that this share of the sample has are still columns."""
 
 RECORD_TYPES: Final = {
     tabular.PARTITION: pa.int32(),
@@ -90,7 +89,7 @@ _Group: TypeAlias = tuple[Any, Any, pa.Array]
 class Decoder:
     """See above. With ``schema``, it takes those fields and learns only the format.
 
-    ``named`` has the columns that the reader names.
+    ``named`` has the columns that the reader names. ``history`` reads all records, for a census.
     """
 
     def __init__(
@@ -100,6 +99,9 @@ class Decoder:
         schema: pa.Schema | None,
         natural: NaturalTypes,
         named: Collection[str],
+        *,
+        history: Callable[[], Iterator[pa.Table]],
+        on_error: OnError,
     ) -> None:
         self._cluster, self._topic, self._natural, self._named = cluster, topic, natural, named
         given = {} if schema is None else fields_of(schema)
@@ -112,8 +114,11 @@ class Decoder:
         self._key_codec = lru_cache(maxsize=1_000)(self._load_key_codec)
         self._unknown_key_ids = 0
         self._sample: pa.Table | None = None
-        self._record_bytes = 0.0
-        self._may_be_text = False
+        self._history, self._on_error = history, on_error
+        self._wants_lines = on_error == "fail" and VALUE in map(str.lower, named)
+        self.is_text = False
+        """Whether values are not parsed. It can change once, when both kinds have been seen."""
+        self.has_values = False
         self._usable = (NO_FIELDS, True, NO_FIELDS)
         self.allows_maps = True
         """Whether an object whose keys are data may be a map instead of a struct."""
@@ -133,11 +138,10 @@ class Decoder:
         return self._natural.shown(self._stored)
 
     @property
-    def has_numbers(self) -> bool:
-        """Whether a field has numbers without quotes, which the records of a CSV file have not."""
-        return any(
-            each in (pa.int64(), pa.float64()) for each in column_types.inner_types(self._learned)
-        )
+    def has_inferred_maps(self) -> bool:
+        """Whether a JSON object is a map, which takes new keys without a mismatch."""
+        is_inferred = self.allows_maps and self._given is None
+        return is_inferred and any(map(pa.types.is_map, column_types.inner_types(self._stored)))
 
     @property
     def _stored(self) -> pa.StructType:
@@ -145,8 +149,8 @@ class Decoder:
             return self._given
         if self._usable[:2] != (self._learned, self.allows_maps):
             fields = self._learned
-            if self.allows_maps and self._record_bytes:
-                fields = column_types.with_maps(fields, self._record_bytes, self._named)
+            if self.allows_maps and self.has_values:
+                fields = column_types.with_maps(fields, self._is_sparse, self._named)
             self._usable = (self._learned, self.allows_maps, column_types.usable(fields))
         return self._natural.stored(self._usable[2])
 
@@ -155,9 +159,16 @@ class Decoder:
     def learn_sample(self, raw: pa.Table) -> None:
         """Choose the format of values that name no schema, and learn the columns."""
         self._sample = raw
-        self._record_bytes = pc.mean(pc.binary_length(_values_of(raw))).as_py() or 0
-        if not self._is_structured(raw):
-            self._plain = Text()
+        census = self._count(raw)
+        self.has_values = census.values > 0
+        if self._given is not None:  # the columns tell
+            has_text = self._may_be_text and census.structured < max(1, census.values)
+        else:
+            values = _values_of(raw).drop_null()
+            has_text = not census.structured and not all(map(_is_json, values.to_pylist()))
+        if has_text:
+            self.is_text, self._plain = True, Text()
+            self._check_text(raw)
         before = None
         while before != (before := self.columns):  # a wider type may not hold an earlier value
             self.learn(raw)
@@ -178,14 +189,22 @@ class Decoder:
             and _is_binary(self._keys(raw))
         ):
             self._key_type = pa.binary()
+        self._check_text(raw)
         if self._given is not None:
             return
         for kind, _, bodies in self._groups(raw):
-            if (other := self._learn_group(kind, bodies)) is not None:
-                self._plain, self._learned, self._may_be_text = other, NO_FIELDS, False
-                for each in (raw,) if self._sample is None else (self._sample, raw):
-                    self.learn(each)
+            self.has_values |= len(bodies) > 0
+            plain = self._plain
+            self._learn_group(kind, bodies)
+            if self._plain is not plain:
+                self.learn(raw)
                 return
+
+    def forget_mixed_types(self) -> bool:
+        """Leave the fields that have JSON text to be learned again; return whether there is one."""
+        mixed = {f.name: NULL for f in self._learned if JSON in column_types.inner_types(f.type)}
+        self._learned = pa.struct(fields_of(self._learned) | mixed)
+        return bool(mixed)
 
     def observe(self, raw: pa.Table) -> None:
         """Collect the evidence for natural types from records that have been learned."""
@@ -195,53 +214,81 @@ class Decoder:
                 values, groups = self._values(raw, wanted, lambda *_, **__: None)
                 self._natural.observe(values, Records(raw, groups))
 
-    def _learn_group(self, kind: Format, bodies: pa.Array) -> Format | None:
-        """Return another format if that is needed for the values without a schema."""
+    def _learn_group(self, kind: Format, bodies: pa.Array) -> None:
+        """Stop if the values without a schema get another format."""
         if isinstance(kind, Text):
             own = pa.struct({VALUE: pa.binary()}) if _is_binary(bodies) else kind.kind
             self._learned = united(self._learned, own)
-            return None
+            return
         if not isinstance(kind, Json):  # JSON's columns are in the order of its records
             self._learned = united(self._learned, kind.kind)
             self.allows_maps &= kind is self._plain or not len(kind.kind)
         for part in _parts(bodies, lambda some: self._known_rows(kind, some)):
             if isinstance(part, list):
                 rows = _valid_rows(kind, part)
-                if self._may_be_text and kind is self._plain and len(rows) < len(part):
-                    return Text()
+                if len(rows) < len(part) and self._choose_format():
+                    return
                 if (wider := column_types.widened(self._learned, rows)) == JSON:  # too many fields
-                    return self._wide_format() if kind is _JSON else Text()
+                    self._start_over(self._wide_format() if kind is _JSON else Text())
+                    return
                 self._learned = wider
         self._learned = united(self._learned, kind.kind)
-        return None
 
     def _known_rows(self, kind: Format, bodies: pa.Array) -> pa.StructArray | None:
         cells = len(bodies) * len(column_types.inner_types(self._learned))
         is_sparse = cells > bodies.nbytes and len(bodies) > SPARSE_ROWS_MAX
         return None if is_sparse else kind.rows(bodies, self._learned, self._learned)
 
-    def _wide_format(self) -> Format:
-        bodies = [] if self._sample is None else _values_of(self._sample).drop_null().to_pylist()
-        counts = Counter(name for row in _valid_rows(_JSON, bodies) for name in row)
-        most = counts.most_common(FREQUENT_FIELDS_MAX)
-        frequent = {name.lower() for name, count in most if count >= FREQUENT_RATIO * len(bodies)}
-        return WideJson({*frequent, *map(str.lower, self._named)})
+    # --- Decisions by all records ---
 
-    def _is_structured(self, raw: pa.Table) -> bool:
-        values = _values_of(raw).drop_null()
-        count = pc.sum(pc.match_substring_regex(values, r'^\s*\{\s*["}]'), min_count=0).as_py()
-        frames, misses = self._frames(raw), 0
+    @cached_property
+    def _census(self) -> Census:
+        return reduce(Census.plus, map(self._count, self._history()), Census())
+
+    @property
+    def _may_be_text(self) -> bool:
+        return self._given is None or fields_of(self._given).get(VALUE) in (
+            pa.string(),
+            pa.binary(),
+        )
+
+    def _check_text(self, raw: pa.Table) -> bool:
+        """Return whether records that were taken for text have changed the format."""
+        return self.is_text and self._count(raw).structured > 0 and self._choose_format()
+
+    def _choose_format(self) -> bool:
+        """Decide on a topic in which some value is not JSON; return whether that is a change."""
+        is_text = self._may_be_text and self._census.is_text(wants_lines=self._wants_lines)
+        if is_text == self.is_text:
+            return False
+        self.is_text = is_text
+        self._start_over(Text() if is_text else _JSON)
+        return True
+
+    def _start_over(self, plain: Format) -> None:
+        self._plain, self._learned = plain, NO_FIELDS
+        self._natural.forget()
+        if self._sample is not None:
+            self.learn(self._sample)
+
+    def _is_sparse(self, row_bytes: int) -> bool:
+        size_bytes = row_bytes * self._census.values
+        matters = self._natural.is_typed or size_bytes > SPARSE_BYTES_MIN
+        return matters and size_bytes > SPARSE_RATIO * self._census.size_bytes
+
+    def _wide_format(self) -> Format:
+        parts = (_values_of(raw).drop_null().to_pylist() for raw in self._history())
+        frequent = frequent_fields(row for bodies in parts for row in _valid_rows(_JSON, bodies))
+        return WideJson({name.lower() for name in (*frequent, *self._named)})
+
+    def _count(self, raw: pa.Table) -> Census:
+        frames, misses, count = self._frames(raw), 0, 0
         for schema_id in sorted(frames, key=lambda each: -len(frames[each][0])):
             if misses < UNKNOWN_IDS_MAX and schema_id is not None:
                 is_unknown = isinstance(self._versions(schema_id), Malformed)
                 misses += is_unknown
                 count += 0 if is_unknown else len(frames[schema_id][0])
-        if count > STRUCTURED_RATIO * len(values):
-            return True
-        if self._given is not None:  # the columns tell
-            return fields_of(self._given).get(VALUE) not in (pa.string(), pa.binary())
-        self._may_be_text = all(map(_is_json, values.to_pylist()))  # lines that are numbers so far
-        return self._may_be_text
+        return Census.of(_values_of(raw), count)
 
     # --- Decoding ---
 
@@ -250,17 +297,18 @@ class Decoder:
         partition: TopicPartition,
         raw: pa.Table,
         schema: pa.Schema,
-        on_error: OnError,
         *,
         may_learn: bool,
     ) -> pa.RecordBatch:
         """Return columns of :attr:`columns`. With ``may_learn``, a mismatch is always raised."""
         errors: dict[int, str] = {}
+        on_error = self._on_error
 
         def report(
             row: int, error: SchemaMismatchError, *, is_valid: bool, is_told: bool = False
         ) -> None:
-            is_valid |= self._may_be_text and may_learn and on_error == "fail"
+            if not is_valid and self._choose_format():
+                raise self._other_format(partition, raw[row:])
             is_learnable = is_valid and not is_told and (self._given is None or error.field == KEY)
             if on_error == "fail" or (is_learnable and (may_learn or on_error == "skip")):
                 raise _error(partition, raw[OFFSET][row].as_py(), error, is_valid, is_learnable)
@@ -268,9 +316,11 @@ class Decoder:
 
         # What is skipped or kept as an error must not depend on the selected columns.
         columns = fields_of(schema) if on_error == "fail" else self.columns | fields_of(schema)
-        shown, values = _fields(columns), {}
-        if shown or on_error != "fail":
-            values = self._natural_values(raw, shown, report)
+        shown = _fields(columns)
+        is_decoded = bool(shown) or on_error != "fail"
+        if is_decoded and self._check_text(raw):
+            raise self._other_format(partition, raw)
+        values = self._natural_values(raw, shown, report) if is_decoded else {}
         for name, kind in _fields(fields_of(schema)).items():
             if values[name].type != kind:
                 reason = f"it or a later record needs {values[name].type} instead of {kind}"
@@ -281,13 +331,12 @@ class Decoder:
                 )
         keys = self._key_column(raw, columns[KEY], report) if KEY in columns else None
         others: dict[str, Callable[[], pa.Array]] = {
+            KEY: lambda: keys,
             ERROR: lambda: pa.array(map(errors.get, range(len(raw))), pa.string()),
             HEADERS: lambda: pa.array(_headers(raw), RECORD_TYPES[HEADERS]),
         }
 
         def column(name: str) -> pa.Array:
-            if name == KEY:
-                return _array(keys).cast(columns[KEY])
             if name not in RECORD_TYPES:
                 return values[_FIELD_NAMES.get(name, name)]
             return _array(others[name]() if name in others else raw[name]).cast(columns[name])
@@ -296,6 +345,11 @@ class Decoder:
         if errors and on_error == "skip":
             rows = rows.take(np.setdiff1d(np.arange(len(raw)), list(errors)))
         return pa.RecordBatch.from_struct_array(rows).replace_schema_metadata(schema.metadata)
+
+    def _other_format(self, partition: TopicPartition, raw: pa.Table) -> DeserializationError:
+        reason = "most values are text" if self.is_text else "many values have fields"
+        error = SchemaMismatchError(reason)
+        return _error(partition, raw[OFFSET][0].as_py(), error, is_valid=True, is_learnable=True)
 
     def _natural_values(
         self, raw: pa.Table, shown: dict[str, pa.DataType], report: Callable[..., None]
@@ -425,7 +479,7 @@ class Decoder:
             own, *newer = self._cluster.run(self._cluster.versions, self._topic, schema_id)
         except _UNKNOWN as error:
             return Malformed(f"the value names schema {schema_id}: {error}")
-        return Versions(own, newer)
+        return Versions(own, newer, is_typed=self._natural.is_typed)
 
     # --- Keys ---
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal
 from functools import lru_cache
 from typing import Final
@@ -70,6 +70,8 @@ class Evidence:
         self.layouts: set[str] = set()
         self.is_captured = False
         """Whether change capture wrote the values. Its only numbers in quotes are decimals."""
+        self.is_beside_numbers = False
+        """Whether the source writes other numbers without quotes."""
         self.has_blanks = False
         self.two_spellings: str | None = None
         self._spellings: pa.Array | None = None
@@ -92,6 +94,17 @@ class Evidence:
             result._examples |= each._examples  # noqa: SLF001
             result._rejected |= each._rejected  # noqa: SLF001
         return result
+
+    @classmethod
+    def are_spelled_alike(cls, several: Sequence[Evidence]) -> bool:
+        """Return whether the watched spellings show that equal values have equal texts."""
+        whole = cls.of_all(several)
+        parts = [each._spellings for each in several]  # noqa: SLF001
+        is_known = all(each is not None and len(each) < SPELLINGS_MAX for each in parts)
+        if not is_known or whole.two_spellings or (kind := whole.type) is None:
+            return False
+        texts = pa.concat_arrays(parts).unique()
+        return len(kind.convert(texts).drop_null().unique()) == len(texts)
 
     # --- Collecting ---
 
@@ -142,11 +155,11 @@ class Evidence:
             count(shape, number, lambda: shaped[layouts.index(layout).as_py()])  # noqa: B023
 
     def _compare_spellings(self, texts: pa.Array, example: Callable[[pa.Scalar], str]) -> None:
-        if self._spellings is None or self.two_spellings or (kind := self.type) is None:
+        if self._spellings is None or self.two_spellings or not (self.told or self._remaining()):
             return
         texts = pa.concat_arrays([self._spellings[:SPELLINGS_MAX], texts]).unique()
         self._spellings = texts
-        if self.has_one_spelling:
+        if self.has_one_spelling or (kind := self.type) is None:
             return
         values = kind.convert(texts)
         found = values.drop_null().value_counts()
@@ -185,12 +198,17 @@ class Evidence:
     @property
     def summary(self) -> object:
         """A value that changes whenever a conclusion may."""
-        sizes = map(len, (self.declared, self.layouts, self._counts, self._rejected))
-        return *sizes, self.is_captured, self.has_blanks, self.two_spellings
+        spellings = (self._spellings or ())[:SPELLINGS_MAX]
+        sizes = map(len, (self.declared, self.layouts, self._counts, self._rejected, spellings))
+        return *sizes, self.is_captured, self.is_beside_numbers, self.has_blanks, self.two_spellings
 
     @property
     def sorts_as_text(self) -> bool:
         """Whether the texts have the order of their values."""
+        if self._counts.keys() == {"boolean"} and not self.has_blanks:
+            return any(
+                all(map(is_a, self.layouts)) for is_a in (str.islower, str.istitle, str.isupper)
+            )
         return (
             len(self.layouts) == 1
             and not self.has_blanks

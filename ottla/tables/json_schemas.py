@@ -36,9 +36,13 @@ _FORMATS: Final = {"date": "date", "decimal": "decimal", "duration": "interval",
 
 
 class DescribedJson(Json):
-    """The format of JSON with a schema. It also has the fields of the newer ``versions``."""
+    """The format of JSON with a schema. It also has the fields of the newer ``versions``.
 
-    def __init__(self, versions: Sequence[ResolvedSchema]) -> None:
+    Unless ``is_typed``, a ``number`` is an integer until a value is not, as without a schema.
+    """
+
+    def __init__(self, versions: Sequence[ResolvedSchema], *, is_typed: bool) -> None:
+        self._scalars = _SCALARS if is_typed else _SCALARS | {"number": pa.int64()}
         self._declared: dict[Path, str] = {}
         self._parts_left = TYPES_MAX
         roots: list[_Part] = []
@@ -76,7 +80,7 @@ class DescribedJson(Json):
             return pa.struct({n: self._type(each, (*path, n)) for n, each in fields.items()})
         if names == {"array"}:
             return pa.list_(self._type(items, path))
-        return _SCALARS.get(names.pop(), NULL)
+        return self._scalars.get(names.pop(), NULL)
 
     def _branches(self, node: Any, resolver: Any, above: tuple[int, ...]) -> Iterator[_Part]:
         """Yield a schema and all others that describe the same value, without recursion."""

@@ -79,6 +79,13 @@ class Records:
         """Whether a record has a key like those of change capture."""
         return bool(pc.any(has_captured_key(self.raw)).as_py())
 
+    @cached_property
+    def has_numbers(self) -> bool:
+        """Whether a field has a number without quotes, which the records of a CSV file have not."""
+        pattern = r'[{,]\s*"[^"_][^"]*"\s*:\s*-?\d'  # an export adds _partition and _offset
+        found = pc.match_substring_regex(self.raw[RAW_VALUE], pattern)
+        return bool(pc.any(found).as_py())
+
     def has_long_number(self, path: Path) -> bool:
         """Return whether the JSON of a field may have more digits than a float holds."""
         name = f'"{path[-1]}' if re.fullmatch(r"[\w -]+", path[-1], re.ASCII) else ""
@@ -102,6 +109,11 @@ class NaturalTypes:
         if path not in self.watched:
             self.watched[path] = Evidence(self._told_type(path))
         return self.watched[path]
+
+    def forget(self) -> None:
+        """Drop the evidence, because the values are decoded in another way from now on."""
+        self.watched = {path: Evidence(each.told) for path, each in self.watched.items()}
+        self._long.clear()
 
     def names_of(self, path: Path) -> tuple[str, str]:
         """Return the names under which the user can specify the type of a field."""
@@ -200,6 +212,8 @@ class NaturalTypes:
                     evidence.declared[name] = records.place(found[0])
         if leaf.type == pa.string():
             evidence.is_captured |= records.is_captured
+            if not self.is_typed and evidence.are_integers and not evidence.is_beside_numbers:
+                evidence.is_beside_numbers = records.has_numbers
         if leaf.type in TEXTS or evidence.declared or evidence.told:
             evidence.add(_texts(leaf), lambda index: records.place(rows[index]))
 

@@ -136,7 +136,9 @@ class Planner:
         columns = {t.name.lower(): d.columns() for t, d in zip(self.topics, datasets, strict=True)}
         self._rewriter = Rewriter(self._syntax, columns, self.parameters)
         text = self._statement.text
-        if self._statement.has_tree and self.topics:
+        if not self._statement.has_tree:
+            self._note_united_spellings()
+        elif self.topics:
             try:
                 rewritten = self._rewriter.rewrite(text)
                 text = rewritten if self._is_rewritten else text
@@ -150,6 +152,19 @@ class Planner:
         for topic in self.topics:
             topic.decoder.needs_all_fields = self._rewriter.expressions.needs_all_fields
         return text
+
+    def _note_united_spellings(self) -> None:
+        """A pivot without a tree has natural types, even if the user has not asked for them."""
+        names = {name.lower() for name in self._statement.columns}
+        for path, evidence in (each for t in self.topics for each in t.natural.watched.items()):
+            if path[-1].lower() in names:
+                evidence.watch_spellings()
+            if evidence.two_spellings and evidence.is_guess:
+                name = ".".join(path)
+                self._rewriter.rules.notes[name] = (
+                    f"column {name} has its natural type, so {evidence.two_spellings} are equal; "
+                    f'specify types={{"{name}": "text"}} if it is meant as text'
+                )
 
     def _datasets(self, failures: list[BaseException]) -> list[Dataset]:
         return [Dataset(topic, self._statement.columns, failures) for topic in self.topics]

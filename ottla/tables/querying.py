@@ -22,6 +22,7 @@ from ottla.client.settings import BOOTSTRAP_DEFAULT, SchemaOptions, SchemaSettin
 from ottla.model.wording import named
 from ottla.tables.cluster import Cluster
 from ottla.tables.decoding import OnError
+from ottla.tables.empty_topics import assume_columns
 from ottla.tables.engine import connect
 from ottla.tables.errors import TableError
 from ottla.tables.planning import Planner
@@ -179,13 +180,29 @@ class _Execution:
     def _failure(self, error: Exception) -> Exception:
         planner, text = self._planner, self._explain(error)
         is_about_types = _ABOUT_TYPES.search(str(error))
-        if is_about_types and planner.learn_all():
+        if is_about_types and (
+            planner.learn_all() or assume_columns(planner.topics, self._try_without_records)
+        ):
             return restart_for(text)
         if not planner.is_as_written:  # the excerpt would only confuse
             text = re.sub(r"\s*\nLINE \d+:.*\n *\^+", "", text)
         notes = planner.notes(has_failed=True)
         first = self._first_failure = self._first_failure or TableError("\n".join([text, *notes]))
         return RestartError(first) if is_about_types and planner.try_another() else first
+
+    def _try_without_records(self) -> str:
+        """Return the first line of DuckDB's error, if there is one."""
+        planner = self._planner
+        planner.plan()
+        for topic, dataset in zip(planner.topics, planner.datasets, strict=True):
+            self._database.register(topic.name, pa.Table.from_batches([], dataset.schema))
+        try:
+            self._thread.submit(
+                self._database.sql, planner.text, params=planner.parameters
+            ).result()
+        except duckdb.Error as error:
+            return str(error).partition("\n")[0]
+        return ""
 
 
 def _explained(error: Exception, existing: Sequence[str], topics: Sequence[Topic]) -> str:

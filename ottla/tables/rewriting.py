@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping
 from copy import deepcopy
+from itertools import cycle
 from pathlib import PurePath
 
 from ottla.tables.coercion import Coercion, Operand
@@ -182,7 +183,7 @@ class Rewriter:
                 columns = [Column(f"col{number}", each) for number, each in enumerate(origins)]
             case "SHOW_REF" if node["query"]:
                 shown = [each.origin for each in self._query(node["query"], scope)]
-                self.rules.convert_whole(shown if node["show_type"] == "SUMMARY" else [])
+                self.rules.summarize(shown if node["show_type"] == "SUMMARY" else [])
             case "PIVOT":
                 columns = self._pivot(node, scope)
         if aliases := node.get("column_name_alias", []):
@@ -222,7 +223,6 @@ class Rewriter:
         return left if node["join_type"] in ("SEMI", "ANTI") else left + right
 
     def _pivot(self, node: Node, scope: Scope) -> list[Column]:
-        """Return the columns whose names do not depend on the entries."""
         self.expressions.needs_all_fields = True
         columns = self._table(node["source"], scope)
         scope = scope.inner(columns)
@@ -243,17 +243,19 @@ class Rewriter:
             )
             for key in self.expressions.operands(pivot["pivot_expressions"], scope):
                 self.rules.match(merged([key.origin, entries]))
-        for each in node[
-            "aggregates"
-        ]:  # the name of a single one is not part of the columns' names
-            found = (
-                self._item(each, scope)[0][0]
-                if node["aggregates"][1:]
-                else self.expressions.operand(each, scope)
-            )
-            self.rules.order_whole(found.origin)
+        origins = [  # the name of a single aggregate is not part of the columns' names
+            self._item(each, scope)[0][0].origin
+            if node["aggregates"][1:]
+            else self.expressions.operand(each, scope).origin
+            for each in node["aggregates"]
+        ]
         groups = [name.lower() for name in node["groups"]]
-        return [each for name in groups for each in columns if each.name == name] or kept
+        kept = [each for name in groups for each in columns if each.name == name] or kept
+        source = self._syntax.table_of([each.name for each in columns])
+        names = list(self._syntax.columns_of(node | {"source": source}))[len(kept) :]
+        if not names:  # the values cannot be followed any further
+            self.rules.order_whole(origins)
+        return kept + list(map(Column, map(str.lower, names), cycle(origins or [OTHER])))
 
     def _columns_in(self, node: Node, scope: Scope) -> list[Column]:
         if node.get("class") == "STAR":

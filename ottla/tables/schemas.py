@@ -47,7 +47,10 @@ _END: Final = 0x2F6B_91D4_07A3_C85E
 class Versions:
     """A schema and its newer versions of the same type, oldest first."""
 
-    def __init__(self, own: ResolvedSchema, newer: Sequence[ResolvedSchema]) -> None:
+    def __init__(
+        self, own: ResolvedSchema, newer: Sequence[ResolvedSchema], *, is_typed: bool = False
+    ) -> None:
+        self._is_typed = is_typed
         self.type = own.schema.type
         self._schemas = [own, *(each for each in newer if each.schema.type is self.type)]
         self._formats: dict[bytes, Format] = {}
@@ -62,7 +65,9 @@ class Versions:
         """Return the format of the data after ``path``; raises :exc:`SchemaMismatchError`."""
         if path not in self._formats:
             make = {SchemaType.AVRO: self._avro, SchemaType.PROTOBUF: self._protobuf}.get(self.type)
-            self._formats[path] = make(path) if make else DescribedJson(self._schemas)
+            self._formats[path] = (
+                make(path) if make else DescribedJson(self._schemas, is_typed=self._is_typed)
+            )
         return self._formats[path]
 
     def _avro(self, path: bytes) -> Format:

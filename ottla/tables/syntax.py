@@ -67,16 +67,21 @@ class Syntax:
         """Return the types of a file's or a table function's columns, if it can stand alone."""
         return self._describe(self._query("select *") | {"from_table": table})
 
+    def table_of(self, names: list[str]) -> Node:
+        """Return a table that has nulls in these columns."""
+        table = dict(self._query("from (select 1)")["from_table"])
+        items = [self.expression("null") | {"alias": name} for name in names]
+        table["subquery"]["node"]["select_list"] = items
+        return table
+
     def chosen_by(self, pattern: Node, names: list[str]) -> list[str]:
         """Return the names that ``columns(pattern)`` selects; all, if that is unknown."""
         if pattern["class"] == "CONSTANT":  # the names have lost their case
             pattern = pattern | {
                 "literal": {"kind": "STRING", "text": f"(?i){pattern['literal']['text']}"}
             }
-        query = self._query("select columns('') from (select 1)")
+        query = self._query("select columns('')") | {"from_table": self.table_of(names)}
         query["select_list"][0]["expr"] = pattern
-        items = [self.expression("1") | {"alias": name} for name in names]
-        query["from_table"]["subquery"]["node"]["select_list"] = items
         return list(self._describe(query)) or names
 
     def is_aggregate(self, node: Node) -> bool:

@@ -169,8 +169,25 @@ class Topic:
             if (mark := self._marks[number]) is None or mark.offset != offsets.start:
                 self._marks[number] = Mark(offsets.start)
         names = {str(each) for each in (*columns, *(selection.types or ()))}
-        self.decoder = Decoder(cluster, name, selection.schema, self.natural, names)
-        self.is_empty = not self._learn()
+        self.assumed: dict[str, pa.DataType] = {}
+        """The columns that a query expects of an empty topic."""
+        # A few new records would give other columns each time, so older ones are included.
+        self._looks_back = after is not None or not any(self.ranges.values())
+        self.decoder = Decoder(
+            cluster,
+            name,
+            selection.schema,
+            self.natural,
+            names,
+            history=self._history,
+            on_error=selection.on_error,
+        )
+        self._learn()
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether no record so far has a value."""
+        return not self.decoder.has_values
 
     @property
     def position(self) -> str:
@@ -193,7 +210,7 @@ class Topic:
             HEADERS: False,
             RAW_VALUE: False,
         }
-        columns = self.decoder.columns.items()
+        columns = (self.assumed | self.decoder.columns).items()
         return pa.schema({n: t for n, t in columns if is_shown.get(n, True) or n in requested})
 
     def since(self, ranges: Mapping[int, range], since_ms: int | None) -> dict[int, range]:
@@ -254,8 +271,8 @@ class Topic:
         """Return what is known of a field's natural type. Every later batch adds to it."""
         is_new = path not in self.natural.watched
         evidence = self.natural.watch(path)
-        if is_new and self._current is not None:
-            self.decoder.observe(self._current)
+        if is_new:
+            self._observe_sample()
         return evidence
 
     def notes(self, columns: Collection[str]) -> list[str]:
@@ -270,6 +287,11 @@ class Topic:
             notes.append(
                 f"an open transaction hides up to {counted(sum(hidden.values()), 'record')} at the "
                 f"end of {named(list(hidden))}; read again after it has committed or aborted"
+            )
+        if self.assumed:
+            notes.append(
+                f"topic {self.name!r} has no values yet, so the names and types of its columns "
+                f"are unknown; the query assumes {named(list(self.assumed))}"
             )
         if self._null_value and self.decoder.fields.names != [VALUE]:
             notes.append(
@@ -315,12 +337,10 @@ class Topic:
         start = min(start, log.end)
         return range(start, log.end if chosen is None else max(start, min(chosen.stop, log.end)))
 
-    def _learn(self) -> bool:
-        """Learn from both ends of each partition; return whether there was a record."""
+    def _learn(self) -> None:
+        """Learn from both ends of each partition."""
         shares = max(1, len(self.ranges) // SAMPLE_PARTITIONS)
         size_bytes, rows_max = max(1, SAMPLE_BYTES // shares), max(20, SAMPLE_ROWS // shares)
-        # A few new records would give other columns each time, so older ones are included.
-        looks_back = self.selection.after is not None or not any(self.ranges.values())
         sample: list[pa.Table] = []
         current: list[pa.Table] = []
         for number, offsets in self.ranges.items():
@@ -328,7 +348,7 @@ class Topic:
             head = [each[:rows_max] for each in islice(self._raw(log, offsets, size_bytes), 1)]
             rows = sum(map(len, head))
             start = head[0][OFFSET][-1].as_py() + 1 if head else offsets.stop
-            if looks_back and len(offsets) < rows_max:
+            if self._looks_back and len(offsets) < rows_max:
                 start, rows = log.start, rows_max
             last = range(max(start, offsets.stop - max(20, rows)), offsets.stop)
             tail = islice(self._raw(log, last, size_bytes), 4)
@@ -341,11 +361,34 @@ class Topic:
             self.decoder.learn_sample(self._current)
             if not all(pc.all(each[DELETED]).as_py() for each in current):
                 self._current = pa.concat_tables(current).combine_chunks()
-            self.decoder.observe(self._current)
+            if not self._looks_back and (self._is_latest or self.selection.until_ms is not None):
+                self._narrow_sample(self._in_period(self._current))
+            self._observe_sample()
         elif self.selection.schema is None:
             with suppress(SchemaRegistryError):  # the result is empty anyway
                 self.decoder.learn_subject()
-        return bool(sample)
+
+    def _observe_sample(self) -> None:
+        if self._current:
+            self.decoder.observe(self._current)
+
+    def _narrow_sample(self, selected: pa.Table) -> None:
+        """A record that is not in the result must not turn the others' values into JSON text."""
+        self._current, before = selected, self.decoder.columns
+        if self.decoder.forget_mixed_types():
+            if selected:
+                self.decoder.learn(selected)
+            if self.decoder.columns != before:
+                self.learn_all()
+
+    def _history(self) -> Iterator[pa.Table]:
+        """Yield all records that a sample could have, and that retention has left."""
+        starts = self._cluster.run(self._cluster.offsets, self.name, list(self.ranges), EARLIEST)
+        for number, offsets in self.ranges.items():
+            start = min(offsets.start, offsets.stop - SAMPLE_ROWS * self._looks_back)
+            yield from self._raw(
+                self._logs[number], range(max(start, starts[number]), offsets.stop)
+            )
 
     def _learn_from(self, tables: Iterable[tuple[int, pa.Table]]) -> None:
         for _, raw in tables:
@@ -353,7 +396,8 @@ class Topic:
             self.decoder.observe(raw)
 
     def _knowledge(self) -> object:
-        return self.decoder.columns, [each.type for each in self.natural.watched.values()]
+        kinds = [each.type for each in self.natural.watched.values()]
+        return self.decoder.is_text, self.decoder.columns, kinds
 
     def _decode(
         self,
@@ -368,16 +412,22 @@ class Topic:
         if rest and is_unmarked and decoder.needs_all_fields and raw[RAW_VALUE].null_count:
             decoder.has_tombstones = True
             raise restart_for(f"{partition} has tombstones, which need the column {DELETED}")
+        if rest and decoder.has_inferred_maps and any(map(pa.types.is_nested, schema.types)):
+            before = decoder.columns
+            decoder.learn(raw)
+            if decoder.columns != before:
+                self._learn_from(rest)
+                raise restart_for(f"{partition} has further fields")
+        was_text = decoder.is_text
         try:
-            return decoder.decode(
-                partition, raw, schema, self.selection.on_error, may_learn=rest is not None
-            )
+            return decoder.decode(partition, raw, schema, may_learn=rest is not None)
         except ColumnMismatchError as error:
             if rest is None or not error.is_learnable:
                 raise
             before = decoder.columns
             self._learn_from([(number, raw)])
-            if decoder.columns == before:  # the one type of a map's values does not hold them all
+            if decoder.columns == before and decoder.is_text == was_text:
+                # The one type of a map's values does not hold them all.
                 decoder.allows_maps &= self._restarts <= QUICK_RESTARTS + 1
                 if self.selection.schema is not None:
                     raise
@@ -392,21 +442,23 @@ class Topic:
         self, ranges: Mapping[int, range], *, moves_marks: bool = False
     ) -> Iterator[tuple[int, pa.Table]]:
         """Yield the selected records of each partition, after its number."""
-        since_ms, until_ms = self.selection.since_ms, self.selection.until_ms
         for number, offsets in ranges.items():
             log, end = self._logs[number], offsets.stop
             tables: Iterable[pa.Table] = self._raw(log, offsets)
             if self._is_latest and offsets:
                 tables, end = self._latest(log, offsets)
-            for table in tables:
-                raw = table
-                for bound_ms, compare in ((since_ms, pc.greater_equal), (until_ms, pc.less)):
-                    if bound_ms is not None:
-                        raw = raw.filter(compare(raw[TIMESTAMP], pa.scalar(bound_ms, TIME)))
+            for raw in map(self._in_period, tables):
                 if len(raw):
                     yield number, raw
             if moves_marks:
                 self._marks[number] = Mark(end, self._cluster.run(log.epoch_before, end))
+
+    def _in_period(self, raw: pa.Table) -> pa.Table:
+        since_ms, until_ms = self.selection.since_ms, self.selection.until_ms
+        for bound_ms, compare in ((since_ms, pc.greater_equal), (until_ms, pc.less)):
+            if bound_ms is not None:
+                raw = raw.filter(compare(raw[TIMESTAMP], pa.scalar(bound_ms, TIME)))
+        return raw
 
     def _raw(self, log: Log, offsets: range, size_bytes: int = FETCH_BYTES) -> Iterator[pa.Table]:
         offset = offsets.start

@@ -77,6 +77,8 @@ QUERIES = [
     "select id from T where (n, id) > (9, 3) order by id",
     "select max::double from (summarize select total from T)",
     "pivot (select day, n, total from T) on n in (9, 10) using max(total) order by day",
+    "pivot (select day, n, total from T) on n in (9, 10) using max(total) order by 2, 1",
+    'select max("9_b") from (pivot T on n in (9, 10) using sum(id) a, max(total) b group by day)',
     "pivot (select day, n, total from T) on n using sum(total) order by day",
     "select max(value) from (unpivot (select total, pay.fee from T) on columns(*))",
     "with recursive r(x) as (select total from T union select n from T, r) select max(x) from r",
@@ -266,7 +268,7 @@ def test_declared_decimals_without_quotes_add_exactly(topics):
 def rare(topics):
     usual = {"n": 1, "error": None, "inner": {"x": None}, "tags": [], "cell": "", "code": 1}
     late = {"n": 1.5, "error": "timeout", "inner": {"x": 2, "y": 3}, "tags": [4], "cell": "10"}
-    return with_middle(topics, [late | {"late": 5, "code": "x"}, {"cell": "9"}], usual)
+    return with_middle(topics, [late | {"late": 5, "code": "x"}, {"cell": "9.5"}], usual)
 
 
 @pytest.mark.parametrize(
@@ -308,3 +310,95 @@ def test_query_that_is_too_deep_to_rewrite_runs_with_a_note(topics, caplog):
 
     assert answer(topics, query, ["1"]) == [150]
     assert "nested too deeply" in caplog.text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "query",
+    [
+        "select code from T order by code",
+        "select max(code), count(*) filter (code > '5') from T",
+        "select size, seen from T a join T b using (size, seen) order by a.id",
+        "select size from T join (select weight as size from T) using (size) order by id",
+        "select version from T a join T b using (version) order by a.id",
+        "select count(*) from T a join T b on a.version = b.version",
+        "select size from T intersect select size from T where id = 1",
+        "summarize select code, day, flag from T",
+        "pivot T on version in ('1.1', '1.10') using first(size) group by id order by id",
+    ],
+)
+def test_undeclared_text_keeps_its_right_result_and_types(topics, query):
+    columns = {
+        "id": [1, 2],
+        "code": ["9", "10"],
+        "size": ["9.5", "10.25"],
+        "weight": [9.5, 10.25],
+        "version": ["1.1", "1.10"],
+        "day": ["2026-01-31", "2026-02-01"],
+        "seen": ["2026-01-31T10:00:00Z", "2026-01-31T10:00:00.5Z"],
+        "flag": ["true", "false"],
+    }
+    topic = topics.new(pa.table(columns).to_pylist())
+    query = query.replace(" T", f" {topic}")
+    with connect() as database:
+        database.register(topic, pa.table(columns))
+
+        assert topics.sql(query).equals(database.sql(query).to_arrow_table())
+
+
+@pytest.mark.slow
+def test_digits_beside_numbers_sort_as_text_with_a_note(topics, caplog):
+    topic = with_middle(topics, [{"a": "10", "n": 1}], {"a": "9"})
+
+    assert answer(topics, "select max(a) from T", topic) == ["9"]
+    assert "sorted as text; specify typed=True" in caplog.text
+
+
+@pytest.mark.slow
+def test_join_finds_another_spelling_beyond_the_sample(topics):
+    other = with_middle(topics, [{"a": "1.50"}], {"a": "2.5"})
+
+    assert answer(topics, f"select count(*) from T join {other} using (a)", ["1.5"]) == [1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("records", [[], [(b'{"id":1}', None)]])
+@pytest.mark.parametrize(
+    ("query", "rows"),
+    [
+        ("select id, total * 2 from T where name like 'a%' and day > '2026-01-01' order by x", []),
+        (
+            "select count(id), sum(total), max(day), round(avg(total), 2) from T",
+            [(0, None, None, None)],
+        ),
+        ("select n, sum(total) as s from T group by n having s > 1 order by s", []),
+        ("select date_trunc('day', seen), year(day), upper(name) from T", []),
+        ("select day + 1, seen - interval 1 day, doc->>'a' from T where paid and seen < now()", []),
+        ("select a, e.b, c from FULL left join T e using (a)", [("x", None, None)]),
+        ("select p.a, q.b from T p join EMPTY q using (id)", []),
+        ("select id from T union all select id from EMPTY", []),
+        ("select seen, total * 2, hour(seen), strftime(seen, '%H') from T", []),
+        ("with c as (from T) select c.id from c", []),
+    ],
+)
+def test_table_without_rows_has_the_columns_that_a_query_names(
+    topics, caplog, records, query, rows
+):
+    query = query.replace(" T", f" {topics.new(records, configs=COMPACTED)}")
+    query = query.replace("FULL", topics.new([{"a": "x"}])).replace("EMPTY", topics.new())
+
+    assert [tuple(row.values()) for row in topics.sql(query).to_pylist()] == rows
+    assert "has no values yet" in caplog.text
+
+
+@pytest.mark.slow
+def test_pivot_without_a_list_says_that_it_unites_versions(topics, caplog):
+    assert answer(topics, "pivot (select a from T) on a", ["1.1", "1.10"]) == [2]
+    assert "'1.1' and '1.10' (partition 0, offset 1) are equal" in caplog.text
+
+
+@pytest.mark.slow
+def test_offsets_of_an_export_do_not_make_digits_text(topics):
+    topic = topics.new([{"a": "9", "_offset": 0}, {"a": "10", "_offset": 1}])
+
+    assert answer(topics, "select max(a) from T", topic) == ["10"]

@@ -4,6 +4,7 @@ import json
 import random
 from datetime import UTC, datetime
 from decimal import Decimal
+from functools import partial
 
 import polars as pl
 import pyarrow as pa
@@ -263,11 +264,20 @@ def test_pandas_and_polars_keep_large_integers_beside_nulls(topics):
 @pytest.mark.slow
 def test_object_with_few_of_many_keys_is_a_map_that_sql_reads_like_a_struct(topics):
     topic = topics.new({"cart": {f"sku{n}": n}} for n in range(100))
+    sql = partial(topics.sql, typed=True)
 
-    assert topics.column(topic, "cart") == [[(f"sku{n}", n)] for n in range(100)]
-    assert topics.sql(f"select sum(cart.sku7) from {topic}")[0].to_pylist() == [7]
-    assert topics.sql(f"select sum(cart.SKU7) from {topic}")[0].to_pylist() == [7]
-    assert topics.sql(f"select cart.* from {topic}").num_columns == 100
+    assert topics.column(topic, "cart", typed=True) == [[(f"sku{n}", n)] for n in range(100)]
+    assert sql(f"select sum(cart.sku7) from {topic}")[0].to_pylist() == [7]
+    assert sql(f"select sum(cart.SKU7) from {topic}")[0].to_pylist() == [7]
+    assert sql(f"select cart.* from {topic}").num_columns == 100
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("rows", "kind"), [(100, pa.StructType), (900, pa.MapType)])
+def test_sparse_object_stays_a_struct_unless_that_is_large(topics, rows, kind):
+    topic = topics.new({"cart": {f"sku{n}": n}} for n in range(rows))
+
+    assert isinstance(topics.read(topic)["cart"].type, kind)
 
 
 @pytest.mark.slow

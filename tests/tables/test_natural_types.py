@@ -200,6 +200,7 @@ def test_json_schema_declares_columns(topics):
         ("days", "list<item: date32[day]>"),
         ("parent", "null"),
     ]
+    assert topics.read(topic)["price"].type == pa.int64()
 
 
 def test_visiting_values_frees_their_records_without_garbage_collection():
