@@ -1,7 +1,9 @@
 """Django's tasks framework on Ottla's queues. See docs/django.md.
 
     INSTALLED_APPS += ["ottla.django"]
-    TASKS = {"default": {"BACKEND": "ottla.django.OttlaBackend"}}
+    TASKS = {
+        "default": {"BACKEND": "ottla.django.OttlaBackend", "OPTIONS": {"enqueue_on_commit": True}}
+    }
 
 ``backend`` sends a task as the record that ``records`` defines. The command ``ottla_worker`` runs a
 :class:`~ottla.client.Worker` per queue, whose function is in ``execution``.

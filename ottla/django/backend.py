@@ -18,9 +18,10 @@ from ottla.client.blocking.producer import Producer
 from ottla.client.loop_thread import LoopThread
 from ottla.client.settings import BOOTSTRAP_DEFAULT, ProducerSettings, WorkerSettings, read_settings
 from ottla.client.worker.creation import ensure_queue
-from ottla.django.execution import result_of
+from ottla.django.commits import send_on_commit
+from ottla.django.execution import result_of, update_result
 from ottla.django.framework import BaseTaskBackend, InvalidTask, base, signals
-from ottla.django.options import QUEUE_PREFIX, producer_options, worker_options
+from ottla.django.options import QUEUE_PREFIX, enqueues_on_commit, producer_options, worker_options
 from ottla.django.records import TaskRecord, encode, import_task
 from ottla.model.errors import InvalidTopicError, OttlaError
 from ottla.model.replacing import replace
@@ -55,7 +56,11 @@ class OttlaBackend(BaseTaskBackend):
     def enqueue(
         self, task: base.Task, args: Sequence[Any], kwargs: Mapping[str, Any]
     ) -> base.TaskResult:
-        """Return when the task is replicated. Raises as ``Producer.send_and_wait``."""
+        """Return when the task is replicated. Raises as ``Producer.send_and_wait``.
+
+        With ``enqueue_on_commit``, the commit of an open transaction sends it and raises instead.
+        The result's ``enqueued_at`` is ``None`` until then.
+        """
         self.validate_task(task)
         _check_importable(task)
         record = TaskRecord(
@@ -63,10 +68,18 @@ class OttlaBackend(BaseTaskBackend):
         )
         result = result_of(task, record, self.alias)  # checks and normalizes the arguments
         value = encode(replace(record, args=result.args, kwargs=result.kwargs))
-        _Sender.of(self.options).send(
-            self.ottla_queue(task.queue_name), value, record.id, _due_time(task.run_after)
-        )
-        signals.task_enqueued.send(type(self), task_result=result)
+        sender, queue = _Sender.of(self.options), self.ottla_queue(task.queue_name)
+        update_result(result, enqueued_at=None)
+
+        def send() -> None:
+            sender.send(queue, value, record.id, _due_time(task.run_after))
+            update_result(result, enqueued_at=record.enqueued_at)
+            signals.task_enqueued.send(type(self), task_result=result)
+
+        if enqueues_on_commit(self.options):
+            send_on_commit(send, result)
+        else:
+            send()
         return result
 
     def check(self, **_: object) -> list[checks.CheckMessage]:
@@ -74,6 +87,7 @@ class OttlaBackend(BaseTaskBackend):
         try:
             read_settings(ProducerSettings, BOOTSTRAP_DEFAULT, producer_options(self.options))
             read_settings(WorkerSettings, BOOTSTRAP_DEFAULT, worker_options(self.options))
+            enqueues_on_commit(self.options)
             for queue_name in self.queues:
                 self.ottla_queue(queue_name)
         except OttlaError as error:

@@ -78,11 +78,13 @@ def _attempt(sender: type, result: base.TaskResult, job: Job) -> None:
     task, now = result.task, timezone.now()
     result.worker_ids.extend([UNKNOWN_WORKER] * (job.attempt - 1))
     result.worker_ids.append(f"{socket.gethostname()[:55]}:{os.getpid()}")
-    _update(result, status=base.TaskResultStatus.RUNNING, started_at=now, last_attempted_at=now)
+    update_result(
+        result, status=base.TaskResultStatus.RUNNING, started_at=now, last_attempted_at=now
+    )
     signals.task_started.send_robust(sender, task_result=result)
     context = [OttlaTaskContext(task_result=result, job=job)] if task.takes_context else []
     try:
-        _update(result, _return_value=task.call(*context, *result.args, **result.kwargs))
+        update_result(result, _return_value=task.call(*context, *result.args, **result.kwargs))
     except BaseException as error:
         if not _is_postponed(job):
             path = f"{type(error).__module__}.{type(error).__qualname__}"
@@ -102,11 +104,11 @@ def _is_postponed(job: Job) -> bool:
 
 
 def _finish(sender: type, result: base.TaskResult, status: base.TaskResultStatus) -> None:
-    _update(result, status=status, finished_at=timezone.now())
+    update_result(result, status=status, finished_at=timezone.now())
     signals.task_finished.send_robust(sender, task_result=result)
 
 
-def _update(result: base.TaskResult, **values: object) -> None:
+def update_result(result: base.TaskResult, **values: object) -> None:
     """A result is frozen for applications, and Django's own backends change it this way."""
     for name, value in values.items():
         object.__setattr__(result, name, value)

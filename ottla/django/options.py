@@ -11,6 +11,7 @@ from ottla.client.settings import ProducerSettings, WorkerSettings
 from ottla.model.errors import InvalidConfigError
 
 QUEUE_PREFIX: Final = "queue_prefix"
+ENQUEUE_ON_COMMIT: Final = "enqueue_on_commit"
 
 ENQUEUE_TIMEOUT_MS: Final = 20_000
 """Long enough for a leader election, and shorter than the 30 s that gunicorn allows a request."""
@@ -26,7 +27,7 @@ _RESERVED: Final = frozenset(
 
 _OF_PRODUCER: Final = {field.name for field in fields(ProducerSettings)} - _RESERVED
 _OF_WORKER: Final = {field.name for field in fields(WorkerSettings)} - _RESERVED
-_KNOWN: Final = _OF_PRODUCER | _OF_WORKER | {QUEUE_PREFIX}
+_KNOWN: Final = _OF_PRODUCER | _OF_WORKER | {QUEUE_PREFIX, ENQUEUE_ON_COMMIT}
 
 
 def producer_options(options: Mapping[str, Any]) -> dict[str, Any]:
@@ -41,6 +42,13 @@ def producer_options(options: Mapping[str, Any]) -> dict[str, Any]:
 def worker_options(options: Mapping[str, Any]) -> dict[str, Any]:
     """Return the arguments of a worker. Raises :exc:`InvalidConfigError` for unknown names."""
     return _select(options, _OF_WORKER)
+
+
+def enqueues_on_commit(options: Mapping[str, Any]) -> bool:
+    """Whether tasks wait for the commit. Raises :exc:`InvalidConfigError` unless it is a bool."""
+    if not isinstance(value := options.get(ENQUEUE_ON_COMMIT, False), bool):
+        raise InvalidConfigError(f"{ENQUEUE_ON_COMMIT} is {value!r}; specify True or False")
+    return value
 
 
 def _select(options: Mapping[str, Any], names: set[str]) -> dict[str, Any]:

@@ -5,6 +5,7 @@ import re
 import signal
 import subprocess
 import sys
+import textwrap
 from pathlib import Path
 from uuid import uuid4
 
@@ -36,7 +37,7 @@ class Project:
         database = {"ENGINE": "django.db.backends.sqlite3", "NAME": "db"}
         (self.directory / "settings.py").write_text(
             f"INSTALLED_APPS = ['ottla.django']\nTASKS = {{'default': {entry}}}\n"
-            f"DATABASES = {{'default': {database}}}\n{more}"
+            f"DATABASES = {{'default': {database}, 'second': {database}}}\n{more}"
         )
 
     def queue(self):
@@ -269,6 +270,98 @@ def test_what_cannot_work_raises_in_the_caller(project, program, message):
     assert message in project.run(program, status=1).splitlines()[-1]
 
 
+def run_transactions(project, program, status=0, **options):
+    """The program can call `stored()`, which counts the tasks in the queue."""
+    project.configure(**{"enqueue_on_commit": True, **options})
+    prelude = (
+        "from django.db.transaction import *\nfrom ottla.client.blocking import Admin\n"
+        f"def stored():\n  with Admin({project.broker.grpc!r}) as admin:\n"
+        f"    return admin.describe_queue({project.queue().name!r}).waiting\n"
+    )
+    return project.run(prelude + textwrap.dedent(program), status)
+
+
+ON_COMMIT = {
+    "outside a transaction it is sent immediately": """
+        assert echo.enqueue().enqueued_at and stored() == 1
+    """,
+    "it waits for the outermost block": """
+        with atomic():
+            with atomic():
+                result = echo.enqueue()
+            assert (stored(), result.status, result.enqueued_at) == (0, "READY", None)
+        assert stored() == 1 and result.enqueued_at
+    """,
+    "a rollback drops it": """
+        for is_rolled_back in True, False:
+            with atomic():
+                echo.enqueue()
+                set_rollback(is_rolled_back)
+        assert stored() == 1
+    """,
+    "an inner rollback drops only its own": """
+        with atomic():
+            echo.enqueue()
+            with atomic():
+                dropped = echo.enqueue()
+                set_rollback(True)
+            echo.enqueue()
+        assert (stored(), dropped.enqueued_at) == (2, None)
+    """,
+    "it waits for every database": """
+        with atomic("second"):
+            with atomic():
+                echo.enqueue()
+            assert stored() == 0
+        assert stored() == 1
+    """,
+    "a rollback of any database drops it": """
+        for alias in "default", "second":
+            with atomic(), atomic("second"):
+                echo.enqueue()
+                set_rollback(True, alias)
+        assert stored() == 0
+    """,
+    "aenqueue waits too": """
+        from asgiref.sync import async_to_sync
+        with atomic():
+            async_to_sync(echo.aenqueue)()
+            assert stored() == 0
+        assert stored() == 1
+    """,
+    "a callback of the commit can enqueue": """
+        with atomic():
+            on_commit(echo.enqueue)
+        assert stored() == 1
+    """,
+}
+
+
+@pytest.mark.parametrize("fact", ON_COMMIT)
+def test_enqueue_on_commit(project, fact):
+    run_transactions(project, ON_COMMIT[fact])
+
+
+def test_task_is_sent_before_the_commit_by_default(project):
+    project.run(
+        "from django.db.transaction import atomic\nwith atomic(): assert echo.enqueue().enqueued_at"
+    )
+
+
+def test_failure_after_the_commit_is_raised_and_names_the_task(project):
+    output = run_transactions(project, "with atomic(): echo.enqueue('x' * 20_000_000)", status=1)
+
+    assert "is committed, but sending its task django_tasks_app.echo" in output
+    assert signals_of(output, "echo") == []
+
+
+@pytest.mark.parametrize("block", ["", "with atomic(): "])
+def test_enqueue_on_commit_rejects_a_manual_transaction(project, block):
+    output = run_transactions(project, f"set_autocommit(False)\n{block}echo.enqueue()", status=1)
+
+    assert "autocommit is off" in output
+
+
 def test_forked_web_server_processes_enqueue(project):
     queue = project.queue()
     project.run(
@@ -284,6 +377,7 @@ def test_forked_web_server_processes_enqueue(project):
     [
         ({"SLOTS": 2}, [], "did you mean 'slots'?"),
         ({"group_id": "g"}, [], "'group_id' is not an option"),
+        ({"enqueue_on_commit": "no"}, [], "specify True or False"),
         ({"acks": 7}, [], "ottla.E001"),
         ({"queue_prefix": "a:"}, [], "invalid character"),
         ({}, ["--slots", "0"], "slots is 0"),
