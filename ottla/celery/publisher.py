@@ -1,14 +1,14 @@
 """Performs the requests of a process's channels, such as publishing a task.
 
 kombu pools many connections, so those with equal settings share one publisher for the life of the
-process. It connects from the process itself, unless that is a worker, has a relay already, or
-cannot use gRPC: with gevent or eventlet, or after a fork beside a connected client.
+process. It sends on the process's own sockets, in the thread or greenlet that waits. The relay only
+keeps replies, and sends a worker's events, for which its event loop must not wait.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -16,26 +16,24 @@ import msgspec
 from kombu import Connection
 from kombu.exceptions import ConnectionError as BrokerConnectionError
 from kombu.exceptions import OperationalError
-from kombu.utils.compat import detect_environment
 
 from ottla.celery import frames
 from ottla.celery._internal import requests, worker_hooks
 from ottla.celery._internal.envelopes import to_queue
-from ottla.celery._internal.local import LocalClient
 from ottla.celery._internal.names import Layout
-from ottla.celery._internal.operations import UnconfirmedError, is_transient
+from ottla.celery._internal.operations import Operations, UnconfirmedError, is_transient
 from ottla.celery._internal.options import DEFAULT_PORT as DEFAULT_PORT  # noqa: PLC0414
 from ottla.celery._internal.options import PUBLISH_TIMEOUT_MS as PUBLISH_TIMEOUT_MS  # noqa: PLC0414
 from ottla.celery._internal.options import layout_of, producer_options
 from ottla.celery.relay_process import RelayProcess
-from ottla.client import forks
-from ottla.client.errors import ClientClosedError
+from ottla.client.errors import DeliveryTimeoutError
 from ottla.client.settings import (
     BOOTSTRAP_DEFAULT,
     ProducerSettings,
     connection_options,
     read_settings,
 )
+from ottla.client.sockets.local_client import LocalClient
 from ottla.model.errors import InvalidConfigError, OttlaError
 
 _PLAIN: Final = str | int | float | list | tuple | Path | None
@@ -53,7 +51,7 @@ class Publisher:
         """What is known about the queues with generated names."""
         self._options = options
         self._functions = [name for name, value in options.items() if not isinstance(value, _PLAIN)]
-        self._local = LocalClient(options, self.layout)
+        self._local = LocalClient(partial(Operations, options, self.layout))
 
     @classmethod
     def of(cls, connection: Connection) -> Publisher:
@@ -68,8 +66,7 @@ class Publisher:
 
     def close(self) -> None:
         """Disconnect until the next request."""
-        local, self._local = self._local, LocalClient(self._options, self.layout)
-        local.stop()
+        self._local.stop()
 
     def publish(self, queue: str, message: Mapping[str, Any]) -> None:
         """Return when the task is replicated. A task with a future ETA is scheduled."""
@@ -78,15 +75,19 @@ class Publisher:
     def perform(self, request: requests.Request) -> Any:  # noqa: ANN401 -- depends on the request
         """Return the result that the request's class describes."""
         try:
-            if isinstance(request, requests.ReplyRequest) or self._needs_relay():
+            if self._needs_relay(request):
                 return self._perform_in_relay(request)
-            return self._local.perform(request)
+            return self._local.call(Operations.perform, request)
         except UnconfirmedError as error:
             raise OperationalError(str(error)) from error  # which kombu does not retry
         except OttlaError as error:
-            if is_transient(error):
+            if not is_transient(error):
+                raise
+            if not isinstance(request, requests.Publish):
                 raise BrokerConnectionError(str(error)) from error
-            raise
+            if isinstance(error, DeliveryTimeoutError) and error.may_be_stored:
+                raise OperationalError(str(error)) from error
+            raise BrokerConnectionError(f"the message was not sent: {error}") from error
 
     def relay_options(self) -> dict[str, Any]:
         """Return the settings as plain values, for another process."""
@@ -113,21 +114,10 @@ class Publisher:
         """:meth:`relay_options` as MessagePack."""
         return msgspec.msgpack.encode(self.relay_options())
 
-    def _needs_relay(self) -> bool:
-        if (environment := detect_environment()) != "default":
-            if self._functions:
-                raise InvalidConfigError(
-                    f"with {environment}, Ottla connects from a child process, which cannot call "
-                    f"the transport option {self._functions[0]}; remove it, or use another pool"
-                )
-            return True
-        if self._functions:
-            return False
-        try:
-            forks.check_usable()
-        except ClientClosedError:
-            return True
-        return RelayProcess.is_shared() or worker_hooks.is_worker()
+    def _needs_relay(self, request: requests.Request) -> bool:
+        if isinstance(request, requests.Post | requests.Ping):  # a worker's ping starts its relay
+            return worker_hooks.is_worker() and not self._functions
+        return isinstance(request, requests.ReplyRequest)
 
     def _perform_in_relay(self, request: requests.Request) -> object:
         call = frames.Call(self.encoded_options, request)

@@ -1,4 +1,4 @@
-"""The child process that connects to the brokers for a process that consumes, or that uses gevent.
+"""The child process that connects to the brokers for a process that consumes.
 
 Celery forks whenever it replaces a pool process, and gRPC survives neither a fork while it is
 connected nor gevent's patches. So the clients run here. They also keep renewing locks while the
@@ -89,6 +89,9 @@ class Relay(logging.Handler):
         request = call.request
         try:
             operations, replies = _cluster(call.options)
+            if isinstance(request, requests.Post):
+                operations.post(request.message)
+                return
             if isinstance(request, requests.ReplyRequest):
                 result = frames.Result(await replies.perform(request))
             else:

@@ -7,21 +7,23 @@ from __future__ import annotations
 
 import atexit
 import os
-import posix
 import socket
 import subprocess
 import sys
 import threading
 from collections.abc import Iterator
 from contextlib import suppress
+from importlib import import_module
+from pathlib import Path
 from typing import Final
 from weakref import WeakSet, finalize
 
+from celery import signals
 from kombu.exceptions import ConnectionError as BrokerConnectionError
-from kombu.exceptions import OperationalError
 
 from ottla.celery import frames
-from ottla.celery._internal.requests import Publish
+from ottla.client import host_process
+from ottla.model.errors import InvalidConfigError
 
 EXIT_TIMEOUT_S: Final = 10
 """Longer than a share consumer waits for its last acknowledgements and for leaving."""
@@ -34,10 +36,13 @@ _CALLS_MAX: Final = 128
 _RESPONSE_TIMEOUT_S: Final = 900
 """The relay's own timeouts are far shorter, so it is stopped or stuck."""
 
+_read: Final = import_module(os.name).read
+"""eventlet replaces ``os.read`` by one that waits."""
+
 _sockets: Final[WeakSet[socket.socket]] = WeakSet()
 _relays: Final[dict[int, RelayProcess]] = {}
-_starting: Final[dict[int, threading.RLock]] = {}
-"""Both by process id, because a forked child needs its own."""
+"""By process id, because a forked child needs its own."""
+_starting: Final = host_process.ProcessLock()
 
 
 class RelayLink:
@@ -55,11 +60,16 @@ class RelayLink:
         self._sending = threading.RLock()
 
     def fileno(self) -> int:
-        """Return the descriptor that is readable when :meth:`receive` has something."""
+        """Return the descriptor that is readable when :meth:`receive` has something.
+
+        It is negative in the child of a fork.
+        """
+        host_process.notice_fork()
         return self._socket.fileno()
 
     def send(self, frame: frames.Frame) -> None:
         """Send one frame."""
+        host_process.notice_fork()
         try:
             with self._sending:
                 self._socket.sendall(frames.encode(frame))
@@ -72,7 +82,7 @@ class RelayLink:
             if waits:
                 piece = self._socket.recv(frames.READ_BYTES)
             else:
-                piece = posix.read(self.fileno(), frames.READ_BYTES)  # eventlet's os.read waits
+                piece = _read(self.fileno(), frames.READ_BYTES)
         except BlockingIOError:
             return self._reader.frames()
         except OSError as error:
@@ -104,13 +114,14 @@ class RelayProcess(RelayLink):
     """A relay, and the first socket to it."""
 
     def __init__(self) -> None:
+        python = _interpreter()
         ours, theirs = socket.socketpair()
         super().__init__(ours)
         self._new_links, their_links = socket.socketpair()
         _sockets.add(self._new_links)
         with theirs, their_links:
             self._process = subprocess.Popen(  # noqa: S603 -- our own program
-                [sys.executable, "-P", "-m", PROGRAM, str(their_links.fileno())],
+                [python, "-P", "-m", PROGRAM, str(their_links.fileno())],
                 stdin=theirs.fileno(),
                 pass_fds=[their_links.fileno()],
                 env={**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))},
@@ -123,8 +134,9 @@ class RelayProcess(RelayLink):
     @classmethod
     def shared(cls) -> RelayProcess:
         """Return this process's relay, after starting it if it is not running."""
+        host_process.notice_fork()
         pid = os.getpid()
-        with _starting.get(pid) or _starting.setdefault(pid, threading.RLock()):
+        with _starting():
             relay = _relays.get(pid)
             if relay is None or relay._process.poll() is not None:  # noqa: SLF001
                 cls.close_shared()
@@ -168,11 +180,13 @@ class RelayProcess(RelayLink):
                 link = self.link()
             try:
                 link.send(call)
-                result = _response(link, call)
+                while (result := next(link.receive(waits=True), None)) is None:
+                    pass
             except BaseException:  # also a task's time limit, after which the response still comes
                 link.abandon()
                 raise
             self._idle.append(link)
+            assert isinstance(result, frames.Result)
             return result
 
     def close(self) -> None:
@@ -192,19 +206,23 @@ class RelayProcess(RelayLink):
             self._process.wait()
 
 
-def _response(link: RelayLink, call: frames.Call) -> frames.Result:
-    try:
-        while (result := next(link.receive(waits=True), None)) is None:
-            pass
-    except BrokerConnectionError as error:
-        if isinstance(call.request, Publish):
-            raise OperationalError(
-                "the process that publishes to Ottla has ended, and the message may be stored; "
-                "send it again only if a duplicate is acceptable"
-            ) from error
-        raise
-    assert isinstance(result, frames.Result)
-    return result
+def _interpreter() -> str:
+    """In a server that embeds Python, ``sys.executable`` is that server, or another Python."""
+    if not hasattr(socket, "send_fds"):
+        raise InvalidConfigError(
+            "Celery's workers, rpc:// results and remote control need Unix with Ottla; run them "
+            "on Linux, macOS or WSL"
+        )
+    name = f"python{sys.version_info.major}.{sys.version_info.minor}{sys.abiflags}"
+    own = [Path(sys.executable)] if Path(sys.executable or "").name.startswith("python") else []
+    places = [Path(sys.exec_prefix, "bin", name), *own, Path(sys.base_exec_prefix, "bin", name)]
+    for place in places:
+        if os.access(place, os.X_OK):
+            return str(place)
+    raise InvalidConfigError(
+        f"Celery receives messages through a child process, but {places[0]} does not exist; "
+        "specify the application's virtual environment in the server's settings (uWSGI: --home)"
+    )
 
 
 def _ended() -> Exception:
@@ -221,5 +239,11 @@ def _close_in_child() -> None:
         inherited.close()
 
 
-os.register_at_fork(after_in_child=_close_in_child)
+def _close_first_at_exit(**_: object) -> None:
+    """After SIGHUP, an exit handler of Celery replaces the process, and earlier ones never run."""
+    atexit.register(RelayProcess.close_shared)
+
+
+host_process.after_fork.append(_close_in_child)
+signals.worker_shutdown.connect(_close_first_at_exit)
 atexit.register(RelayProcess.close_shared)

@@ -254,6 +254,7 @@ class OttlaChannel(RoutingChannel):
 
     def deliver_one(self) -> bool:
         """Pass one message to its consumer, if one has arrived."""
+        self._resume_after_fork()
         if self.relay is not None and len(self._pending) < _PENDING_MAX:
             self._read(self.relay)
         while self._pending:
@@ -341,8 +342,21 @@ class OttlaChannel(RoutingChannel):
             self._tasks[tag] = None
         return message
 
+    def _resume_after_fork(self) -> None:
+        """A web server's child may inherit the consumer of ``rpc://``, but not its relay."""
+        if self.relay is None or self.relay.fileno() >= 0:
+            return
+        inherited, self._subscribers, self.relay = self._subscribers, {}, None
+        for held in (self._pending, self._tasks, self._replies):
+            held.clear()
+        self._link()
+        for queue, subscribers in inherited.items():
+            for each in subscribers:
+                self.basic_consume(queue, each.no_ack, each.callback, each.consumer_tag)
+
     def _link(self) -> RelayLink:
         """Return the socket. An idle channel, as in a pool, survives the end of a relay."""
+        self._resume_after_fork()
         process, is_idle = RelayProcess.shared(), not self._subscribers and not self._tasks
         if self.relay is not None and is_idle and not process.serves(self.relay):
             self.connection.unwatch(self)

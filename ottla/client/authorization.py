@@ -2,7 +2,8 @@
 
 Tokens expire. The token source is called again when a fifth of the token's lifetime is left. That
 happens on a thread, because it may contact a provider, and calls never wait for it. If it fails it
-is retried, and the current token is still sent.
+is retried, and the current token is still sent. Only an event loop that was paused can miss that
+moment; its next call then waits for a token.
 """
 
 from __future__ import annotations
@@ -18,9 +19,13 @@ from ottla.client.backoff import Backoff
 from ottla.client.profile import TOKEN_LIFETIME_S, token_end_s, token_supply
 from ottla.client.settings import ConnectionSettings
 from ottla.model.errors import AuthenticationError
+from ottla.runtime.futures import may_go_unretrieved
 
 RENEWED_AFTER: Final = 0.8
 """Of the time that is left when a token comes. librdkafka's figure."""
+
+OVERDUE_AFTER: Final = 0.95
+"""Of the same time. The rest is for the way to the broker, and for its clock."""
 
 RENEWAL_INTERVAL_MIN_S: Final = 1.0
 """Between two questions for a token that ends at once."""
@@ -51,6 +56,9 @@ class Authorization(Protocol):
     def header(self) -> str:
         """HTTP's ``authorization``."""
 
+    async def current_header(self) -> str:
+        """Return the header, after trying to replace a token that is about to expire."""
+
     async def begin(self) -> None:
         """Have a header ready. Harmless if there is one."""
 
@@ -65,6 +73,10 @@ class PasswordAuthorization:
         encoded = base64.b64encode(f"{user}:{password}".encode()).decode()
         self.header = f"Basic {encoded}"
 
+    async def current_header(self) -> str:
+        """See :class:`Authorization`."""
+        return self.header
+
     async def begin(self) -> None:
         """See :class:`Authorization`."""
 
@@ -78,7 +90,17 @@ class TokenAuthorization:
     def __init__(self, supply: Callable[[], str]) -> None:
         self._supply = supply
         self._renewal: asyncio.Task[None] | None = None
+        self._overdue_s = 0.0
+        self._catching_up: asyncio.Task[float] | None = None
         self.header = ""
+
+    async def current_header(self) -> str:
+        """See :class:`Authorization`. If the provider fails, the broker judges the old token."""
+        if time.time() >= self._overdue_s:
+            if self._catching_up is None or self._catching_up.done():
+                self._catching_up = may_go_unretrieved(asyncio.create_task(self.renew()))
+            await asyncio.wait([self._catching_up])
+        return self.header
 
     async def begin(self) -> None:
         """See :class:`Authorization`. Raises what the supply of tokens raises."""
@@ -89,11 +111,11 @@ class TokenAuthorization:
 
     async def end(self) -> None:
         """See :class:`Authorization`."""
-        renewal, self._renewal = self._renewal, None
-        self.header = ""
-        if renewal is not None:
-            renewal.cancel()
-            await asyncio.gather(renewal, return_exceptions=True)
+        tasks = [each for each in (self._renewal, self._catching_up) if each is not None]
+        self._renewal, self.header = None, ""
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
 
     async def renew(self) -> float:
         """Take the next token; return after how many seconds to ask for another."""
@@ -110,6 +132,7 @@ class TokenAuthorization:
         self.header = f"Bearer {token}"
         now_s = time.time()
         left_s = (token_end_s(token) or now_s + TOKEN_LIFETIME_S) - now_s
+        self._overdue_s = now_s + left_s * OVERDUE_AFTER
         return min(max(left_s * RENEWED_AFTER, RENEWAL_INTERVAL_MIN_S), RENEWAL_INTERVAL_MAX_S)
 
     async def _keep_new(self, until_next_s: float) -> None:

@@ -7,11 +7,12 @@ on the loopback interface; stubs only need these four methods.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
-
-import grpc
+from typing import TYPE_CHECKING, Any
 
 from ottla.client.authorization import Authorization
+
+if TYPE_CHECKING:
+    import grpc
 
 
 class AuthorizedChannel:

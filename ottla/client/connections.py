@@ -3,6 +3,8 @@
 A channel reconnects automatically. The client's own backoff decides when to retry, so the channel's
 is kept short. A call on a broken channel fails at once (gRPC's "fail fast"), because the caller may
 have another broker to try.
+
+Channels are grpcio's, except where its threads cannot work: see :mod:`ottla.client.sockets`.
 """
 
 from __future__ import annotations
@@ -10,48 +12,28 @@ from __future__ import annotations
 import asyncio
 import os
 import re
-from dataclasses import dataclass
+import ssl
+from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-import grpc
-
 from ottla import __version__
-from ottla.client import forks
+from ottla.client import forks, host_process
 from ottla.client.addresses import Address
 from ottla.client.authorization import authorization_of
 from ottla.client.authorized_channel import AuthorizedChannel
 from ottla.client.backoff import Backoff
 from ottla.client.clock import monotonic_ms
 from ottla.client.proxies import Proxies
+from ottla.client.rpc import PING_INTERVAL_MS, PING_TIMEOUT_MS, RESPONSE_BYTES_MAX
 from ottla.client.settings import ConnectionSettings
-from ottla.model.limits import GRPC_METADATA_BYTES_MAX, KIB, REQUEST_BYTES_MAX
-from ottla.security.tls import channel_credentials
-from ottla.v1.access_pb2_grpc import AccessControlStub
-from ottla.v1.backups_pb2_grpc import BackupsStub
-from ottla.v1.cluster_pb2_grpc import ClusterStub
-from ottla.v1.configs_pb2_grpc import ConfigsStub
-from ottla.v1.groups_pb2_grpc import GroupsStub
-from ottla.v1.log_pb2 import FetchRequest
-from ottla.v1.log_pb2_grpc import LogStub
-from ottla.v1.share_groups_pb2_grpc import ShareGroupsStub
-from ottla.v1.topics_pb2_grpc import TopicsStub
-from ottla.v1.transactions_pb2_grpc import TransactionsStub
+from ottla.client.sockets.caller_loop import CallerLoop
+from ottla.client.stubs import BrokerConnection as BrokerConnection  # noqa: PLC0414
+from ottla.model.limits import GRPC_METADATA_BYTES_MAX, REQUEST_BYTES_MAX
+from ottla.security.tls import channel_credentials, client_context
 
 if TYPE_CHECKING:
-    # These exist for type checkers only; at run time a stub is the same for both.
-    from ottla.v1.access_pb2_grpc import AccessControlAsyncStub
-    from ottla.v1.backups_pb2_grpc import BackupsAsyncStub
-    from ottla.v1.cluster_pb2_grpc import ClusterAsyncStub
-    from ottla.v1.configs_pb2_grpc import ConfigsAsyncStub
-    from ottla.v1.groups_pb2_grpc import GroupsAsyncStub
-    from ottla.v1.log_pb2_grpc import LogAsyncStub
-    from ottla.v1.share_groups_pb2_grpc import ShareGroupsAsyncStub
-    from ottla.v1.topics_pb2_grpc import TopicsAsyncStub
-    from ottla.v1.transactions_pb2_grpc import TransactionsAsyncStub
-
-RESPONSE_BYTES_MAX: Final = REQUEST_BYTES_MAX + 64 * KIB
-"""A batch that just fitted a request comes back with more about it than it was sent with."""
+    import grpc
 
 RECONNECT_BACKOFF_MIN_MS: Final = 100
 """The shortest that gRPC allows."""
@@ -59,53 +41,30 @@ RECONNECT_BACKOFF_MIN_MS: Final = 100
 RECONNECT_BACKOFF_MAX_MS: Final = 300
 """A broker that is back may lead soon, and must be noticed; gRPC's own bound is two minutes."""
 
-PING_INTERVAL_MS: Final = 1_000
-PING_TIMEOUT_MS: Final = 1_500
-"""A broker that hangs, or is cut off, is given up after both, with all that waits for it. Only
-connections with something under way are pinged, and both ends do it without Python."""
-
 _FITS_USER_AGENT: Final = re.compile(r"[ -'*-~]*")
 """A client id of printable ASCII without parentheses is a comment in the user agent, which costs
 nothing per call. Any other is metadata of its own."""
 
 
-@dataclass(frozen=True, slots=True)
-class BrokerConnection:
-    """The services of the broker at one address."""
-
-    address: Address
-    channel: grpc.aio.Channel
-    log: LogAsyncStub
-    topics: TopicsAsyncStub
-    configs: ConfigsAsyncStub
-    cluster: ClusterAsyncStub
-    groups: GroupsAsyncStub
-    share_groups: ShareGroupsAsyncStub
-    transactions: TransactionsAsyncStub
-    access: AccessControlAsyncStub
-    backups: BackupsAsyncStub
-    fetch_serialized: grpc.aio.UnaryUnaryMultiCallable[FetchRequest, bytes]
-    """``Log.Fetch`` without decoding the response, which would copy its batches twice."""
-    restore_serialized: grpc.aio.UnaryUnaryMultiCallable[bytes, bytes]
-    """``Backups.RestoreBatches`` for a request that is already serialized."""
-
-
 class Connections:
     """The channels of one client. Belongs to the event loop that was running when it was made.
 
-    Raises :exc:`InvalidConfigError` if a TLS file cannot be read, and :exc:`ClientClosedError` in a
-    process that gRPC cannot be used in (:mod:`ottla.client.forks`).
+    Raises :exc:`InvalidConfigError` if a TLS file cannot be read.
     """
 
     def __init__(self, settings: ConnectionSettings, *, is_lasting: bool = False) -> None:
         """``is_lasting``: the client cannot disconnect for a fork."""
-        forks.check_usable()
+        host_process.notice_fork()
+        has_no_thread = isinstance(asyncio._get_running_loop(), CallerLoop)  # noqa: SLF001
+        self._uses_sockets = has_no_thread or not host_process.suits_grpc()
         self._is_lasting = is_lasting
         self._settings = settings
-        self._credentials = _channel_credentials(settings) if settings.uses_tls else None
+        load = _tls_context if self._uses_sockets else _channel_credentials
+        self._credentials: Any = load(settings) if settings.uses_tls else None
         fits = _FITS_USER_AGENT.fullmatch(settings.client_id) is not None
         self._client_id = None if fits else settings.client_id
         comment = settings.client_id if fits else ""
+        self._user_agent = f"ottla-python/{__version__} ({comment})"
         self._options: list[tuple[str, int | str]] = [
             ("grpc.max_send_message_length", REQUEST_BYTES_MAX),
             ("grpc.max_receive_message_length", RESPONSE_BYTES_MAX),
@@ -120,7 +79,7 @@ class Connections:
             ("grpc.http2.max_pings_without_data", 0),
             # Otherwise clients of one process share sockets, and one's failures delay another.
             ("grpc.use_local_subchannel_pool", 1),
-            ("grpc.primary_user_agent", f"ottla-python/{__version__} ({comment})"),
+            ("grpc.primary_user_agent", self._user_agent),
         ]
         self._authorization = authorization_of(settings)
         self._proxies = Proxies.of(os.environ)
@@ -160,6 +119,8 @@ class Connections:
         forks.disconnected(self)
 
     def _channel(self, address: Address) -> grpc.aio.Channel:
+        import grpc  # noqa: PLC0415 -- slow, and not needed with sockets
+
         target = str(address)
         options = [*self._options, ("grpc.enable_http_proxy", int(bool(self.proxy_to(address))))]
         with forks.connecting(self, address.port, is_lasting=self._is_lasting):
@@ -167,28 +128,49 @@ class Connections:
                 return grpc.aio.insecure_channel(target, options=options)
             return grpc.aio.secure_channel(target, self._credentials, options=options)
 
-    def _open(self, address: Address) -> BrokerConnection:
-        channel = self._channel(address)
-        called: Any = channel
-        if self._authorization is not None or self._client_id is not None:
-            called = AuthorizedChannel(channel, self._authorization, self._client_id)
-        return BrokerConnection(
-            address=address,
-            channel=channel,
-            log=LogStub(called),
-            topics=TopicsStub(called),
-            configs=ConfigsStub(called),
-            cluster=ClusterStub(called),
-            groups=GroupsStub(called),
-            share_groups=ShareGroupsStub(called),
-            transactions=TransactionsStub(called),
-            access=AccessControlStub(called),
-            backups=BackupsStub(called),
-            fetch_serialized=called.unary_unary(
-                "/ottla.v1.Log/Fetch", request_serializer=FetchRequest.SerializeToString
-            ),
-            restore_serialized=called.unary_unary("/ottla.v1.Backups/RestoreBatches"),
+    def _socket_channel(self, address: Address) -> Any:  # noqa: ANN401 -- stands in for grpcio's
+        from ottla.client.sockets.channel import SocketChannel  # noqa: PLC0415 -- loads h2
+
+        variable = self.proxy_to(address)
+        return SocketChannel(
+            address,
+            tls=self._credentials,
+            proxy_url=variable and os.environ.get(variable),
+            connect_timeout_ms=self._settings.connect_timeout_ms,
+            user_agent=self._user_agent,
+            client_id=self._client_id,
+            authorization=self._authorization,
         )
+
+    def _open(self, address: Address) -> BrokerConnection:
+        if self._uses_sockets:
+            channel = called = self._socket_channel(address)
+        else:
+            channel = called = self._channel(address)
+            if self._authorization is not None or self._client_id is not None:
+                called = AuthorizedChannel(channel, self._authorization, self._client_id)
+        return BrokerConnection(address, channel, called)
+
+
+def _tls_context(settings: ConnectionSettings) -> ssl.SSLContext:
+    context = client_context(
+        ca=_path(settings.ssl_ca_location) or _authorities_of_grpc(),
+        certificate=_path(settings.ssl_certificate_location),
+        key=_path(settings.ssl_key_location),
+    )
+    context.set_alpn_protocols(["h2"])
+    return context
+
+
+def _authorities_of_grpc() -> Path | None:
+    """Return the file of CAs that grpcio trusts by default, so that both channels agree."""
+    if chosen := os.environ.get("GRPC_DEFAULT_SSL_ROOTS_FILE_PATH"):
+        return Path(chosen)
+    package = find_spec("grpc")
+    if package is None or package.origin is None:
+        return None
+    bundled = Path(package.origin).parent / "_cython" / "_credentials" / "roots.pem"
+    return bundled if bundled.is_file() else None
 
 
 def _channel_credentials(settings: ConnectionSettings) -> grpc.ChannelCredentials:

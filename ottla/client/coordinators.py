@@ -10,9 +10,7 @@ import asyncio
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import TypeVar
-
-import grpc
+from typing import TYPE_CHECKING, TypeVar
 
 from ottla.client.addresses import Address
 from ottla.client.any_broker import call_any_broker
@@ -30,10 +28,13 @@ from ottla.model.errors import (
 )
 from ottla.v1 import groups_pb2, transactions_pb2
 
+if TYPE_CHECKING:
+    import grpc
+
 Request = TypeVar("Request")
 Response = TypeVar("Response")
 
-Method = Callable[[BrokerConnection], grpc.aio.UnaryUnaryMultiCallable[Request, Response]]
+Method = Callable[[BrokerConnection], "grpc.aio.UnaryUnaryMultiCallable[Request, Response]"]
 
 
 class Coordinator(ABC):

@@ -72,6 +72,8 @@ class DeliveryTimeoutError(OttlaError):
 
     name = "DELIVERY_TIMEOUT"
     status = "DEADLINE_EXCEEDED"
+    may_be_stored = True
+    """False if the records never left the process, so that sending them again is safe."""
 
 
 class TransactionAbortedError(OttlaError):

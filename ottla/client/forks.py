@@ -6,8 +6,9 @@ gunicorn with ``--preload`` and Celery, and jobs that use ``multiprocessing``.
 
 So an idle blocking client disconnects just before a fork, and reconnects at its next use, in the
 parent or the child. Consumers, workers, producers with unsent records and asyncio clients stay
-connected and keep working in the parent. In the child, gRPC is then unusable, so these and all
-other clients raise an error that explains why, and nothing of gRPC's is touched again.
+connected and keep working in the parent. In the child, gRPC is then unusable, and nothing of it is
+touched again. Producers, admin clients and new consumers connect with
+:mod:`ottla.client.sockets` instead; the others raise an error that explains why they cannot.
 
 gRPC has *fork handlers* of its own, which start new threads in the child. With open connections,
 those threads often crash the child, and can write to the parent's sockets. So the first connection
@@ -31,7 +32,7 @@ from types import ModuleType
 from typing import Any, Final, Protocol
 from weakref import WeakSet
 
-from ottla.client import grpc_process
+from ottla.client import grpc_process, host_process
 from ottla.client.errors import ClientClosedError
 from ottla.client.loop_thread import LoopThread
 
@@ -53,6 +54,9 @@ class Forkable(Protocol):
 
     def _before_fork(self) -> None:
         """Disconnect until the next use, if nothing is under way."""
+
+    def _can_restart_in_child(self) -> bool:
+        """Return whether the child of a fork can use the client with new connections."""
 
     def _after_fork(self, refusal: ClientClosedError | None) -> None:
         """Forget threads that were left in the parent; with a ``refusal``, raise it from now on."""
@@ -131,6 +135,7 @@ def disconnected(owner: object) -> None:
 
 def check_usable() -> None:
     """Raise :exc:`ClientClosedError` if gRPC was in use when this process was forked."""
+    host_process.notice_fork()
     if _state.refusal is not None:
         raise _state.refusal.with_traceback(None)
 
@@ -152,6 +157,8 @@ def _has_other_grpc_users() -> bool:
 
 
 def _before() -> None:
+    if not host_process.suits_grpc():
+        return  # sockets need no preparation
     if LoopThread.is_current():
         return  # it would wait for itself
     LoopThread.hold()
@@ -186,31 +193,28 @@ def _in_parent() -> None:
 
 
 def _in_child() -> None:
-    if _connected or _state.is_grpc_left:
-        _state.refusal = ClientClosedError(_IN_USE if _connected else _LEFT_RUNNING)
-        _abandon_grpc()
+    refusal = ClientClosedError(_LEFT_RUNNING if _state.is_grpc_left else _IN_USE)
+    # Freeing what refers to gRPC would wait for its threads.
+    inherited: list[object] = [*_connected]
+    if _connected or _state.is_grpc_left or _state.is_grpc_used:
+        _state.refusal, host_process.state.has_lost_grpc = refusal, True
+        inherited += [refusal, *started]
+        if not _state.has_handlers:
+            grpc_process.drop_connections(_state.ports)
+    for owner in list(session_owners):
+        inherited += filter(None, [owner._session])  # noqa: SLF001
+        owner._session = None  # noqa: SLF001
+    host_process.keep_forever(*inherited)
     LoopThread.forget()
     for client in list(started):
-        client._after_fork(_state.refusal)  # noqa: SLF001
+        client._after_fork(None if client._can_restart_in_child() else refusal)  # noqa: SLF001
     started.clear()
     _connected.clear()
     _state.is_grpc_left = False
 
 
-def _abandon_grpc() -> None:
-    """Keep what refers to gRPC from being freed, even at exit: that would wait for its threads."""
-    kept: list[object] = [*_connected, *started]
-    kept.append(kept)
-    for client in list(session_owners):
-        kept.append(client._session)  # noqa: SLF001
-        client._session = None  # noqa: SLF001
-    gc.freeze()
-    if not _state.has_handlers:
-        grpc_process.drop_connections(_state.ports)
-
-
 _IN_USE: Final = (
-    "this process was forked while an Ottla client was connected, and gRPC does not survive that; "
+    "this process was forked while an Ottla client was connected, and only its parent can use it; "
     "stop the client before the fork, create clients only in the child process (gunicorn: "
     "post_fork, Celery: worker_process_init), or use multiprocessing's 'spawn' or 'forkserver'"
 )
@@ -219,4 +223,6 @@ _LEFT_RUNNING: Final = (
     "gRPC channels before the fork, or import their library before the first use of Ottla"
 )
 
-os.register_at_fork(before=_before, after_in_parent=_in_parent, after_in_child=_in_child)
+host_process.after_fork.append(_in_child)
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(before=_before, after_in_parent=_in_parent)

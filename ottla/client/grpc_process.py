@@ -10,8 +10,6 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from grpc._cython import cygrpc  # type: ignore[attr-defined]
-
 _PROCESS: Final = Path("/proc/self")
 _THREAD_NAMES: Final = ("event_engine", "lifeguard", "grpc_")
 _EDGE_TRIGGERED: Final = re.compile(r"^tfd:\s+(\d+) events:\s+[89a-f][0-9a-f]{7} ", re.MULTILINE)
@@ -26,6 +24,8 @@ def is_visible() -> bool:
 @contextmanager
 def starting_with(variable: str, value: str) -> Iterator[None]:
     """Let gRPC start in this block with a variable that the process's programs do not inherit."""
+    from grpc._cython import cygrpc  # type: ignore[attr-defined]  # noqa: PLC0415
+
     os.putenv(variable, value)
     # Recent versions have read their variables at import, and have no public way to read again.
     getattr(cygrpc, "reset_grpc_config_vars", lambda: None)()

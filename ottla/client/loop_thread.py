@@ -2,6 +2,9 @@
 
 The first client to start creates the thread, and the last one to stop ends it. It is shared because
 gRPC wakes every event loop that uses it for every message.
+
+Where grpcio cannot work, the loop is a :class:`~ottla.client.sockets.caller_loop.CallerLoop`. Its
+thread may then be a greenlet, or be missing.
 """
 
 from __future__ import annotations
@@ -12,7 +15,13 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any, ClassVar, TypeVar
 
+from ottla.client import host_process
+from ottla.client.errors import ClientClosedError
+from ottla.client.sockets.caller_loop import CallerLoop
+
 Result = TypeVar("Result")
+
+_WAITS_FOR_ITSELF = "a blocking client was called from a callback, which would wait for itself"
 
 
 class LoopThread:
@@ -31,9 +40,10 @@ class LoopThread:
     @classmethod
     def acquire(cls) -> LoopThread:
         """Return the shared thread, running; each call is to be followed by a :meth:`release`."""
+        host_process.notice_fork()
         with cls._guard:
             if cls._shared is None:
-                cls._shared = cls()
+                cls._shared = cls() if host_process.suits_grpc() else _SocketLoopThread()
             cls._users += 1
             return cls._shared
 
@@ -44,14 +54,17 @@ class LoopThread:
             if LoopThread._users:
                 return
             LoopThread._shared = None
-        self._loop.call_soon_threadsafe(self._stopping.set)
-        self._thread.join()
+        self._stop()
+
+    def runs_in_background(self) -> bool:
+        """Return whether the loop also runs while no caller waits for it."""
+        return True
 
     @classmethod
     def is_current(cls) -> bool:
         """Return whether the shared thread is the one that asks."""
         thread = cls._shared
-        return thread is not None and thread._thread is threading.current_thread()  # noqa: SLF001
+        return thread is not None and thread._is_here()  # noqa: SLF001
 
     @classmethod
     def hold(cls) -> None:
@@ -75,9 +88,7 @@ class LoopThread:
         Raises what it raises, and :exc:`TimeoutError` after ``timeout_s``. If the wait ends early,
         by time-out or Ctrl-C, the coroutine is cancelled.
         """
-        assert threading.current_thread() is not self._thread, (
-            "a blocking client was called from a callback, which would wait for itself"
-        )
+        assert not self._is_here(), _WAITS_FOR_ITSELF
         future = asyncio.run_coroutine_threadsafe(work, self._loop)
         try:
             return future.result(timeout_s)
@@ -87,6 +98,13 @@ class LoopThread:
     def call_soon(self, function: Callable[..., object], *arguments: object) -> None:
         """Have the loop call a function, without waiting for it."""
         self._loop.call_soon_threadsafe(function, *arguments)
+
+    def _is_here(self) -> bool:
+        return self._thread is threading.current_thread()
+
+    def _stop(self) -> None:
+        self._loop.call_soon_threadsafe(self._stopping.set)
+        self._thread.join()
 
     def _run(self) -> None:
         # The runner cancels what is left and closes the loop.
@@ -99,6 +117,46 @@ class LoopThread:
         self._stopping = asyncio.Event()
         self._is_up.set()
         await self._stopping.wait()
+
+
+class _SocketLoopThread(LoopThread):
+    """Its thread is one more caller of the loop, and starts as soon as the process allows that."""
+
+    _loop: CallerLoop
+
+    def __init__(self) -> None:
+        self._loop = CallerLoop()
+        self._stopping = asyncio.Event()
+        self._thread = threading.Thread(target=self._run, name="ottla-client", daemon=True)
+        self._started = threading.Lock()
+
+    def runs_in_background(self) -> bool:
+        is_due = not self._started.locked() and host_process.allows_threads()
+        if is_due and self._started.acquire(blocking=False):
+            self._thread.start()
+        return self._started.locked()
+
+    def call(self, work: Coroutine[Any, Any, Result], *, timeout_s: float | None = None) -> Result:
+        assert not self._is_here(), _WAITS_FOR_ITSELF
+        self.runs_in_background()
+        return self._loop.run(work, timeout_s)
+
+    def call_soon(self, function: Callable[..., object], *arguments: object) -> None:
+        super().call_soon(function, *arguments)
+        if not self.runs_in_background() and not self._is_here():
+            self._loop.run(asyncio.sleep(0))
+
+    def _is_here(self) -> bool:
+        return self._loop.is_driven_here()
+
+    def _stop(self) -> None:
+        if self._started.locked():
+            super()._stop()
+        self._loop.shut_down()
+
+    def _run(self) -> None:
+        with suppress(ClientClosedError):  # a greenlet in the child of a fork
+            self._loop.run(self._stopping.wait())
 
 
 def _report(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:

@@ -7,12 +7,12 @@ server, a broken connection, a timeout), and the table below maps it to an error
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable
-from typing import Any, Final, TypeVar
+from enum import IntEnum
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-import grpc
 from google.protobuf.message import DecodeError
-from google.rpc import status_pb2
 
 from ottla.client.addresses import Address
 from ottla.client.errors import AccessDeniedError, BrokerUnavailableError
@@ -25,19 +25,72 @@ from ottla.model.errors import (
     UnsupportedVersionError,
     error_for,
 )
+from ottla.model.limits import KIB, REQUEST_BYTES_MAX
 from ottla.v1 import types_pb2
+
+if TYPE_CHECKING:
+    import grpc
 
 Request = TypeVar("Request")
 Response = TypeVar("Response")
 
-_DETAILS_KEY: Final = "grpc-status-details-bin"
+DETAILS_KEY: Final = "grpc-status-details-bin"
 
-_ERRORS_BY_STATUS: Final[dict[grpc.StatusCode, type[OttlaError]]] = {
-    grpc.StatusCode.INVALID_ARGUMENT: InvalidRequestError,
-    grpc.StatusCode.OUT_OF_RANGE: InvalidRequestError,
-    grpc.StatusCode.UNIMPLEMENTED: UnsupportedVersionError,
-    grpc.StatusCode.UNAUTHENTICATED: AccessDeniedError,
-    grpc.StatusCode.PERMISSION_DENIED: AccessDeniedError,
+RESPONSE_BYTES_MAX: Final = REQUEST_BYTES_MAX + 64 * KIB
+"""A batch that just fitted a request comes back with more about it than it was sent with."""
+
+PING_INTERVAL_MS: Final = 1_000
+PING_TIMEOUT_MS: Final = 1_500
+"""A broker that hangs, or is cut off, is given up after both, with all that waits for it. Only
+connections with something under way are pinged, and a broker responds without Python."""
+
+
+class Status(IntEnum):
+    """gRPC's status codes, for clients that do not load grpcio."""
+
+    OK = 0
+    CANCELLED = 1
+    UNKNOWN = 2
+    INVALID_ARGUMENT = 3
+    DEADLINE_EXCEEDED = 4
+    NOT_FOUND = 5
+    ALREADY_EXISTS = 6
+    PERMISSION_DENIED = 7
+    RESOURCE_EXHAUSTED = 8
+    FAILED_PRECONDITION = 9
+    ABORTED = 10
+    OUT_OF_RANGE = 11
+    UNIMPLEMENTED = 12
+    INTERNAL = 13
+    UNAVAILABLE = 14
+    DATA_LOSS = 15
+    UNAUTHENTICATED = 16
+
+
+class StatusError(Exception):
+    """How a call of :mod:`ottla.client.sockets` ended, with the methods of grpcio's error."""
+
+    def __init__(self, status: Status, text: str = "", described: bytes = b"") -> None:
+        super().__init__(text)
+        self._status = status
+        self._described = described
+
+    def code(self) -> Status:
+        return self._status
+
+    def details(self) -> str:
+        return str(self)
+
+    def trailing_metadata(self) -> list[tuple[str, bytes]]:
+        return [(DETAILS_KEY, self._described)] if self._described else []
+
+
+_ERRORS_BY_STATUS: Final[dict[Status, type[OttlaError]]] = {
+    Status.INVALID_ARGUMENT: InvalidRequestError,
+    Status.OUT_OF_RANGE: InvalidRequestError,
+    Status.UNIMPLEMENTED: UnsupportedVersionError,
+    Status.UNAUTHENTICATED: AccessDeniedError,
+    Status.PERMISSION_DENIED: AccessDeniedError,
 }
 """Everything else -- UNAVAILABLE, CANCELLED, ABORTED, INTERNAL, UNKNOWN, DATA_LOSS -- is what a
 connection, or a broker that dies in the middle of a call or has too many of them, may look like:
@@ -47,6 +100,11 @@ _TOO_LARGE: Final = "larger than max"
 """gRPC refuses messages and calls that are too many with the same status, and other words."""
 
 _METADATA_TOO_LARGE: Final = "metadata size exceeds hard limit"
+
+
+def call_errors() -> tuple[type[StatusError | grpc.aio.AioRpcError], ...]:
+    """Return the classes that a failed call raises, without loading grpcio."""
+    return StatusError, getattr(sys.modules.get("grpc.aio"), "AioRpcError", StatusError)
 
 
 async def call(
@@ -59,16 +117,17 @@ async def call(
     """Make one call; raise the :exc:`OttlaError` that its failure amounts to."""
     try:
         return await method(request, timeout=max(0.001, timeout_ms / 1000))
-    except grpc.aio.AioRpcError as error:
+    except call_errors() as error:
         raise error_from_status(error, address) from error
 
 
-def error_from_status(error: grpc.aio.AioRpcError, address: Address) -> OttlaError:
+def error_from_status(error: StatusError | grpc.aio.AioRpcError, address: Address) -> OttlaError:
     """Return the error that a call to ``address`` ended with."""
     described = _described_by_broker(error.trailing_metadata() or ())
     if described is not None:
         return described
-    if error.code() is grpc.StatusCode.DEADLINE_EXCEEDED:
+    status = Status[error.code().name]
+    if status is Status.DEADLINE_EXCEEDED:
         return RequestTimedOutError(
             f"{address} did not respond in time, and may still carry out the request; it hangs, or "
             "waits for a broker that hangs"
@@ -78,10 +137,10 @@ def error_from_status(error: grpc.aio.AioRpcError, address: Address) -> OttlaErr
             f"the token or password and the client id are too large for {address} "
             f"({error.details()}); use shorter ones"
         )
-    kind = _ERRORS_BY_STATUS.get(error.code(), BrokerUnavailableError)
-    if error.code() is grpc.StatusCode.RESOURCE_EXHAUSTED and _TOO_LARGE in (error.details() or ""):
+    kind = _ERRORS_BY_STATUS.get(status, BrokerUnavailableError)
+    if status is Status.RESOURCE_EXHAUSTED and _TOO_LARGE in (error.details() or ""):
         kind = MessageTooLargeError
-    return kind(f"{address}: {error.details() or error.code().name}")
+    return kind(f"{address}: {error.details() or status.name}")
 
 
 def error_from_message(error: types_pb2.Error) -> OttlaError:
@@ -92,7 +151,7 @@ def error_from_message(error: types_pb2.Error) -> OttlaError:
 def _described_by_broker(trailer: Iterable[Any]) -> OttlaError | None:
     # Pairs of a key and, for "-bin" keys, bytes; gRPC's types say less than that.
     for key, value in trailer:
-        if key == _DETAILS_KEY and isinstance(value, bytes):
+        if key == DETAILS_KEY and isinstance(value, bytes):
             try:
                 return _first_error(value)
             except DecodeError:
@@ -102,6 +161,8 @@ def _described_by_broker(trailer: Iterable[Any]) -> OttlaError | None:
 
 
 def _first_error(details: bytes) -> OttlaError | None:
+    from google.rpc import status_pb2  # noqa: PLC0415 -- only for failures
+
     for detail in status_pb2.Status.FromString(details).details:
         if detail.Is(types_pb2.Error.DESCRIPTOR):
             return error_from_message(types_pb2.Error.FromString(detail.value))

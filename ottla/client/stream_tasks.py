@@ -11,11 +11,9 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, TypeVar
 
-import grpc
-
 from ottla.client.addresses import Address
 from ottla.client.errors import BrokerUnavailableError
-from ottla.client.rpc import error_from_status
+from ottla.client.rpc import call_errors, error_from_status
 from ottla.model.errors import OttlaError
 from ottla.runtime.futures import may_go_unretrieved
 
@@ -23,6 +21,8 @@ Request = TypeVar("Request")
 Response = TypeVar("Response")
 
 if TYPE_CHECKING:
+    import grpc
+
     StreamCall = grpc.aio.StreamStreamCall[Request, Response]
     Answers = (
         grpc.aio.StreamStreamCall[Request, Response] | grpc.aio.UnaryStreamCall[Request, Response]
@@ -87,7 +87,7 @@ class StreamTasks:
                 if self.is_over():
                     return self._why()
                 receive(response)
-        except grpc.aio.AioRpcError as error:
+        except call_errors() as error:
             return error_from_status(error, self._address)
         return BrokerUnavailableError(f"the broker at {self._address} closed the stream")
 
@@ -100,6 +100,15 @@ class StreamTasks:
             self._cancel()
 
 
+async def is_connected(call: StreamCall[Request, Response]) -> bool:
+    """Wait until a request can leave the process, or the stream is over; return which.
+
+    Only calls on sockets know that. grpcio's take requests at once.
+    """
+    wait = getattr(call, "is_connected", None)
+    return wait is None or await wait()
+
+
 async def write(call: StreamCall[Request, Response], request: Request) -> bool:
     """Write to a stream; return whether it still takes anything.
 
@@ -107,7 +116,9 @@ async def write(call: StreamCall[Request, Response], request: Request) -> bool:
     """
     try:
         await call.write(request)
-    except (grpc.aio.AioRpcError, asyncio.InvalidStateError):
+    except call_errors():
+        return False
+    except asyncio.InvalidStateError:
         return False
     return True
 

@@ -1,23 +1,25 @@
 """The backend, which stores each task as a record of its queue.
 
 Django creates a backend per thread or request, so backends with equal options share one producer
-for the life of the process. It connects at first use, and survives a fork.
+for the life of the process. It connects at first use, and runs in the threads that wait for it.
 """
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any, Final
 from uuid import uuid4
 
 from django.core import checks
 from django.utils import timezone
 
-from ottla.client.blocking.producer import Producer
-from ottla.client.loop_thread import LoopThread
+from ottla.client.admin.queue_creation import ensure_queue
+from ottla.client.producer.task_producer import TaskProducer
 from ottla.client.settings import BOOTSTRAP_DEFAULT, ProducerSettings, WorkerSettings, read_settings
-from ottla.client.worker.creation import ensure_queue
+from ottla.client.sockets.local_client import LocalClient
 from ottla.django.commits import send_on_commit
 from ottla.django.execution import result_of, update_result
 from ottla.django.framework import BaseTaskBackend, InvalidTask, base, signals
@@ -26,6 +28,7 @@ from ottla.django.records import TaskRecord, encode, import_task
 from ottla.model.errors import InvalidTopicError, OttlaError
 from ottla.model.replacing import replace
 from ottla.model.topic_names import check_topic_name
+from ottla.runtime.futures import may_go_unretrieved, shield
 
 
 class OttlaBackend(BaseTaskBackend):
@@ -68,11 +71,11 @@ class OttlaBackend(BaseTaskBackend):
         )
         result = result_of(task, record, self.alias)  # checks and normalizes the arguments
         value = encode(replace(record, args=result.args, kwargs=result.kwargs))
-        sender, queue = _Sender.of(self.options), self.ottla_queue(task.queue_name)
+        sender, queue = _sender_of(self.options), self.ottla_queue(task.queue_name)
         update_result(result, enqueued_at=None)
 
         def send() -> None:
-            sender.send(queue, value, record.id, _due_time(task.run_after))
+            sender.call(_Sender.send, queue, value, record.id, _due_time(task.run_after))
             update_result(result, enqueued_at=record.enqueued_at)
             signals.task_enqueued.send(type(self), task_result=result)
 
@@ -96,31 +99,35 @@ class OttlaBackend(BaseTaskBackend):
 
 
 class _Sender:
-    """A producer, and the queues that it has created or found. Thread-safe."""
+    """A producer, and the queues that it has created or found."""
 
     def __init__(self, options: Mapping[str, Any]) -> None:
-        self._settings = read_settings(ProducerSettings, BOOTSTRAP_DEFAULT, options)
-        self._producer = Producer(**options)
-        self._known_queues: set[str] = set()
+        self._producer = TaskProducer(options)
+        self._creations: dict[str, asyncio.Task[None]] = {}
 
-    @classmethod
-    def of(cls, options: Mapping[str, Any]) -> _Sender:
-        key = repr(options)
-        return _senders.get(key) or _senders.setdefault(key, cls(producer_options(options)))
-
-    def send(self, queue: str, value: bytes, task_id: str, due: datetime | None) -> None:
-        if self._settings.allow_auto_create_topics and queue not in self._known_queues:
-            thread = LoopThread.acquire()
-            try:
-                thread.call(ensure_queue(queue, self._settings))
-            finally:
-                thread.release()
-            self._known_queues.add(queue)
+    async def send(self, queue: str, value: bytes, task_id: str, due: datetime | None) -> None:
+        producer = self._producer
+        await producer.start()
+        if producer.settings.allow_auto_create_topics:
+            creation = self._creations.get(queue)
+            if creation is None or (creation.done() and creation.exception()):
+                creation = asyncio.create_task(ensure_queue(producer.admin, queue))
+                self._creations[queue] = may_go_unretrieved(creation)
+            await shield(creation)
         schedule_id = None if due is None else task_id
-        self._producer.send_and_wait(queue, value, not_before=due, schedule_id=schedule_id)
+        await producer.send_and_wait(queue, value, not_before=due, schedule_id=schedule_id)
 
 
-_senders: Final[dict[str, _Sender]] = {}
+_senders: Final[dict[str, LocalClient[_Sender]]] = {}
+
+
+def _sender_of(options: Mapping[str, Any]) -> LocalClient[_Sender]:
+    key = repr(options)
+    if key not in _senders:
+        own = producer_options(options)
+        read_settings(ProducerSettings, BOOTSTRAP_DEFAULT, own)  # raises before a commit would
+        _senders.setdefault(key, LocalClient(partial(_Sender, own)))
+    return _senders[key]
 
 
 def _check_importable(task: base.Task) -> None:

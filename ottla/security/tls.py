@@ -14,11 +14,12 @@ from __future__ import annotations
 import codecs
 import ssl
 from pathlib import Path
-from typing import Final
-
-import grpc
+from typing import TYPE_CHECKING, Final
 
 from ottla.model.errors import InvalidConfigError
+
+if TYPE_CHECKING:
+    import grpc
 
 PEM_BYTES_MAX: Final = 4 << 20
 """All authorities that browsers trust are a twentieth of this."""
@@ -31,6 +32,8 @@ def server_configuration(
 
     Raises :exc:`InvalidConfigError`. Reads files: may wait for the disk.
     """
+    import grpc  # noqa: PLC0415 -- not every client loads it
+
     assert ca is not None or not client_certificate_required, "nothing to check clients against"
     authorities = None if ca is None else _checked_authorities(ca)
     return grpc.ssl_server_certificate_configuration(
@@ -89,6 +92,8 @@ def channel_credentials(
 
     Raises :exc:`InvalidConfigError`. Reads files: may wait for the disk.
     """
+    import grpc  # noqa: PLC0415 -- not every client loads it
+
     if (certificate is None) != (key is None):
         raise InvalidConfigError(
             "a certificate and its private key must be specified together, but only "
@@ -112,6 +117,8 @@ def peer_credentials(*, certificate: Path, key: Path, ca: Path | None) -> grpc.C
 
     Raises :exc:`InvalidConfigError`. Reads files: may wait for the disk.
     """
+    import grpc  # noqa: PLC0415 -- not every client loads it
+
     authorities = None if ca is None else _checked_authorities(ca)
     return grpc.ssl_channel_credentials(authorities, *_checked_pair(certificate, key))
 

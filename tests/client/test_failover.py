@@ -55,7 +55,7 @@ async def watch_elsewhere(cluster: FakeCluster, producer: Producer) -> None:
         await until(lambda: cluster.watched_at)
         if cluster.watched_at != [1]:
             return
-        producer._session._metadata._watch.move()
+        producer._session.metadata._watch.move()
         await until(lambda: cluster.watched_at != [1])
 
 

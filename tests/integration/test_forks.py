@@ -138,7 +138,7 @@ def refusals(*uses):
 
 
 @pytest.mark.slow
-def test_child_of_blocking_clients_gets_errors_and_leaves_the_parent_unharmed(shared_broker):
+def test_child_of_a_blocking_consumer_can_only_send_and_leaves_the_parent_unharmed(shared_broker):
     output = run(
         CONNECTED
         + """
@@ -148,7 +148,9 @@ with Consumer(topic, **options) as consumer, Admin(address) as admin:
     for _ in range(10):
         child(lambda: (
             time.sleep(0.05),
-            refusals(consumer.getone, consumer.commit, admin.list_topics, Producer(address).start),
+            refusals(consumer.getone, consumer.commit),
+            admin.list_topics(),
+            producer.send_and_wait(topic + "-child", b"x"),
             consumer.stop(),
         )[1])
     producer.send_and_wait(topic, b"x")

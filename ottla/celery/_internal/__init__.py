@@ -2,8 +2,9 @@
 
 | runs in                      | modules                                                  |
 | ---------------------------- | -------------------------------------------------------- |
-| the application              | ``options``, ``routing``, ``local``, ``worker_hooks``    |
-| the application or its relay | ``operations``, ``topics``, ``bindings``, ``revocations`` |
+| the application              | ``options``, ``routing``, ``worker_hooks``               |
+| the application or its relay | ``operations``, ``topics``, ``bindings``, ``outages``,   |
+|                              | ``revocations``                                          |
 | the relay                    | ``intake`` for queues, ``streams`` for transient messages |
 
 ``names``, ``envelopes`` and ``requests`` are their vocabulary.

@@ -15,7 +15,6 @@ import msgspec
 
 from ottla.celery._internal.requests import Bind
 from ottla.celery._internal.topics import Topics
-from ottla.client.consumer.consumer import Consumer
 from ottla.client.producer.producer import Producer
 from ottla.client.settings import ProducerSettings, connection_options
 from ottla.model.errors import RequestTimedOutError
@@ -56,6 +55,8 @@ class Bindings:
         return [(*key, kind) for key, kind in types if exchange in {None, key[0]}]
 
     async def _catch_up(self) -> None:
+        from ottla.client.consumer.consumer import Consumer  # noqa: PLC0415 -- few senders read
+
         end_offset = await self._topics.end_of("bindings")
         if end_offset < self._position:  # the topic was deleted and created again
             self._types, self._position = {}, 0

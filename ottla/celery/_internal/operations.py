@@ -7,28 +7,29 @@ is in the producer, a failure is transient only if the message is certainly not 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Mapping
 from contextlib import suppress
-from typing import Any, Final, TypeVar, assert_never
+from typing import TYPE_CHECKING, Any, Final, assert_never
 
 from ottla.celery._internal import requests
 from ottla.celery._internal.bindings import Bindings
 from ottla.celery._internal.names import Layout
 from ottla.celery._internal.options import warn_once
+from ottla.celery._internal.outages import OutageWatch
 from ottla.celery._internal.revocations import Revocations
 from ottla.celery._internal.topics import Topics
-from ottla.client.admin.admin import Admin
 from ottla.client.admin.session import session_of
 from ottla.client.errors import BufferFullError, DeliveryTimeoutError
+from ottla.client.producer.delivery import RecordHandle, wait_for_outcome
 from ottla.client.producer.producer import Producer
+from ottla.client.producer.task_producer import TaskProducer
 from ottla.client.settings import (
-    BOOTSTRAP_DEFAULT,
-    ProducerSettings,
     connection_options,
-    read_settings,
 )
 from ottla.model.errors import GroupIdNotFoundError, OttlaError
-from ottla.runtime.futures import shield
+
+if TYPE_CHECKING:
+    from ottla.client.admin.admin import Admin
 
 POSTED_BYTES_MAX: Final = 16 * 1024 * 1024
 """Of unconfirmed events and replies: half of the producer's default memory."""
@@ -36,11 +37,8 @@ POSTED_BYTES_MAX: Final = 16 * 1024 * 1024
 STOP_TIMEOUT_S: Final = 3
 """How long the last events may delay the end of a process."""
 
-_STALLED_S: Final = 2
-"""If a publication takes longer, further ones first check that any broker responds."""
-
-
-_Sent = TypeVar("_Sent")
+_POST_WAIT_S: Final = 1
+"""How long an event may delay a process that has no relay to send it in the background."""
 
 
 class UnconfirmedError(OttlaError):
@@ -56,57 +54,52 @@ class Operations:
     """See above. It belongs to the running event loop, and connects at its first request."""
 
     def __init__(self, options: Mapping[str, Any], layout: Layout) -> None:
-        self.settings = settings = read_settings(ProducerSettings, BOOTSTRAP_DEFAULT, options)
+        self._producer = producer = TaskProducer(options)
+        self.settings = settings = producer.settings
         self.layout = layout
-        self._options = options
-        self._admin = Admin(settings.bootstrap_servers, **connection_options(settings))
-        self.topics = Topics(self._admin, settings, layout)
+        self.topics = Topics(producer.admin, settings, layout)
         self._bindings = Bindings(self.topics, settings)
-        self.revocations = Revocations(self._admin)
-        self._producer: Producer | None = None
-        self._connecting: asyncio.Task[Producer] | None = None
-        self._loop = asyncio.get_running_loop()
-        self._unanswered_since_s: float | None = None
+        self.revocations = Revocations(producer.admin)
+        self._outages = OutageWatch(producer, self._ping)
         self._posts: set[asyncio.Task[None]] = set()
         self._posted_bytes = 0
         self._posting = asyncio.Lock()
 
-    async def connect(self) -> Producer:
-        """Connect, unless that is done. Concurrent calls share one attempt."""
-        if self._producer is not None:
-            return self._producer
-        if self._connecting is None or self._connecting.done():
-            self._connecting = asyncio.create_task(self._connect())
-        return await shield(self._connecting)
+    async def connect(self) -> None:
+        """Connect, unless that is done."""
+        await self._producer.start()
 
     async def stop(self) -> None:
         """Wait briefly for posted messages, and disconnect."""
         if self._posts:
             await asyncio.wait(self._posts, timeout=STOP_TIMEOUT_S)
-        unfinished = [*self._posts, *self.revocations.tasks, *filter(None, [self._connecting])]
+        unfinished = [*self._posts, *self.revocations.tasks, self._outages.task]
         for task in unfinished:
             task.cancel()
         await asyncio.gather(*unfinished, return_exceptions=True)
-        if self._producer is not None:
-            with suppress(TimeoutError):  # no caller waits for what is left
-                await asyncio.wait_for(self._producer.stop(), STOP_TIMEOUT_S)
-        await self._admin.stop()
+        with suppress(TimeoutError):  # no caller waits for what is left
+            await asyncio.wait_for(self._producer.stop(), STOP_TIMEOUT_S)
 
-    async def perform(self, request: requests.ClusterRequest) -> object:  # noqa: C901, PLR0911, PLR0912
+    async def perform(self, request: requests.ClusterRequest) -> object:
         """Return the result that the request's class describes."""
         if isinstance(request, requests.Post):
-            self._post(request.message)
+            if task := self.post(request.message):
+                await asyncio.wait([task], timeout=_POST_WAIT_S)
             return None
-        was_connected = self._producer is not None
-        producer = self._producer or await self.connect()
+        if isinstance(request, requests.Ping):
+            await (self._ping() if self._producer.is_started else self.connect())
+            return None
+        await self._producer.start()
+        with self._outages.request() as handles:
+            if isinstance(request, requests.Publish):
+                await self._publish(request.messages, handles)
+                return None
+            return await self._administer(request)
+
+    async def _administer(self, request: requests.AdminRequest) -> object:  # noqa: PLR0911
         match request:
-            case requests.Publish(messages):
-                await self._publish(producer, messages)
-            case requests.Ping():
-                if was_connected:
-                    await self._ping()
             case requests.Bind():
-                await self._bindings.write(producer, request)
+                await self._bindings.write(self._producer, request)
             case requests.ListBindings(exchange):
                 return await self._bindings.read(exchange)
             case requests.Exists(queue, creates):
@@ -122,106 +115,79 @@ class Operations:
                 return await self._count_consumers(queue)
             case requests.Purge(queue):
                 topics = (await self.topics.existing(queue)).values()
-                return sum([await self._admin.purge_queue(topic) for topic in topics])
+                return sum([await self._whole_admin().purge_queue(topic) for topic in topics])
             case requests.FindEnd(stream):
                 return await self.topics.end_of(stream)
             case _:
                 assert_never(request)
         return None
 
-    def publish_now(
-        self, message: requests.ToQueue, done: Callable[[OttlaError | None], None]
-    ) -> bool:
-        """Publish without a coroutine, which costs more than the record itself.
+    def _whole_admin(self) -> Admin:
+        from ottla.client.admin.admin import Admin  # noqa: PLC0415 -- senders do not need it
 
-        Return ``False`` if the message needs :meth:`perform`. Otherwise ``done`` gets the outcome.
-        """
-        topic = self.topics.known(message.queue, message.step)
-        if self._producer is None or topic is None or message.due_ms or self._is_stalled():
-            return False
-        try:
-            handle = self._producer.send_nowait(topic, message.value)
-        except OttlaError:
-            return False
-
-        def settled(_: object) -> None:
-            if (error := handle.exception()) is None:
-                self._unanswered_since_s = None
-            done(unconfirmed(error) if error and is_transient(error) else error)
-
-        self._unanswered_since_s = self._unanswered_since_s or self._loop.time()
-        handle.add_done_callback(settled)
-        return True
-
-    def _is_stalled(self) -> bool:
-        since_s = self._unanswered_since_s
-        return since_s is not None and self._loop.time() - since_s > _STALLED_S
-
-    async def _connect(self) -> Producer:
-        await self._admin.start()
-        producer = Producer(**self._options)
-        await producer.start()
-        self._producer = producer
-        return producer
+        admin = Admin(self.settings.bootstrap_servers, **connection_options(self.settings))
+        admin._session = session_of(self._producer.admin)  # noqa: SLF001
+        return admin
 
     async def _ping(self) -> None:
-        await session_of(self._admin).metadata.connect()
+        await session_of(self._producer.admin).metadata.connect()
 
     async def _count_consumers(self, queue: str) -> int:
         for topic in (await self.topics.existing(queue, [0])).values():
             with suppress(GroupIdNotFoundError):
-                return len((await self._admin.describe_queue(topic)).members)
+                return len((await self._whole_admin().describe_queue(topic)).members)
         return 0
 
-    async def _publish(self, producer: Producer, messages: list[requests.Outgoing]) -> None:
-        if self._is_stalled():
-            await self._ping()
-        topics = [await self._topic(producer, message) for message in messages]
-        records = list(zip(topics, messages, strict=True))
-        self._unanswered_since_s = self._unanswered_since_s or self._loop.time()
+    async def _publish(
+        self, messages: list[requests.Outgoing], handles: list[RecordHandle]
+    ) -> None:
+        records = [(await self._topic(message), message) for message in messages]
         if any(isinstance(each, requests.ToQueue) and each.task_id for each in messages):
             async with self.revocations.without_used_ids(records) as checked:
-                await self._store(producer, checked)
+                await self._store(checked, handles)
         else:
-            await self._store(producer, records)
-        self._unanswered_since_s = None
+            await self._store(records, handles)
 
     async def _store(
-        self, producer: Producer, records: list[tuple[str, requests.Outgoing]]
+        self, records: list[tuple[str, requests.Outgoing]], handles: list[RecordHandle]
     ) -> None:
-        *earlier, last = records
         try:
-            handles = [await _send(producer.send, *each) for each in earlier]
-            await _send(producer.send_and_wait, *last)  # which does not linger
+            for each in records:
+                handles.append(await _send(self._producer, *each))  # noqa: PERF401
             for handle in handles:
                 await handle
         except OttlaError as error:
-            if earlier or (is_transient(error) and not isinstance(error, BufferFullError)):
+            for handle in handles:
+                await wait_for_outcome(handle)
+            is_rejected = len(records) == 1 and not is_transient(error)
+            if not is_rejected and any(handle.batch.was_sent for handle in handles):
                 raise unconfirmed(error) from error
             raise
 
-    async def _topic(self, producer: Producer, message: requests.Outgoing) -> str:
+    async def _topic(self, message: requests.Outgoing) -> str:
         if isinstance(message, requests.ToQueue):
             topic = await self.topics.of_queue(message.queue, message.step)
         else:
             topic = (await self.topics.shared(message.stream)).topic
-        await producer.partitions_for(topic)
+        await self._producer.partitions_for(topic)
         return topic
 
-    def _post(self, message: requests.ToStream) -> None:
+    def post(self, message: requests.ToStream) -> asyncio.Task[None] | None:
+        """Send a message in the background, or drop it."""
         if self._posted_bytes > POSTED_BYTES_MAX:
             warn_once(f"{message.stream} are dropped while the brokers do not confirm earlier ones")
-            return
+            return None
         self._posted_bytes += len(message.value)
         task = asyncio.create_task(self._send_posted(message))
         self._posts.add(task)
         task.add_done_callback(self._posts.discard)
+        return task
 
     async def _send_posted(self, message: requests.ToStream) -> None:
         try:
             async with self._posting:  # keeps them in order
-                producer = await self.connect()
-                handle = await _send(producer.send, await self._topic(producer, message), message)
+                await self.connect()
+                handle = await _send(self._producer, await self._topic(message), message)
             await handle
         except OttlaError as error:
             topic = self.layout.shared_topic(message.stream)
@@ -239,7 +205,9 @@ def unconfirmed(error: OttlaError) -> UnconfirmedError:
     )
 
 
-def _send(send: Callable[..., _Sent], topic: str, message: requests.Outgoing) -> _Sent:
+def _send(producer: Producer, topic: str, message: requests.Outgoing) -> Awaitable[RecordHandle]:
     if isinstance(message, requests.ToStream):
-        return send(topic, message.value, key=message.key, partition=0)
-    return send(topic, message.value, not_before=message.due_ms, schedule_id=message.task_id)
+        return producer.send(topic, message.value, key=message.key, partition=0)
+    return producer.send(
+        topic, message.value, not_before=message.due_ms, schedule_id=message.task_id
+    )

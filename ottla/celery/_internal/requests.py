@@ -43,7 +43,7 @@ class Publish(_Request, frozen=True):
 
 
 class Post(_Request, frozen=True):
-    """Send a message without waiting. It is dropped, with a warning, if that fails."""
+    """Send a message, or drop it with a warning. A worker does not wait for it."""
 
     message: ToStream
 
@@ -124,8 +124,8 @@ class CloseReplies(_Request, frozen=True):
 ReplyRequest = OpenReplies | TakeReply | ReturnReply | CloseReplies
 """Only the relay performs these."""
 
-ClusterRequest = (
-    Ping | Publish | Post | Bind | ListBindings | Exists | CountMessages | CountConsumers | Purge
-) | FindEnd
+AdminRequest = Bind | ListBindings | Exists | CountMessages | CountConsumers | Purge | FindEnd
+
+ClusterRequest = Ping | Publish | Post | AdminRequest
 
 Request = ClusterRequest | ReplyRequest

@@ -20,8 +20,7 @@ from msgspec.structs import replace
 from ottla.celery._internal.options import warn_once
 from ottla.celery._internal.requests import Outgoing, ToQueue
 from ottla.client.admin import job_requests
-from ottla.client.admin.admin import Admin
-from ottla.client.admin.session import session_of
+from ottla.client.admin.session import SessionOwner, session_of
 from ottla.model.errors import OttlaError
 from ottla.model.jobs import JOBS_PER_REQUEST_MAX
 from ottla.v1 import share_groups_pb2 as pb
@@ -36,7 +35,7 @@ _PENDING_MAX: Final = 1_000
 class Revocations:
     """See above. It belongs to the running event loop."""
 
-    def __init__(self, admin: Admin) -> None:
+    def __init__(self, admin: SessionOwner) -> None:
         self.topics: set[str] = set()
         """Those that this process consumes."""
         self.tasks: set[asyncio.Task[None]] = set()

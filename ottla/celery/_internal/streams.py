@@ -38,6 +38,7 @@ async def follow(
     settings, reported = operations.settings, ""
     while True:
         try:
+            await operations.connect()
             partition = await operations.topics.shared(stream)
             async with Consumer(
                 bootstrap_servers=settings.bootstrap_servers,

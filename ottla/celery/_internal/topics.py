@@ -3,20 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final, Literal
 
 from ottla.celery._internal.names import Layout, Stream
 from ottla.celery._internal.options import warn_once
-from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import describe_existing
-from ottla.client.admin.share_groups import QueuePartition, describe_delivery
+from ottla.client.admin.queue_creation import ensure_queue
+from ottla.client.admin.share_groups import QueuePartition, ShareGroupAdmin, describe_delivery
 from ottla.client.admin.values import NewTopic
 from ottla.client.offset_lookup import LATEST
 from ottla.client.settings import ProducerSettings
-from ottla.client.worker.creation import ensure_queue
 from ottla.model.errors import (
     ClusterAuthorizationError,
     GroupAuthorizationError,
@@ -28,8 +26,6 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import TopicPartition
-
-_log = logging.getLogger("ottla.celery")
 
 DENIED: Final = (ClusterAuthorizationError, GroupAuthorizationError, TopicAuthorizationError)
 
@@ -48,7 +44,7 @@ class MissingTopicError(OttlaError):
 class Topics:
     """See above. It belongs to the running event loop."""
 
-    def __init__(self, admin: Admin, settings: ProducerSettings, layout: Layout) -> None:
+    def __init__(self, admin: ShareGroupAdmin, settings: ProducerSettings, layout: Layout) -> None:
         self._admin = admin
         self._settings = settings
         self._layout = layout
@@ -64,10 +60,6 @@ class Topics:
                 if (queue, step) not in self._of_queue:
                     self._of_queue[queue, step] = await self._find(queue, step, first)
         return self._of_queue[queue, step]
-
-    def known(self, queue: str, step: int) -> str | None:
-        """Return the result of an earlier :meth:`of_queue`."""
-        return self._of_queue.get((queue, step))
 
     async def existing(self, queue: str, steps: Iterable[int] | None = None) -> dict[int, str]:
         """Return the topics of those priority steps that exist, and that the user may describe."""
@@ -122,15 +114,11 @@ class Topics:
         reason = "allow_auto_create_topics is False"
         if self._settings.allow_auto_create_topics:
             try:
-                name = await self._create(names)
+                return await self._create(names)
             except DENIED as error:
                 if first is None:
                     raise
                 reason = str(error)
-            else:
-                if not found and not step and self._layout.prefix:
-                    await self._report_plain_queue(queue, name)
-                return name
         if found or first is None:
             return names[0]
         warn_once(
@@ -142,19 +130,7 @@ class Topics:
     async def _create(self, names: list[str]) -> str:
         for name in names[:-1]:
             with suppress(InvalidTopicError):  # it collides with another topic
-                await ensure_queue(name, self._settings)
+                await ensure_queue(self._admin, name)
                 return name
-        await ensure_queue(names[-1], self._settings)
+        await ensure_queue(self._admin, names[-1])
         return names[-1]
-
-    async def _report_plain_queue(self, queue: str, topic: str) -> None:
-        """Version 0.3.0 ignored virtual hosts, so the application's earlier tasks may be there."""
-        with suppress(OttlaError):
-            partitions = await self.partitions(Layout().topics(queue)[:1])
-            if count := sum(each.waiting + each.retrying for each in partitions):
-                _log.warning(
-                    "queue %s was created, and queue %s has %d tasks; if this application sent "
-                    "them with Ottla 0.3.0, run a worker without the URL's path and "
-                    "global_keyprefix until they are finished",
-                    *(topic, queue, count),
-                )

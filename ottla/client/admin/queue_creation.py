@@ -12,6 +12,7 @@ first record.
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -26,6 +27,8 @@ from ottla.client.clock import monotonic_ms
 from ottla.client.rpc import call
 from ottla.model.administration import ConfigChange, ConfigResource, ConfigSource
 from ottla.model.errors import (
+    ClusterAuthorizationError,
+    GroupAuthorizationError,
     InvalidConfigError,
     InvalidRequestError,
     InvalidTopicError,
@@ -42,6 +45,8 @@ from ottla.model.queues import DEAD_LETTER_PREFIX as DEAD_LETTER_PREFIX  # noqa:
 from ottla.model.queues import DEAD_LETTER_TOPIC as DEAD_LETTER_TOPIC  # noqa: PLC0414
 from ottla.model.topic_names import check_topic_name
 from ottla.v1 import configs_pb2
+
+_log = logging.getLogger("ottla.client.worker.creation")
 
 OFFSET_RESET: Final = "share.auto.offset.reset"
 
@@ -116,6 +121,32 @@ async def create_queue(admin: ShareGroupAdmin, wanted: NewTopic) -> bool:
         changed |= await _create(admin, topic)
     await _wait_for_brokers(session_of(admin), name)  # also for the changes of a concurrent call
     return changed
+
+
+async def ensure_queue(admin: ShareGroupAdmin, name: str) -> None:
+    """Create the missing parts of a queue. Without permission, an existing topic is enough."""
+    try:
+        await create_queue(admin, NewTopic(name, 0, 0))
+    except (
+        ClusterAuthorizationError,
+        GroupAuthorizationError,
+        TopicAuthorizationError,
+    ) as error:
+        try:
+            await admin.describe_topics([name])
+        except UnknownTopicOrPartitionError:
+            raise type(error)(
+                f"queue {name} does not exist, and this client may not create it ({error}); "
+                "ask an administrator to create the queue"
+            ) from error
+        _log.warning(
+            "the settings of queue %s cannot be checked or completed (%s). If it was not "
+            "created as a queue, earlier jobs are skipped and failed jobs are dropped. Ask an "
+            "administrator to create the queue, and grant DESCRIBE_CONFIGS on its group or "
+            "set allow_auto_create_topics=False",
+            name,
+            error,
+        )
 
 
 def _check_name(name: str) -> None:

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-
-import grpc
+from typing import TYPE_CHECKING
 
 from ottla.client.addresses import Address
 from ottla.client.admin import convert as admin_convert
@@ -27,6 +26,9 @@ from ottla.model.administration import (
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.v1 import configs_pb2, log_pb2, topics_pb2
+
+if TYPE_CHECKING:
+    import grpc
 
 
 class TopicAdmin(SessionOwner):

@@ -23,6 +23,8 @@ from ottla.client.admin.values import (
 )
 from ottla.client.blocking.client import BlockingClient
 from ottla.client.group_offsets import OffsetAndMetadata
+from ottla.client.host_process import ProcessLock
+from ottla.client.loop_thread import LoopThread
 from ottla.client.offset_lookup import OffsetFound
 from ottla.client.settings import BOOTSTRAP_DEFAULT, ConnectionOptions
 from ottla.model.acls import EVERY, Acl, AclFilter, Operation, ResourceType
@@ -53,10 +55,18 @@ class Admin(BlockingClient):
     ) -> None:
         self._admin = AsyncioAdmin(bootstrap_servers, **options)
         super().__init__(start=self._admin.start, stop=self._admin.stop)
+        self._starting = ProcessLock()
 
     def pause(self) -> None:
         """Disconnect until the next use, if idle. This happens automatically before a fork."""
         self._before_fork()
+
+    def _can_restart_in_child(self) -> bool:
+        return True
+
+    def _running(self) -> LoopThread:
+        with self._starting():  # a second caller waits until the client has started
+            return super()._running()
 
     def _before_fork(self) -> None:
         """Disconnect until the next use, unless another thread waits for an answer."""

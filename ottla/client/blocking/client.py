@@ -7,7 +7,7 @@ from collections.abc import Callable, Coroutine
 from types import TracebackType
 from typing import Any, Self, TypeVar
 
-from ottla.client import forks
+from ottla.client import forks, host_process
 from ottla.client.errors import ClientClosedError
 from ottla.client.loop_thread import LoopThread
 
@@ -44,6 +44,7 @@ class BlockingClient:
             ClientClosedError: the client was stopped; create a new one.
             OttlaError: as in ``start`` of the asyncio client.
         """
+        host_process.notice_fork()
         if self._refusal is not None:
             raise self._refusal.with_traceback(None)
         if self._is_stopped:
@@ -62,6 +63,7 @@ class BlockingClient:
 
     def stop(self) -> None:
         """Finish and disconnect, like the asyncio client's ``stop``. Safe to call twice."""
+        host_process.notice_fork()
         thread, was_stopped = self._thread, self._is_stopped
         self._is_stopped = True
         forks.started.discard(self)
@@ -83,6 +85,10 @@ class BlockingClient:
 
     def _before_fork(self) -> None:
         """Disconnect until the next use, if the client is idle. By default it stays connected."""
+
+    def _can_restart_in_child(self) -> bool:
+        """Return whether the child of a fork can use the client with new connections."""
+        return self._thread is None
 
     def _after_fork(self, refusal: ClientClosedError | None) -> None:
         """Reset the client in the child of a fork. With a ``refusal``, every call raises it."""
@@ -130,6 +136,7 @@ class BlockingClient:
         return self._running().call(run())
 
     def _running(self) -> LoopThread:
+        host_process.notice_fork()
         if self._thread is None:
             self.start()
         assert self._thread is not None

@@ -2,18 +2,18 @@
 
 ``send`` does its part on the calling thread -- it puts the record into a batch, under a lock -- and
 leaves the rest to the event loop's thread. So it costs little more than the asyncio producer's.
+Where a server allows no such thread, ``send`` also waits for the record's outcome.
 """
 
 from __future__ import annotations
 
 import atexit
-import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import Any, Final, Self, Unpack
 
-from ottla.client import forks
+from ottla.client import host_process
 from ottla.client.blocking.client import BlockingClient
 from ottla.client.errors import BufferFullError, ClientClosedError
 from ottla.client.group_offsets import ConsumerGroupMetadata, OffsetAndMetadata
@@ -80,7 +80,12 @@ class DeliveryHandle(RecordHandle):
 
     def _wait(self, timeout_s: float | None) -> None:
         if self.batch.outcome is None:
-            forks.check_usable()
+            host_process.notice_fork()
+            if self.batch.created_ms < host_process.state.forked_ms:
+                raise ClientClosedError(
+                    "this process was forked after the record was sent, and only its parent gets "
+                    "the outcome; call flush() before the fork"
+                )
             thread = LoopThread.acquire()
             try:
                 thread.call(wait_for_outcome(self), timeout_s=timeout_s)
@@ -112,11 +117,12 @@ class Producer(BlockingClient):
         self._session: ProducerSession[DeliveryHandle] | None = None
         self._session_of_parent: ProducerSession[DeliveryHandle] | None = None
         self._before_pause: ProducerStatistics | None = None
-        self._starting = threading.RLock()
+        self._starting = host_process.ProcessLock()
+        self._has_background = True
 
     def start(self) -> None:
         """Connect now, instead of when first used; raises as :meth:`BlockingClient.start`."""
-        with self._starting:  # who comes second waits until it has started, too
+        with self._starting():  # who comes second waits until it has started, too
             super().start()
 
     def send(
@@ -175,6 +181,8 @@ class Producer(BlockingClient):
             handle = self._append_later(session, queues, error, key, value, **details)
         if end_span is not None:
             handle.add_done_callback(end_span)
+        if not self._has_background:
+            self._send_without_thread(session)
         return handle
 
     def send_and_wait(
@@ -221,7 +229,8 @@ class Producer(BlockingClient):
             TimeoutError: records were still pending after ``timeout_s``.
             OttlaError: the producer has failed.
         """
-        self._running().call(self._usable().flush(), timeout_s=timeout_s)
+        session = self._usable()
+        self._running().call(session.flush(), timeout_s=timeout_s)
         self._usable()
 
     @contextmanager
@@ -299,13 +308,23 @@ class Producer(BlockingClient):
             thread.call(session.stop())
             thread.release()
 
+    def _can_restart_in_child(self) -> bool:
+        transactions = self._session and self._session.transactions
+        return transactions is None or transactions.is_idle
+
+    def _send_without_thread(self, session: ProducerSession[DeliveryHandle]) -> None:
+        """Nothing would send a buffered record after ``send`` has returned."""
+        self._has_background = self._running().runs_in_background()
+        if not self._has_background:
+            self._call(session.flush)
+
     def _after_fork(self, refusal: ClientClosedError | None) -> None:
         super()._after_fork(refusal)
         # Kept, for taking it apart would touch what the fork has left broken.
         self._session_of_parent, self._session = self._session, None
-        self._starting = threading.RLock()
 
     def _usable(self) -> ProducerSession[DeliveryHandle]:
+        host_process.notice_fork()
         session = self._session
         if session is None:
             self.start()
@@ -336,6 +355,7 @@ class Producer(BlockingClient):
                 error = closed
 
     async def _open(self) -> None:
+        self._has_background = host_process.allows_threads()
         self._session = await ProducerSession.start(self._settings, DeliveryHandle)
         atexit.register(self.stop)
 

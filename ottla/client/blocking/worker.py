@@ -13,13 +13,14 @@ from collections.abc import Iterable
 from contextlib import nullcontext
 from typing import Unpack
 
-from ottla.client import forks
+from ottla.client import forks, host_process
 from ottla.client.blocking.client import BlockingClient
 from ottla.client.loop_thread import LoopThread
 from ottla.client.settings import BOOTSTRAP_DEFAULT, WorkerOptions
 from ottla.client.worker.handler import JobFunction
 from ottla.client.worker.signals import WAKE_INTERVAL_S, stop_on_signals
 from ottla.client.worker.worker import Worker as AsyncioWorker
+from ottla.model.errors import InvalidRequestError
 from ottla.runtime.futures import may_go_unretrieved
 
 
@@ -85,5 +86,10 @@ class Worker(BlockingClient):
         return may_go_unretrieved(asyncio.create_task(self._worker.run(handle_signals=False)))
 
     async def _open(self) -> None:
+        if not host_process.allows_threads():
+            raise InvalidRequestError(
+                "a Worker needs threads, which uWSGI does not run here; start it after the fork "
+                "with --enable-threads, or run it as a separate program"
+            )
         await self._worker.start()
         atexit.register(self.stop)

@@ -23,7 +23,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import random
-import threading
 from collections.abc import Coroutine
 from typing import Any, Final
 
@@ -83,7 +82,6 @@ class Sender:
         self._timer_ms = 0.0
         self._random = random.SystemRandom()
         self._loop = asyncio.get_running_loop()
-        self._loop_thread_id = threading.get_ident()
         self._is_woken = False
 
     def spawn(self, work: Coroutine[Any, Any, object], *, name: str) -> None:
@@ -97,7 +95,7 @@ class Sender:
         if self._is_woken:
             return
         self._is_woken = True
-        if threading.get_ident() == self._loop_thread_id:
+        if asyncio._get_running_loop() is self._loop:  # noqa: SLF001 -- documented
             self._loop.call_soon(self.step)  # saves three system calls
         else:
             self._loop.call_soon_threadsafe(self.step)

@@ -56,9 +56,9 @@ class ProducerSession(Generic[Handle]):
     def __init__(self, settings: ProducerSettings, handle_type: type[Handle]) -> None:
         self._settings = settings
         self._handle_type = handle_type
-        self._connections = Connections(settings)
-        self._metadata = MetadataCache(
-            self._connections,
+        self.connections = Connections(settings)
+        self.metadata = MetadataCache(
+            self.connections,
             settings,
             create_topics=settings.allow_auto_create_topics,
             on_update=self._metadata_updated,
@@ -69,7 +69,7 @@ class ProducerSession(Generic[Handle]):
             settings, wake=self._wake, settled=self._settled, handle_type=handle_type
         )
         self.schemas = _schema_writer(settings)
-        self._sender = Sender(self.accumulator, self._connections, self._metadata, settings)
+        self._sender = Sender(self.accumulator, self.connections, self.metadata, settings)
         self.transactions = (
             None
             if settings.transactional_id is None
@@ -83,15 +83,15 @@ class ProducerSession(Generic[Handle]):
         """Connect, and get a producer id; raises as :meth:`ottla.client.Producer.start`."""
         session = cls(settings, handle_type)
         try:
-            await session._metadata.connect()
+            await session.metadata.connect()
             if session.transactions is not None:
                 await session.transactions.start()
             elif settings.is_idempotent:
                 session.accumulator.identity = await session._init_producer_id()
         except BaseException:
-            await session._connections.close()
+            await session.connections.close()
             raise
-        session._sender.spawn(session._metadata.run(), name="ottla-producer-metadata")
+        session._sender.spawn(session.metadata.run(), name="ottla-producer-metadata")
         return session
 
     @property
@@ -110,7 +110,7 @@ class ProducerSession(Generic[Handle]):
                 ClientClosedError("the producer was stopped before this record was sent")
             )
             await self._sender.stop()
-            await self._connections.close()
+            await self.connections.close()
 
     def transaction_manager(self) -> TransactionManager:
         """Return what begins and ends transactions.
@@ -126,8 +126,8 @@ class ProducerSession(Generic[Handle]):
     async def load_topic(self, name: str) -> TopicQueues:
         """Return the queues of a topic once its partitions are known."""
         check_topic_name(name)
-        leaders = await self._metadata.topic(name, timeout_ms=self._settings.max_block_ms)
-        available = self._metadata.snapshot.available_partitions(name)
+        leaders = await self.metadata.topic(name, timeout_ms=self._settings.max_block_ms)
+        available = self.metadata.snapshot.available_partitions(name)
         with self.accumulator.lock:
             return self.accumulator.update_topic(
                 name,
@@ -141,8 +141,8 @@ class ProducerSession(Generic[Handle]):
         with suppress(OttlaError, TimeoutError):  # then the cached limit applies
             async with asyncio.timeout(self._settings.max_block_ms / 1000):
                 response = await call_any_broker(
-                    self._connections,
-                    self._metadata,
+                    self.connections,
+                    self.metadata,
                     self._settings,
                     lambda broker: broker.cluster.GetMetadata,
                     cluster_pb2.GetMetadataRequest(topics=[topic.topic]),
@@ -270,8 +270,8 @@ class ProducerSession(Generic[Handle]):
 
     async def _init_producer_id(self) -> ProducerIdentity:
         answer = await call_any_broker(
-            self._connections,
-            self._metadata,
+            self.connections,
+            self.metadata,
             self._settings,
             lambda broker: broker.log.InitProducerId,
             log_pb2.InitProducerIdRequest(),
@@ -281,7 +281,7 @@ class ProducerSession(Generic[Handle]):
         )
 
     def _transaction_manager(self, transactional_id: str) -> TransactionManager:
-        place = (self._connections, self._metadata, self._settings)
+        place = (self.connections, self.metadata, self._settings)
         return TransactionManager(
             TransactionCoordinator(transactional_id, *place),
             group_coordinator=lambda group_id: GroupCoordinator(group_id, *place),

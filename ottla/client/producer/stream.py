@@ -29,7 +29,7 @@ from ottla.client.producer.partition_queue import PartitionQueue
 from ottla.client.producer.shared_round import SharedRound
 from ottla.client.rpc import error_from_message
 from ottla.client.settings import ProducerSettings
-from ottla.client.stream_tasks import StreamTasks, write
+from ottla.client.stream_tasks import StreamTasks, is_connected, write
 from ottla.model.errors import OttlaError, RefusedBatchError, RequestTimedOutError
 from ottla.model.limits import ANNOUNCED_REQUEST_BYTES_MIN, PARTITIONS_PER_REQUEST_MAX
 from ottla.v1 import log_pb2
@@ -161,7 +161,8 @@ class ProduceStream:
         call = self._connection.log.ProduceStream(request_iterator=None)
 
         async def write_requests() -> None:
-            await self._write(call)
+            if await is_connected(call):  # until then, batches count as never sent
+                await self._write(call)
 
         try:
             return await self._tasks.run(call, self._receive, (write_requests, self._watch))

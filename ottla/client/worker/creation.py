@@ -1,54 +1,15 @@
-"""Creates a worker's queue, or explains what a worker without that permission may miss."""
+"""Creates a worker's queue, and notices when the cluster has lost it."""
 
 from __future__ import annotations
 
-import logging
-
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.queue_creation import own_configs
+from ottla.client.admin.queue_creation import ensure_queue, own_configs
 from ottla.client.settings import ConnectionSettings, connection_options
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import (
-    ClusterAuthorizationError,
-    GroupAuthorizationError,
     GroupIdNotFoundError,
     OttlaError,
-    TopicAuthorizationError,
-    UnknownTopicOrPartitionError,
 )
-
-_log = logging.getLogger(__name__)
-
-
-async def ensure_queue(name: str, settings: ConnectionSettings) -> None:
-    """Create the missing parts of a queue. Without permission, an existing topic is enough."""
-    async with Admin(settings.bootstrap_servers, **connection_options(settings)) as admin:
-        await _ensure_queue(admin, name)
-
-
-async def _ensure_queue(admin: Admin, name: str) -> None:
-    try:
-        await admin.create_queue(name)
-    except (
-        ClusterAuthorizationError,
-        GroupAuthorizationError,
-        TopicAuthorizationError,
-    ) as error:
-        try:
-            await admin.describe_topics([name])
-        except UnknownTopicOrPartitionError:
-            raise type(error)(
-                f"queue {name} does not exist, and this client may not create it ({error}); "
-                "ask an administrator to create the queue"
-            ) from error
-        _log.warning(
-            "the settings of queue %s cannot be checked or completed (%s). If it was not "
-            "created as a queue, earlier jobs are skipped and failed jobs are dropped. Ask an "
-            "administrator to create the queue, and grant DESCRIBE_CONFIGS on its group or "
-            "set allow_auto_create_topics=False",
-            name,
-            error,
-        )
 
 
 class QueueCheck:
@@ -68,7 +29,7 @@ class QueueCheck:
         group, settings = self._group, self._settings
         async with Admin(settings.bootstrap_servers, **connection_options(settings)) as admin:
             if self._creates:
-                await _ensure_queue(admin, group)
+                await ensure_queue(admin, group)
             try:
                 has_settings = bool(await own_configs(admin, ConfigResource.group(group)))
             except OttlaError as error:

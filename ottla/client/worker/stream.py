@@ -11,11 +11,9 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-import grpc
-
 from ottla.client.clock import loop_time_ms
 from ottla.client.connections import BrokerConnection
-from ottla.client.rpc import error_from_message
+from ottla.client.rpc import call_errors, error_from_message
 from ottla.client.stream_tasks import StreamTasks, write
 from ottla.client.worker.credit import is_close_enough
 from ottla.client.worker.delivery import Delivery, Origin
@@ -30,6 +28,8 @@ from ottla.v1.share_groups_pb2 import (
 )
 
 if TYPE_CHECKING:
+    import grpc
+
     ConsumeCall = grpc.aio.StreamStreamCall[ShareConsumeRequest, ShareConsumeResponse]
 
 RENEWALS_PER_LOCK: Final = 3
@@ -135,7 +135,7 @@ class ShareStream:
             is_last = self._is_finishing
             if not await write(call, self._next_request()):
                 return
-        with suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError):
+        with suppress(*call_errors(), asyncio.InvalidStateError):
             await call.done_writing()
 
     def _next_request(self) -> ShareConsumeRequest:

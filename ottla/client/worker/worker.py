@@ -20,14 +20,14 @@ from contextlib import nullcontext, suppress
 from types import TracebackType
 from typing import Self, Unpack
 
-from ottla.client import forks
+from ottla.client import forks, host_process
 from ottla.client.errors import ClientClosedError
 from ottla.client.settings import BOOTSTRAP_DEFAULT, WorkerOptions, WorkerSettings, read_settings
 from ottla.client.worker.dispatcher import Dispatcher
 from ottla.client.worker.handler import Handler, JobFunction
 from ottla.client.worker.signals import WAKE_INTERVAL_S, stop_on_signals
 from ottla.client.worker.slots import current_slots
-from ottla.model.errors import OttlaError
+from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.topic_names import check_topic_name
 from ottla.runtime.futures import may_go_unretrieved, shield
 
@@ -153,6 +153,11 @@ class Worker:
 
     def _serve_once(self) -> asyncio.Task[None]:
         forks.check_usable()
+        if library := host_process.green_library():
+            raise InvalidRequestError(
+                f"a Worker needs native threads, which {library} has replaced in this process; run "
+                "it as a separate program, without monkey patching"
+            )
         if self._serving is None:
             self._handler.start()
             self._serving = may_go_unretrieved(

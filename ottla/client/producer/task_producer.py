@@ -1,0 +1,55 @@
+"""The producer of Celery's and Django's tasks, which also creates their queues."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from typing import Any
+
+from ottla.client.admin.session import AdminSession
+from ottla.client.admin.share_groups import ShareGroupAdmin
+from ottla.client.producer.delivery import RecordHandle
+from ottla.client.producer.producer import Producer
+from ottla.runtime.futures import may_go_unretrieved, shield
+
+
+class TaskProducer(Producer):
+    """A producer that does not linger, with an admin client on the same connections."""
+
+    def __init__(self, options: Mapping[str, Any]) -> None:
+        super().__init__(**{**options, "linger_ms": 0})
+        self.settings = self._settings
+        self.admin = ShareGroupAdmin()
+        """Usable after :meth:`start`."""
+        self._starting: asyncio.Task[None] | None = None
+
+    @property
+    def is_started(self) -> bool:
+        """Whether :meth:`start` has succeeded."""
+        return self._session is not None
+
+    async def start(self) -> None:
+        """Connect, unless that is done. Concurrent calls share one attempt."""
+        if self._session is None:
+            if self._starting is None or self._starting.done():
+                self._starting = may_go_unretrieved(asyncio.create_task(self._start()))
+            await shield(self._starting)
+
+    async def stop(self) -> None:
+        """Also end an attempt to connect."""
+        if self._starting is not None:
+            self._starting.cancel()
+            await asyncio.wait([self._starting])
+        await super().stop()
+
+    def withdraw(self, handle: RecordHandle, waited_ms: float) -> None:
+        """Fail a record and the others of its batch now, if they have never left the process."""
+        if self._session is not None and not handle.done() and not handle.batch.was_sent:
+            self._session.accumulator.expire_batch(handle.batch, waited_ms)
+
+    async def _start(self) -> None:
+        await super().start()
+        own = self._usable()
+        session = AdminSession(self.settings, own.connections)
+        session.metadata.snapshot = own.metadata.snapshot
+        self.admin._session = session  # noqa: SLF001

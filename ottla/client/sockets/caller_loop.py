@@ -1,0 +1,299 @@
+"""An event loop without a thread: it runs in one of the threads or greenlets that wait for it.
+
+The first caller becomes the *driver*, and runs everybody's work until its own is done. Then another
+waiting caller takes over. So concurrent callers share connections and batches, and a single caller
+wakes no other thread. Without a caller nothing runs, so a new driver first catches up with what has
+happened meanwhile, such as a closed connection.
+
+asyncio knows one running loop per native thread. This one is registered only while it runs
+callbacks: it can be used inside another loop, and other greenlets never see it, which would make
+Django reject their database queries.
+"""
+
+from __future__ import annotations
+
+import _thread
+import asyncio
+import contextvars
+import math
+import os
+import selectors
+import time
+from collections import deque
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
+from types import ModuleType
+from typing import Any, Final, TypeVar
+from weakref import WeakSet
+
+from ottla.client import host_process
+from ottla.client.errors import ClientClosedError
+from ottla.runtime.futures import may_go_unretrieved
+
+Result = TypeVar("Result")
+_Events = list[tuple[selectors.SelectorKey, int]]
+
+_WAIT_MAX_S: Final = 1.0
+"""A caller then checks again, in case the one that should wake it was interrupted."""
+
+_POLL_INTERVAL_S: Final = 0.002
+"""While callbacks are ready, sockets are polled only this often."""
+
+_CATCH_UP_STEPS_MAX: Final = 64
+"""Far more iterations than the end of a connection takes to reach all its users."""
+
+_loops: Final[WeakSet[CallerLoop]] = WeakSet()
+
+
+class _Caller:
+    """A thread or greenlet, and the work that it waits for."""
+
+    def __init__(self, work: Coroutine[Any, Any, Any], timeout_s: float | None) -> None:
+        self.select, threads = host_process.waiting_modules()
+        self.ident = threads.get_ident()
+        self.work = work
+        self.context = contextvars.copy_context()
+        self.deadline_s = math.inf if timeout_s is None else time.monotonic() + timeout_s
+        self.task: asyncio.Task[Any] | None = None
+        self.has_left = False
+        self.asleep = threads.allocate_lock()
+        self.asleep.acquire()
+
+    def wake(self, _task: object = None) -> None:
+        with suppress(RuntimeError):  # it was woken already
+            self.asleep.release()
+
+
+class _Selector(selectors.SelectSelector):
+    """Has no state in the kernel, which a forked child would share with its parent."""
+
+    def __init__(self, wait: Callable[[float | None], _Events]) -> None:
+        super().__init__()
+        self._wait = wait
+        self._keys: dict[int, selectors.SelectorKey] = {}
+
+    def register(self, fileobj: Any, events: int, data: Any = None) -> selectors.SelectorKey:  # noqa: ANN401
+        key = super().register(fileobj, events, data)
+        self._keys[key.fd] = key
+        return key
+
+    def unregister(self, fileobj: Any) -> selectors.SelectorKey:  # noqa: ANN401
+        return self._keys.pop(super().unregister(fileobj).fd)
+
+    def modify(self, fileobj: Any, events: int, data: Any = None) -> selectors.SelectorKey:  # noqa: ANN401
+        self.unregister(fileobj)
+        return self.register(fileobj, events, data)
+
+    def select(self, timeout: float | None = None) -> _Events:
+        return self._wait(timeout)
+
+    def poll(self, select: ModuleType, timeout_s: float) -> _Events:
+        """Wait with a version of the module ``select``. Sockets tolerate a needless event."""
+        keys, read, write = self._keys, selectors.EVENT_READ, selectors.EVENT_WRITE
+        if hasattr(select, "poll"):
+            poll = select.poll()
+            masks = (0, select.POLLIN, select.POLLOUT, select.POLLIN | select.POLLOUT)
+            for descriptor, key in keys.items():
+                poll.register(descriptor, masks[key.events])
+            ready = dict(poll.poll(math.ceil(timeout_s * 1000)))
+        else:  # eventlet and Windows
+            readers = [each for each, key in keys.items() if key.events & read]
+            writers = [each for each, key in keys.items() if key.events & write]
+            found = select.select(readers, writers, writers, timeout_s)
+            ready = {each: 0 for some in found for each in some}
+        return [(keys[each], keys[each].events) for each in ready]
+
+
+class CallerLoop(asyncio.SelectorEventLoop):
+    """See above. Any thread or greenlet may call :meth:`run`."""
+
+    _ready: deque[asyncio.Handle]
+    _run_once: Callable[[], None]
+    _write_to_self: Callable[[], None]
+
+    def __init__(self) -> None:
+        self._sockets = _Selector(self._wait)
+        super().__init__(self._sockets)
+        self.is_intact = True
+        """False once an exception, such as Ctrl-C, may have left a callback half done."""
+        self.deadline_s = math.inf
+        """The monotonic time at which every call times out."""
+        self._pid = os.getpid()
+        self._callers: dict[_Caller, None] = {}
+        self._unstarted: deque[_Caller] = deque()
+        self._seat: dict[str, _Caller] = {}
+        """Has the driver. Unlike a lock, it still names its owner after an interruption."""
+        self._outer: tuple[Any, Any] | None = None
+        """While this loop is the running one: the loop and the task that it has displaced."""
+        self._wait_max_s = 0.0
+        self._polled_s = 0.0
+        self._had_events = False
+        _loops.add(self)
+
+    def run(self, work: Coroutine[Any, Any, Result], timeout_s: float | None = None) -> Result:
+        """Return a coroutine's result, or raise :exc:`TimeoutError` after ``timeout_s``.
+
+        If the wait ends early, the coroutine is cancelled.
+        """
+        caller = _Caller(work, timeout_s)
+        try:
+            self._callers[caller] = None
+            self._unstarted.append(caller)
+            while caller.task is None or not caller.task.done():
+                if self._seat.setdefault("driver", caller) is caller:
+                    self._drive(caller)
+                else:
+                    if caller.task is None:
+                        self._write_to_self()
+                    caller.asleep.acquire(timeout=self._time_left_s(caller))
+                    self._check_process()
+        finally:
+            self._leave(caller)
+        result: Result = caller.task.result()
+        return result
+
+    def is_driven_here(self) -> bool:
+        """Return whether :meth:`run` would wait for itself, as in a callback or signal handler."""
+        driver = self._seat.get("driver")
+        return driver is not None and driver.ident == host_process.waiting_modules()[1].get_ident()
+
+    def shut_down(self) -> None:
+        """Cancel all tasks, which closes their connections, and close the loop."""
+        with suppress(TimeoutError):
+            self.run(_cancel_other_tasks(), _WAIT_MAX_S)
+        _loops.discard(self)
+        self.close()
+
+    def run_in_executor(self, executor: Any, func: Any, *args: Any) -> asyncio.Future[Any]:  # type: ignore[override]  # noqa: ANN401
+        """Use a thread that ends with the function, such as a lookup of a host name or a token."""
+        if executor is not None:
+            return super().run_in_executor(executor, func, *args)
+        future = self.create_future()
+
+        def call() -> None:
+            result, failure = None, None
+            try:
+                result = func(*args)
+            except BaseException as error:  # noqa: BLE001 -- the future raises it
+                failure = error
+            with suppress(RuntimeError):  # the loop is closed
+                self.call_soon_threadsafe(self._thread_ended, future, result, failure)
+
+        _thread.start_new_thread(call, ())  # Thread.start would switch greenlets in a callback
+        return future
+
+    def _thread_ended(
+        self, future: asyncio.Future[Any], result: object, error: BaseException | None
+    ) -> None:
+        if future.cancelled():
+            return
+        if error is None:
+            future.set_result(result)
+        else:
+            future.set_exception(error)
+
+    def _step(self, wait_max_s: float) -> None:
+        self._wait_max_s = wait_max_s
+        self._run_once()
+
+    def _drive(self, caller: _Caller) -> None:
+        try:
+            self._register()
+            self._catch_up()
+            while caller.task is None or not caller.task.done():
+                while self._unstarted:
+                    self._start(self._unstarted.popleft(), caller)
+                self._step(min(_WAIT_MAX_S, max(0, caller.deadline_s - time.monotonic())))
+                if time.monotonic() >= self._deadline_s(caller):
+                    break
+            for _ in range(_CATCH_UP_STEPS_MAX):  # such as callbacks that end spans
+                if not self._ready:
+                    break
+                self._step(0)
+        except BaseException:
+            self.is_intact &= self._outer is None  # an interrupted wait does no harm
+            raise
+        finally:
+            self._unregister()
+        if caller.task is None or not caller.task.done():
+            raise TimeoutError
+
+    def _catch_up(self) -> None:
+        for _ in range(_CATCH_UP_STEPS_MAX):
+            self._step(0)
+            if not self._ready and not self._had_events:
+                return
+
+    def _start(self, caller: _Caller, driver: _Caller) -> None:
+        caller.task = asyncio.Task(caller.work, loop=self, context=caller.context)
+        if caller is not driver:
+            caller.task.add_done_callback(caller.wake)
+        if caller.has_left:
+            caller.task.cancel()
+
+    def _leave(self, caller: _Caller) -> None:
+        caller.has_left = True
+        self._callers.pop(caller, None)
+        if self._seat.get("driver") is caller:
+            self._seat.clear()
+        if caller.task is not None and not caller.task.done():
+            self.call_soon_threadsafe(may_go_unretrieved, caller.task)
+            self.call_soon_threadsafe(caller.task.cancel)
+        if not self._seat:
+            for successor in list(self._callers)[-1:]:  # the newest will stay longest
+                successor.wake()
+
+    def _deadline_s(self, caller: _Caller) -> float:
+        return min(caller.deadline_s, self.deadline_s)
+
+    def _time_left_s(self, caller: _Caller) -> float:
+        if (left_s := self._deadline_s(caller) - time.monotonic()) <= 0:
+            raise TimeoutError
+        return min(left_s, _WAIT_MAX_S)
+
+    def _wait(self, timeout_s: float | None) -> _Events:
+        if self._ready and time.monotonic() - self._polled_s < _POLL_INTERVAL_S:
+            return []
+        timeout_s = self._wait_max_s if timeout_s is None else min(timeout_s, self._wait_max_s)
+        self._unregister()
+        found = self._sockets.poll(self._seat["driver"].select, timeout_s)
+        self._check_process()
+        self._register()
+        self._polled_s, self._had_events = time.monotonic(), bool(found)
+        return found
+
+    def _check_process(self) -> None:
+        """Unlike threads, greenlets continue in the child of a fork."""
+        if os.getpid() != self._pid:
+            raise ClientClosedError("this process was forked during a call, which its parent ends")
+
+    def _register(self) -> None:
+        loop: Any = asyncio._get_running_loop()  # noqa: SLF001
+        task = loop and asyncio.current_task(loop)
+        self._outer = loop, task
+        if task is not None:
+            asyncio._leave_task(loop, task)  # noqa: SLF001
+        asyncio._set_running_loop(self)  # noqa: SLF001
+
+    def _unregister(self) -> None:
+        if self._outer is not None:
+            loop, task = self._outer
+            asyncio._set_running_loop(loop)  # noqa: SLF001
+            if task is not None and asyncio.current_task(loop) is None:
+                asyncio._enter_task(loop, task)  # noqa: SLF001
+            self._outer = None
+
+
+async def _cancel_other_tasks() -> None:
+    while tasks := asyncio.all_tasks() - {asyncio.current_task()}:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+
+def _keep_inherited() -> None:
+    host_process.keep_forever(*_loops)
+    _loops.clear()
+
+
+host_process.after_fork.insert(0, _keep_inherited)
