@@ -126,7 +126,7 @@ journeys: $(STREAMS) ## generated tables by each way in and out; needs PostgreSQ
 	  $(if $(SEED),--seed $(SEED)) $(if $(TABLES),--tables $(TABLES)) $(if $(ONLY),--only $(ONLY))
 
 .PHONY: values
-values: $(READY)     ## generated classes, schemas and values, judged by other libraries; EXAMPLES=10000 SEED=1
+values: $(READY)     ## generated classes, schemas and values, judged by other libraries and by releases; EXAMPLES=10000 SEED=1
 	@OTTLA_VALUE_EXAMPLES=$(or $(EXAMPLES),10000) OTTLA_VALUE_SEED=$(or $(SEED),1) $(PYTEST) -n 2 --timeout 0 -k generated tests/values
 
 workflows:           ## check .github/workflows with actionlint

@@ -3,7 +3,7 @@
 Without a serializer, bytes are sent as they are, text as UTF-8, and everything else as JSON. A
 consumer's ``key_type`` and ``value_type`` reverse that, and validate each record against the type.
 
-A value that would not arrive as it was sent is rejected.
+A value that would not arrive identical is left to :mod:`ottla.client.inexact_values`.
 """
 
 from __future__ import annotations
@@ -11,21 +11,28 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from enum import Enum
+from functools import partial
 from types import NoneType, UnionType
 from typing import Any, Union, get_args, get_origin
 
+from ottla.client.inexact_values import write_again
 from ottla.client.settings import Deserializer, Serializer
 from ottla.model.errors import InvalidConfigError
 from ottla.record.builder import Headers
 from ottla.schemas.codec import shapes
 from ottla.schemas.codec.base import SchemaMismatchError
-from ottla.schemas.codec.json_values import json_reader, write_json
+from ottla.schemas.codec.json_values import json_reader, unsupported_field, write_json
+from ottla.schemas.codec.losses import tolerating_losses
+from ottla.schemas.codec.numpy_values import without_numpy
+from ottla.schemas.codec.reviewing import write_tolerant_json
 
 GivenHeaders = Mapping[str, bytes | str | None] | Iterable[tuple[str, bytes | str | None]]
 """Headers as an application passes them. Text is sent as UTF-8."""
 
 
-def to_bytes(name: str, content: object, serializer: Serializer | None) -> bytes | None:
+def to_bytes(
+    name: str, content: object, serializer: Serializer | None, *, is_strict: bool = False
+) -> bytes | None:
     """Return the bytes of a key or a value; null stays null.
 
     Raises :exc:`TypeError`, naming ``name``, if it cannot be converted. What the serializer raises
@@ -43,13 +50,18 @@ def to_bytes(name: str, content: object, serializer: Serializer | None) -> bytes
         raise TypeError(f"{name}_serializer returned {type(made).__name__}; it must return bytes")
     if isinstance(made, str):
         return made.encode()
-    return to_json(made, name)
-
-
-def to_json(content: object, name: str = "value") -> bytes:
-    """Return a key or a value as JSON; raises :exc:`TypeError`."""
     try:
-        return write_json(content, is_key=name == "key")
+        return write_json(made, is_key=name == "key")
+    except Exception as error:  # noqa: BLE001 -- reading it back runs the application's validators
+        return _inexact_json(name, made, error, is_strict=is_strict)
+
+
+def _inexact_json(name: str, content: object, rejection: Exception, *, is_strict: bool) -> bytes:
+    exact = partial(write_json, is_key=name == "key")
+    tolerant = None if is_strict else partial(write_tolerant_json, is_key=name == "key")
+    source = f"a {name} of type {type(content).__qualname__}"
+    try:
+        return write_again(content, rejection, source, exact, tolerant)
     except SchemaMismatchError as error:
         raise TypeError(f"{name} cannot be sent as JSON: {error}") from None
     except TypeError as error:
@@ -58,7 +70,10 @@ def to_json(content: object, name: str = "value") -> bytes:
             if protobuf_class(type(content))
             else f"convert it, or give the producer a {name}_serializer"
         )
-        raise TypeError(f"{name} cannot be sent as JSON: {error}; {remedy}") from None
+        with tolerating_losses():
+            field = unsupported_field(without_numpy(content))
+        reason = f"field {field}: {error}" if field else error
+        raise TypeError(f"{name} cannot be sent as JSON: {reason}; {remedy}") from None
 
 
 def protobuf_class(kind: object) -> Any:  # noqa: ANN401 -- generated classes

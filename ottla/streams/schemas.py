@@ -13,7 +13,7 @@ from __future__ import annotations
 import syslog
 from collections.abc import Coroutine, Mapping
 from contextlib import suppress
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -29,6 +29,7 @@ from quixstreams.models import (
     Serializer,
 )
 
+from ottla.client.inexact_values import write_again
 from ottla.client.loop_thread import LoopThread
 from ottla.client.profile import LOCAL_BOOTSTRAP, Profile
 from ottla.client.schemas.errors import (
@@ -43,7 +44,8 @@ from ottla.config.registry_settings import REGISTRY_ADVERTISED, parse_urls
 from ottla.model.errors import InvalidConfigError
 from ottla.schemas.codec.base import SchemaMismatchError
 from ottla.schemas.codec.framing import frame_of, looks_like_json
-from ottla.schemas.codec.json_values import check_untyped
+from ottla.schemas.codec.json_values import check_untyped, encode
+from ottla.schemas.codec.reviewing import review_json
 from ottla.streams import _digits
 
 T = TypeVar("T")
@@ -64,12 +66,18 @@ class Schemas:
     """The registry of one application."""
 
     def __init__(
-        self, given: str | SchemaRegistry | None, profile: Profile | None, kafka: Mapping[str, Any]
+        self,
+        given: str | SchemaRegistry | None,
+        profile: Profile | None,
+        kafka: Mapping[str, Any],
+        *,
+        strict_values: bool = False,
     ) -> None:
         """``profile`` is the one that chose the brokers; ``kafka`` is librdkafka's connection."""
         self._given = given
         self._profile = profile
         self._kafka = kafka
+        self._is_strict = strict_values
 
     @cached_property
     def registry(self) -> SchemaRegistry:
@@ -98,7 +106,10 @@ class Schemas:
         """Encodes by the latest versions."""
         return SchemaWriter(
             ProducerSettings(
-                schema_registry=self.registry, key_schema="latest", value_schema="latest"
+                schema_registry=self.registry,
+                key_schema="latest",
+                value_schema="latest",
+                strict_values=self._is_strict,
             )
         )
 
@@ -146,16 +157,40 @@ class SchemaDeserializer(Deserializer):
 
 
 class CheckedJSONSerializer(JSONSerializer):
-    """Rejects NaN and infinity, which the JSON of Quix Streams turns into null."""
+    """Warns of NaN and infinity, which the JSON of Quix Streams turns into null."""
+
+    _is_strict = False
 
     def __call__(self, value: object, ctx: SerializationContext) -> bytes:
-        text: bytes = super().__call__(value, ctx)
         try:
-            if b"null" in text and msgspec.json.decode(text) != value:
-                check_untyped(value)
-        except (SchemaMismatchError, TypeError) as error:
-            raise SerializationError(f"the data cannot be sent as JSON: {error}") from error
+            return self._exact(ctx, value)
+        except Exception as rejection:  # noqa: BLE001 -- the application's validators have run
+            exact = partial(self._exact, ctx)
+            tolerant = None if self._is_strict else partial(self._tolerant, ctx)
+            try:
+                return write_again(value, rejection, f"topic {ctx.topic}", exact, tolerant)
+            except (SchemaMismatchError, TypeError) as error:
+                raise SerializationError(f"the data cannot be sent as JSON: {error}") from error
+
+    def _exact(self, ctx: SerializationContext, value: object) -> bytes:
+        text: bytes = super().__call__(value, ctx)
+        if b"null" in text and msgspec.json.decode(text) != value:
+            check_untyped(value)
         return text
+
+    def _tolerant(self, ctx: SerializationContext, value: object) -> bytes:
+        try:
+            text: bytes = super().__call__(value, ctx)
+        except SerializationError:  # Quix Streams has no JSON for times
+            text = encode(value)
+        review_json(value, text)
+        return text
+
+
+class StrictJSONSerializer(CheckedJSONSerializer):
+    """The serializer ``"json"`` with ``strict_values``."""
+
+    _is_strict = True
 
 
 class SchemaSerializer(Serializer):

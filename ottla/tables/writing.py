@@ -6,6 +6,7 @@ import time
 import warnings
 from collections.abc import Iterable, Iterator
 from contextlib import nullcontext, suppress
+from functools import partial
 from tempfile import SpooledTemporaryFile
 from typing import Any, Final, Unpack
 
@@ -14,6 +15,7 @@ import pyarrow.compute as pc
 
 from ottla.client import blocking
 from ottla.client.admin.emptying import RETENTION_SETTINGS, retention_limit
+from ottla.client.inexact_values import logging_losses
 from ottla.client.loop_thread import LoopThread
 from ottla.client.schemas.errors import NoSchemaRegistryError, SchemaNotFoundError
 from ottla.client.schemas.json_encoding import JsonEncoder, json_encoder
@@ -81,7 +83,8 @@ def write(
         schema: whether to encode by the latest schemas of the subjects ``TOPIC-value`` and
             ``TOPIC-key``; by default, if they exist. Otherwise values are JSON.
         message: the Protobuf message of the values; by default, the schema's first.
-        nan_as_null: whether to write null for NaN and infinity, which JSON lacks.
+        nan_as_null: whether to write null for NaN and infinity without a warning, also with a
+            schema or ``strict_values``.
         bootstrap_servers: ``host:port`` of the gRPC port of one or more brokers.
         **options: a producer's settings. With ``transactional_id``, all rows are written or none.
             ``declare_types`` is true by default here.
@@ -105,8 +108,9 @@ def write(
         declare_types=options.get("declare_types", True),
     )
     count, oldest_ms = 0, time.time_ns() // 1_000_000
+    losses = nullcontext() if settings.strict_values else logging_losses(f"topic {topic}")
     with SpooledTemporaryFile(SPOOLED_BYTES_MAX) as spool:
-        with pa.ipc.new_stream(spool, _RECORDS) as writer:
+        with losses, pa.ipc.new_stream(spool, _RECORDS) as writer:
             for some in rows:
                 records = _records(some, keys, values, first_row=count)
                 if timestamp is not None and timestamp in tabular.RECORD_COLUMNS:
@@ -142,11 +146,12 @@ def _encoders(
     settings: ProducerSettings, topic: str, message: str | None, *, is_required: bool
 ) -> tuple[JsonEncoder | None, JsonEncoder | None]:
     async def load() -> tuple[JsonEncoder | None, JsonEncoder | None]:
-        registry, keys, values = registry_of(settings), None, None
+        encoder = partial(json_encoder, registry_of(settings), is_strict=settings.strict_values)
+        keys = values = None
         with suppress(*[] if is_required else [SchemaNotFoundError, NoSchemaRegistryError]):
-            values = await json_encoder(registry, "value", f"{topic}-value", message=message)
+            values = await encoder("value", f"{topic}-value", message=message)
         with suppress(SchemaNotFoundError, NoSchemaRegistryError):
-            keys = await json_encoder(registry, "key", f"{topic}-key")
+            keys = await encoder("key", f"{topic}-key")
         return keys, values
 
     thread = LoopThread.acquire()

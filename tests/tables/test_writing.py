@@ -339,6 +339,17 @@ def test_nan_is_sent_as_null_or_skipped_as_the_error_advises(topic, file):
     assert topic.values() == [{"n": 1, "x": [None]}] * 2 + [{"n": 1}]
 
 
+def test_nan_is_null_with_a_warning_unless_values_are_strict(topic, caplog):
+    table = pa.table({"celsius": [float("nan")]})
+
+    with pytest.raises(tables.UnwritableValueError, match="celsius"):
+        topic.write(table, strict_values=True)
+    topic.write(table)
+
+    assert topic.values() == [{"celsius": None}]
+    assert caplog.text.count("field 'celsius'") == 1
+
+
 PARTS = {"city": ["a/b ü=%", None], "year": [9, 10], "day": [date(2026, 1, 31)] * 2, "n": [1, 2]}
 
 

@@ -37,6 +37,12 @@ MAY_CATCH_EVERYTHING = {
     PACKAGE / "client" / "worker" / "handler.py",  # a job's exception fails only that job
     PACKAGE / "client" / "sockets" / "caller_loop.py",  # passes on the exception of a thread
     PACKAGE / "http" / "application_process.py",  # the broker logs a page's bug
+    # A value is read back before it is sent, and the application's validators may raise anything.
+    PACKAGE / "client" / "serialization.py",
+    PACKAGE / "client" / "producer" / "declaring.py",
+    PACKAGE / "client" / "schemas" / "writing.py",
+    PACKAGE / "schemas" / "codec" / "reviewing.py",
+    PACKAGE / "streams" / "schemas.py",
 }
 MAY_PRINT = PACKAGE / "cli"
 FOUND_BY_CONVENTION = {

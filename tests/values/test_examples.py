@@ -260,9 +260,9 @@ async def test_json_that_fits_two_classes_of_a_readers_union_is_not_guessed(kind
     ],
     ids=repr,
 )
-def test_json_rejects_what_no_reader_could_restore(value):
+def test_strict_json_rejects_what_no_reader_could_restore(value):
     with pytest.raises(TypeError, match="cents"):
-        to_bytes("value", value, None)
+        to_bytes("value", value, None, is_strict=True)
 
 
 @pytest.mark.parametrize(

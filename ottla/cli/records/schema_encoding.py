@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
@@ -22,8 +23,9 @@ async def load_encoding(
 ) -> tuple[Encode, ColumnTypes]:
     """Fetch the schemas; return the function that encodes a record, and the types of columns."""
     registry = open_registry(connection, choice.registry_url)
-    key = await _encoder(registry, "key", choice.key_subject)
-    value = await _encoder(registry, "value", choice.value_subject, choice.version, choice.message)
+    encoder = partial(_encoder, registry, is_strict=choice.is_strict)
+    key = await encoder("key", choice.key_subject)
+    value = await encoder("value", choice.value_subject, choice.version, choice.message)
     # A copied header would outrank the new prefix.
     outdated = {ID_HEADERS[each.part] for each in (key, value) if each is not None}
 
@@ -50,11 +52,13 @@ async def _encoder(
     subject: str | None,
     version: int | None = None,
     message: str | None = None,
+    *,
+    is_strict: bool,
 ) -> JsonEncoder | None:
     if subject is None:
         return None
     try:
-        return await json_encoder(registry, part, subject, version, message)
+        return await json_encoder(registry, part, subject, version, message, is_strict=is_strict)
     except SchemaNotFoundError:
         wanted = "no schema" if version is None else f"no version {version}"
         raise CommandError(

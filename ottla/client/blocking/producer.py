@@ -150,7 +150,7 @@ class Producer(BlockingClient):
             encoded = schemas.try_encode(topic, key, value)
             key, value = encoded or self._call(schemas.encode, topic, key, value)
         if key is not None or self._key_serializer is not None:
-            key = to_bytes("key", key, self._key_serializer)
+            key = to_bytes("key", key, self._key_serializer, is_strict=self._settings.strict_values)
         if type(value) is not bytes or self._value_serializer is not None:
             value, headers = serialized(self._settings, value, headers)
         headers = checked_headers(headers) if headers else ()

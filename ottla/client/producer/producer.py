@@ -163,7 +163,7 @@ class Producer:
         if session.schemas is not None:
             key, value = await session.schemas.encode(topic, key, value)
         if type(key) is not bytes or self._key_serializer is not None:
-            key = to_bytes("key", key, self._key_serializer)
+            key = to_bytes("key", key, self._key_serializer, is_strict=self._settings.strict_values)
         if type(value) is not bytes or self._value_serializer is not None:
             value, headers = serialized(self._settings, value, headers)
         headers = checked_headers(headers) if headers else ()
@@ -232,7 +232,7 @@ class Producer:
                 )
             key, value = encoded
         if key is not None or self._key_serializer is not None:
-            key = to_bytes("key", key, self._key_serializer)
+            key = to_bytes("key", key, self._key_serializer, is_strict=self._settings.strict_values)
         if type(value) is not bytes or self._value_serializer is not None:
             value, headers = serialized(self._settings, value, headers)
         headers = checked_headers(headers) if headers else ()

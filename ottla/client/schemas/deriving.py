@@ -14,7 +14,7 @@ from datetime import date, datetime, time
 from decimal import Decimal
 from importlib import import_module
 from types import NoneType
-from typing import Any, Final, get_args
+from typing import Any, Final, get_args, get_origin
 from uuid import UUID
 
 import msgspec
@@ -143,6 +143,9 @@ class _Avro:
                 return self._choice(shape, path)
             case shapes.Class(is_array=False):
                 return self._record(shape, path)
+        origin, arguments = get_origin(shape.annotation), get_args(shape.annotation)
+        if isinstance(origin, type) and issubclass(origin, Mapping) and arguments:  # defaultdict
+            return {"type": "map", "values": self.of(shapes.shape_of(arguments[-1]), path)}
         name = getattr(shape.annotation, "__name__", shape.annotation)
         if hasattr(shape.cls, "__dataclass_fields__") or hasattr(shape.cls, "__struct_fields__"):
             name = f"{name}, as an array or with annotations that are not defined in its module,"

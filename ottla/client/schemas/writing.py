@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
+from ottla.client.inexact_values import write_again
 from ottla.client.schemas.deriving import avro_schema, json_schema
 from ottla.client.schemas.errors import (
     IncompatibleSchemaError,
@@ -27,11 +28,14 @@ from ottla.client.serialization import protobuf_class
 from ottla.client.settings import ProducerSettings
 from ottla.model.errors import InvalidConfigError
 from ottla.schemas.cache import Cache
-from ottla.schemas.codec.base import SchemaMismatchError
+from ottla.schemas.codec.base import Codec, SchemaMismatchError
 from ottla.schemas.codec.formats import codec_for
 from ottla.schemas.codec.framing import Part, encode_message_path, prefix_of
 from ottla.schemas.codec.json_values import write_json
+from ottla.schemas.codec.losses import tolerating_losses
+from ottla.schemas.codec.numpy_values import is_of_numpy, without_numpy
 from ottla.schemas.codec.protobuf_types import Descriptor
+from ottla.schemas.codec.reviewing import write_tolerant_json
 from ottla.schemas.model import Reference, ResolvedSchema, Schema, SchemaType
 from ottla.schemas.parsing import is_built_in_import
 from ottla.schemas.protobuf_positions import declared_first, path_in
@@ -99,8 +103,8 @@ class SchemaWriter:
         return self._encoders.get((topic, part, type(content)))
 
     async def _encode(self, topic: str, part: Part, content: object) -> object:
-        kind, subject = type(content), f"{topic}-{part}"
-        uses_latest = self._formats[part] == "latest" or isinstance(content, _WITHOUT_SCHEMA)
+        kind, subject = _class_of(content), f"{topic}-{part}"
+        uses_latest = self._formats[part] == "latest" or issubclass(kind, _WITHOUT_SCHEMA)
         if (known := self._encoder(topic, part, content)) is not None:
             try:
                 return known(content)
@@ -108,7 +112,7 @@ class SchemaWriter:
                 if not uses_latest:
                     raise
         encode = await (self._latest if uses_latest else self._own)(subject, part, kind)
-        self._encoders.put((topic, part, kind), encode)
+        self._encoders.put((topic, part, type(content)), encode)
         return encode(content)
 
     async def _latest(self, subject: str, part: Part, kind: type) -> Encode:
@@ -121,7 +125,7 @@ class SchemaWriter:
                 error.error_code,
             ) from None
         codec = await self._registry.codec(latest.id)
-        return _framed(latest.id, codec.writer(kind, is_key=part == "key"))
+        return self._framed(subject, latest.id, *_writers(codec, kind, part))
 
     async def _own(self, subject: str, part: Part, kind: type) -> Encode:
         chosen, message = self._formats[part], protobuf_class(kind)
@@ -138,11 +142,25 @@ class SchemaWriter:
             return lambda each: prefix + each.SerializeToString(deterministic=part == "key")
         if chosen == "json":
             schema_id = await self._register_json(subject, kind)
-            return _framed(schema_id, partial(write_json, is_key=part == "key"))
+            exact = partial(write_json, is_key=part == "key")
+            tolerant = partial(write_tolerant_json, is_key=part == "key", must_read=True)
+            return self._framed(subject, schema_id, exact, tolerant)
         schema = avro_schema(kind)
         codec = await asyncio.to_thread(codec_for, ResolvedSchema(schema))
-        write = codec.writer(kind, is_key=part == "key")
-        return _framed(await self._register(subject, schema), write)
+        writers = _writers(codec, kind, part)
+        return self._framed(subject, await self._register(subject, schema), *writers)
+
+    def _framed(self, subject: str, schema_id: int, exact: Encode, tolerant: Encode) -> Encode:
+        prefix, source = prefix_of(schema_id), f"subject {subject}"
+        fallback = None if self._settings.strict_values else tolerant
+
+        def encode(content: object) -> bytes:
+            try:
+                return prefix + exact(content)
+            except Exception as error:  # noqa: BLE001 -- the application's validators have run
+                return prefix + write_again(content, error, source, exact, fallback)
+
+        return encode
 
     async def _register_file(
         self, subject: str, file: Descriptor, registered: dict[str, Reference]
@@ -184,10 +202,17 @@ class SchemaWriter:
             return await self._registry.register(subject, schema)
 
 
+def _class_of(content: object) -> type:
+    """Return the class whose schema a value has: ``int`` for an integer of numpy."""
+    with tolerating_losses():
+        plain = without_numpy(content) if is_of_numpy(content) else content
+    return type(content if plain is None else plain)
+
+
+def _writers(codec: Codec, kind: type, part: Part) -> tuple[Encode, Encode]:
+    is_key = part == "key"
+    return codec.writer(kind, is_key=is_key), codec.tolerant_writer(kind, is_key=is_key)
+
+
 def _unchanged(content: object) -> object:
     return content
-
-
-def _framed(schema_id: int, write: Encode) -> Encode:
-    prefix = prefix_of(schema_id)
-    return lambda content: prefix + write(content)

@@ -18,7 +18,7 @@ from ottla.schemas.codec import shapes
 from ottla.schemas.codec.avro_decoder import AvroDecoder
 from ottla.schemas.codec.avro_types import Layout, Parsed, reread, type_of
 from ottla.schemas.codec.base import DEPTH_MAX, Codec, Read, SchemaMismatchError, Write
-from ottla.schemas.codec.binding import class_writer, plain_writer
+from ottla.schemas.codec.binding import class_writer, plain_writer, tolerant_writer
 from ottla.schemas.codec.json_schema import json_of, parse_json
 from ottla.schemas.codec.loading import loader
 from ottla.schemas.codec.scalars import JsonFraction
@@ -65,6 +65,10 @@ class AvroCodec:
         reader = partial(self.reader, cls)
         serialize = self._layout.write if self._is_direct else self._write
         return class_writer(cls, self.root, serialize, reread, reader, is_key=is_key)
+
+    def tolerant_writer(self, cls: Any, *, is_key: bool = False) -> Write:
+        write = tolerant_writer(self.root, self._write, reread, is_key=is_key, is_json=cls is None)
+        return write if cls is not None else lambda text: write(parse_json(text, JsonFraction))
 
     def reader(self, kind: object, versions: Sequence[Codec] | None = ()) -> Read:
         others = [each.root for each in versions or () if isinstance(each, AvroCodec)]

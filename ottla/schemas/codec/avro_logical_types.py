@@ -122,7 +122,9 @@ def _whole(span: timedelta, unit: timedelta) -> int:
 
 
 def _parsed(cls: Any, value: object) -> Any:
-    """Return a time, which Python would truncate if its text had nanoseconds."""
+    """Return a time, which Python would truncate if it had nanoseconds."""
+    if getattr(value, "nanosecond", 0):  # of pandas
+        raise ValueError
     if not isinstance(value, str):
         return value
     if _BEYOND_MICROSECONDS.search(value):

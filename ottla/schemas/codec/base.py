@@ -93,6 +93,12 @@ class Codec(Protocol):
         Equal keys get equal bytes.
         """
 
+    def tolerant_writer(self, cls: Any, *, is_key: bool = False) -> Write:
+        """Like :meth:`writer`, but records :mod:`~ottla.schemas.codec.losses`. It is slower.
+
+        Without a class, the function takes JSON text.
+        """
+
     def reader(self, kind: object, versions: Sequence[Codec] | None = ()) -> Read:
         """Return the function that decodes bodies as an application's type.
 
@@ -131,6 +137,13 @@ def check_depth(depth: int) -> None:
 def unexpected(expected: str, value: object) -> SchemaMismatchError:
     """Return the error for a value of the wrong type."""
     return SchemaMismatchError(f"expected {expected}, but got {shown(value)}")
+
+
+def masked(secret: object) -> SchemaMismatchError:
+    """Return the error for one of pydantic's secrets."""
+    return SchemaMismatchError(
+        f"{shown(secret)} would arrive as its mask; send get_secret_value(), or omit it"
+    )
 
 
 def failing(reason: str) -> Callable[[object], NoReturn]:

@@ -9,10 +9,13 @@ from typing import Any
 from ottla.schemas.codec import shapes
 from ottla.schemas.codec.base import DEPTH_MAX, DecodingLimitError, SchemaMismatchError, Write
 from ottla.schemas.codec.comparing import Comparison
+from ottla.schemas.codec.loading import loader
 from ottla.schemas.codec.plain_storing import PlainStores, failed_branches
+from ottla.schemas.codec.reviewing import review_instance
 from ottla.schemas.codec.schema_types import Reread, Type
 from ottla.schemas.codec.shapes import Convert
 from ottla.schemas.codec.storing import Stores, instance_store
+from ottla.schemas.codec.tolerant_types import TolerantTypes
 
 
 def plain_writer(
@@ -73,6 +76,38 @@ def class_writer(
         return proved(value, body) if stores.needs_proof else body
 
     return write_instance
+
+
+def tolerant_writer(
+    target: Type, serialize: Write, reread: Reread, *, is_key: bool = False, is_json: bool = False
+) -> Write:
+    """Return the function that encodes any value as closely as it can, and records the losses."""
+    types = TolerantTypes()
+
+    def of_class(cls: type, kind: Type) -> Convert | None:
+        shape, original = shapes.shape_of(cls), types.originals[kind]
+        if not isinstance(shape, shapes.Class | shapes.Wrapper):
+            return None
+        store = Stores(reread, is_key=is_key, is_lenient=True, plain=plain).build(shape, kind)
+        as_read, load = reread(original), cache(lambda: loader(shape, original, ()))
+
+        def reviewed(value: object) -> object:
+            try:
+                raw = store(value)
+            except DecodingLimitError:
+                raise
+            except SchemaMismatchError as error:
+                try:  # The value may fit although its annotations do not.
+                    raw = plain.of(kind)(shapes.to_plain(value))
+                except (TypeError, ValueError):
+                    raise error from None
+            review_instance(value, raw, lambda: load()(as_read(raw)))
+            return raw
+
+        return reviewed
+
+    plain = PlainStores(of_class, is_key=is_key, is_json=is_json)
+    return _writer(plain.of(types.of(target)), serialize)
 
 
 def _writer(store: Convert, serialize: Write) -> Write:

@@ -39,7 +39,7 @@ class Comparison:
         elif type(sent) is not type(read) and (
             shapes.declares(shape, sent) or isinstance(shape, shapes.Class)
         ):
-            raise _changed(sent, read)
+            raise changed(sent, read)
         elif isinstance(shape, shapes.Wrapper) and isinstance(sent, shape.cls or object):
             self.check(shape.inner, shape.unwrap(sent), shape.unwrap(read))
         elif isinstance(shape, shapes.Class):
@@ -64,13 +64,13 @@ class Comparison:
         elif type(read) is (dict if isinstance(sent, dict) else type(sent)):
             self._contents(shape, sent, read)
         else:
-            raise _changed(sent, read, "; annotate the field with its type")
+            raise changed(sent, read, "; annotate the field with its type")
 
     def _fields(self, shape: shapes.Class, sent: Any, read: Any) -> None:
         if not isinstance(sent, shape.cls):
-            raise _changed(sent, read)
+            raise changed(sent, read)
         if isinstance(sent, dict) and sent.keys() - read.keys():
-            raise _changed(sent, read)
+            raise changed(sent, read)
         for member in shape.members:
             if not isinstance(sent, dict) or member.name in sent:
                 self._inside(member.name, member.shape, member.get(sent), member.get(read))
@@ -91,27 +91,15 @@ class Comparison:
                 self._inside(str(key), inner[-1], item, read[found])
         elif isinstance(sent, list | tuple) and isinstance(read, list | tuple):
             if len(sent) != len(read):
-                raise _changed(sent, read)
+                raise changed(sent, read)
             for index, pair in enumerate(zip(sent, read, strict=True)):
                 self._inside(index, inner[min(index, len(inner) - 1)], *pair)
         elif isinstance(sent, set | frozenset) and sent == read:
             items = {item: item for item in read}
             for item in sent:
                 self.check(inner[0], item, items[item])
-        elif not self._is_equal(sent, read):
-            raise _changed(sent, read)
-
-    def _is_equal(self, sent: Any, read: Any) -> bool:
-        if sent == read:
-            return True
-        if isinstance(sent, datetime) and isinstance(read, datetime):
-            # An hour that occurs twice is never equal to one of another time zone.
-            return bool(sent.tzinfo and read.tzinfo) and not sent - read
-        if type(sent) is not type(read) or not isinstance(sent, float | Decimal):
-            return False
-        if math.isnan(sent) or self._check_untyped is not None:
-            return math.isnan(sent) and math.isnan(read)
-        return isinstance(sent, float) and scalars.single(sent) == read
+        elif not is_equal(sent, read, may_be_single=self._check_untyped is None):
+            raise changed(sent, read)
 
     def _inside(self, step: str | int, shape: Shape, sent: object, read: object) -> None:
         try:
@@ -120,7 +108,24 @@ class Comparison:
             raise error.inside(step) from None
 
 
-def _changed(sent: object, read: object, remedy: str = "") -> SchemaMismatchError:
+def is_equal(sent: Any, read: Any, *, may_be_single: bool = False) -> bool:
+    """Compare two scalars. With ``may_be_single``, a float may have been stored in 32 bits."""
+    if sent == read:
+        return True
+    if isinstance(sent, datetime) and isinstance(read, datetime):
+        # An hour that occurs twice is never equal to one of another time zone.
+        return bool(sent.tzinfo and read.tzinfo) and not sent - read
+    if type(sent) is not type(read) or not isinstance(sent, float | Decimal):
+        return False
+    if math.isnan(sent) or not may_be_single:
+        return math.isnan(sent) and math.isnan(read)
+    with suppress(SchemaMismatchError):
+        return isinstance(sent, float) and scalars.single(sent) == read
+    return False
+
+
+def changed(sent: object, read: object, remedy: str = "") -> SchemaMismatchError:
+    """Return the error for a value that would arrive as another."""
     arrives = shown(read)
     if arrives == shown(sent):
         arrives = f"a different {type(read).__name__}"

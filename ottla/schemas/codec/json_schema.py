@@ -26,6 +26,7 @@ from ottla.schemas.codec.base import (
     Write,
 )
 from ottla.schemas.codec.json_values import json_reader, write_json
+from ottla.schemas.codec.reviewing import write_tolerant_json
 from ottla.schemas.errors import VALIDATION_ERRORS, InvalidSchemaError, abbreviated
 from ottla.schemas.model import ResolvedSchema, SchemaType
 
@@ -59,6 +60,11 @@ class JsonCodec:
 
     def writer(self, cls: Any, *, is_key: bool = False) -> Write:  # noqa: ARG002
         return lambda value: self.from_json(write_json(value, is_key=is_key))
+
+    def tolerant_writer(self, cls: Any, *, is_key: bool = False) -> Write:
+        if cls is None:
+            return self.from_json
+        return lambda value: self.from_json(write_tolerant_json(value, is_key=is_key))
 
     def reader(self, kind: object, versions: Sequence[Codec] | None = ()) -> Read:  # noqa: ARG002
         """Of a union, the class that has the schema's title is read."""

@@ -1,7 +1,8 @@
 """Writes an application's values as JSON, and reads them as its types.
 
 msgspec does the work, except for pydantic's models, which have their own rules. JSON has few
-types, so each value of a class is read back before it is sent, and rejected if it differs.
+types, so each value of a class is read back before it is sent. If it differs,
+:mod:`~ottla.schemas.codec.reviewing` decides.
 
 Two things are beyond those libraries, and are done here: a union whose members nothing but their
 fields tells apart, and a model that writes a field under a name that it does not read.
@@ -9,6 +10,7 @@ fields tells apart, and a model that writes a field under a name that it does no
 
 from __future__ import annotations
 
+import copy
 import math
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -30,6 +32,14 @@ from ottla.schemas.codec.shapes import Shape, is_pydantic
 CLASSES_MAX: Final = 1_000
 """The classes whose checks are kept."""
 
+FIELD_LISTS: Final = (
+    "__struct_fields__",
+    "__dataclass_fields__",
+    "__pydantic_fields__",
+    "__attrs_attrs__",
+)
+"""Where classes list their fields."""
+
 _FINE: Final = frozenset({type(None), bool, int, str, bytes})
 
 
@@ -41,7 +51,7 @@ def write_json(value: object, *, is_key: bool = False) -> bytes:
     """
     cls: Any = type(value)
     check = _check_of(cls)
-    text = _encode(value, is_key=is_key)
+    text = encode(value, is_key=is_key)
     check(value, text)
     return text
 
@@ -81,7 +91,8 @@ def renames_fields(shape: Shape) -> bool:
 # --- Writing ----------------------------------------------------------------------------------
 
 
-def _encode(value: Any, *, is_key: bool = False) -> bytes:
+def encode(value: Any, *, is_key: bool = False) -> bytes:
+    """Return a value as JSON, without any check."""
     if is_pydantic(type(value)):
         return bytes(value.__pydantic_serializer__.to_json(value, by_alias=True, round_trip=True))
     return (_KEY_ENCODER if is_key else _ENCODER).encode(value)
@@ -90,7 +101,7 @@ def _encode(value: Any, *, is_key: bool = False) -> bytes:
 def _encode_nested(value: object) -> Raw:
     if not is_pydantic(type(value)):
         raise TypeError(f"{type(value).__name__} is not supported")
-    return Raw(_encode(value))
+    return Raw(encode(value))
 
 
 _ENCODER: Final = msgspec.json.Encoder(enc_hook=_encode_nested)
@@ -104,12 +115,14 @@ def _check_of(cls: type) -> Callable[[Any, bytes], None]:
     """Return the check of a class's values, which takes a value and its JSON."""
     shape = shapes.shape_of(cls)
     if not isinstance(shape, shapes.Class | shapes.Wrapper):
-        return _check_fields if _field_names(cls) else _check_plain
-    _check_unions(shape)
+        return _check_fields if field_names(cls) else _check_plain
     try:
+        _check_unions(shape)
         read = json_reader(cls)
     except NameError:  # an annotation exists only for type checkers, so the class is never read
         return _check_fields
+    except (SchemaMismatchError, TypeError) as error:  # kept, because finding it is slow
+        return partial(_raise_copy, error)
     is_simple = all(_equality_suffices(each) for _, each in shapes.parts_of(shape))
 
     def check(value: object, text: bytes) -> None:
@@ -125,6 +138,10 @@ def _check_of(cls: type) -> Callable[[Any, bytes], None]:
     return check
 
 
+def _raise_copy(error: Exception, *_: object) -> None:
+    raise copy.copy(error)
+
+
 def _equality_suffices(shape: Shape) -> bool:
     if isinstance(shape, shapes.Either):
         return sum(each.cls is not type(None) for each in shape.members) == 1
@@ -138,15 +155,20 @@ def _equality_suffices(shape: Shape) -> bool:
 def _check_unions(shape: Shape) -> None:
     for path, each in shapes.parts_of(shape):
         classes = [one for one in shapes.members_of(each) if isinstance(one, shapes.Class)]
-        if len(classes) < 2 or shapes.discriminator_of(classes):  # noqa: PLR2004
-            continue
-        for first, second in combinations(classes, 2):
-            if _outline(first) == _outline(second) and not (first.has_rules or second.has_rules):
-                raise SchemaMismatchError(
-                    f"{first.cls.__name__} and {second.cls.__name__} have the same fields, so JSON "
-                    "cannot tell them apart; give each a field of type Literal with its own value",
-                    path,
-                )
+        check_distinct(classes, path)
+
+
+def check_distinct(classes: list[shapes.Class], path: str) -> None:
+    """Raise :exc:`SchemaMismatchError` if two classes of a union have the same JSON."""
+    if len(classes) < 2 or shapes.discriminator_of(classes):  # noqa: PLR2004
+        return
+    for first, second in combinations(classes, 2):
+        if _outline(first) == _outline(second) and not (first.has_rules or second.has_rules):
+            raise SchemaMismatchError(
+                f"{first.cls.__name__} and {second.cls.__name__} have the same fields, so JSON "
+                "cannot tell them apart; give each a field of type Literal with its own value",
+                path,
+            )
 
 
 def _outline(shape: shapes.Class) -> dict[str, object]:
@@ -158,15 +180,15 @@ def _check_plain(value: object, text: bytes) -> None:
         check_untyped(value)
 
 
-def _field_names(cls: Any) -> list[str]:
+def field_names(cls: Any) -> list[str]:
+    """Return the fields of a class, without evaluating its annotations."""
     if hasattr(cls, "__attrs_attrs__"):
         return [each.name for each in cls.__attrs_attrs__]
-    places = ("__struct_fields__", "__dataclass_fields__", "__pydantic_fields__")
-    return [name for place in places for name in getattr(cls, place, ())]
+    return [name for place in FIELD_LISTS for name in getattr(cls, place, ())]
 
 
 def _check_fields(value: Any, _: bytes) -> None:
-    _check_each((name, getattr(value, name, None)) for name in _field_names(type(value)))
+    _check_each((name, getattr(value, name, None)) for name in field_names(type(value)))
 
 
 def check_untyped(value: Any) -> None:
@@ -179,10 +201,10 @@ def check_untyped(value: Any) -> None:
         _check_keys(value)
         _check_each(value.items())
     elif isinstance(value, datetime | time):
-        if (offset := value.utcoffset()) and (offset.seconds % 60 or offset.microseconds):
+        if has_offset_seconds(value):
             raise SchemaMismatchError(f"the time zone of {value} has seconds; convert it to UTC")
     elif (check := _check_of(cls)) is not _check_plain:
-        check(value, _encode(value))
+        check(value, encode(value))
     elif isinstance(value, list | tuple | set | frozenset):
         _check_each(enumerate(value))
 
@@ -190,8 +212,33 @@ def check_untyped(value: Any) -> None:
 def _check_keys(value: dict[object, object]) -> None:
     if not all(type(key) is str for key in value):
         check_untyped(list(value))
-        if len(_decode(_ENCODER.encode(dict.fromkeys(value)))) < len(value):
-            raise SchemaMismatchError(f"two keys of {shown(value)} are the same in JSON")
+        check_distinct_keys(value)
+
+
+def check_distinct_keys(value: Mapping[object, object]) -> None:
+    """Raise :exc:`SchemaMismatchError` if two keys have the same text."""
+    if len(_decode(_ENCODER.encode(dict.fromkeys(value)))) < len(value):
+        raise SchemaMismatchError(f"two keys of {shown(value)} are the same in JSON")
+
+
+def has_offset_seconds(value: object) -> bool:
+    """Return whether a value is a time whose offset RFC 3339 cannot express."""
+    offset = value.utcoffset() if isinstance(value, (datetime, time)) else None
+    return bool(offset and (offset.seconds % 60 or offset.microseconds))
+
+
+def unsupported_field(value: Any) -> str:
+    """Return the path of the first part for which JSON has no form."""
+    parts: Any = [(name, getattr(value, name, None)) for name in field_names(type(value))]
+    if isinstance(value, dict | list | tuple):
+        parts = value.items() if isinstance(value, dict) else enumerate(value)
+    for step, part in parts:
+        try:
+            encode(part)
+        except TypeError:
+            inner = SchemaMismatchError("", unsupported_field(part))
+            return inner.inside(step if type(step) is int else str(step)).field
+    return ""
 
 
 def _check_each(items: Any) -> None:
@@ -382,7 +429,7 @@ def _best(values: list[tuple[shapes.Class, object]], text: bytes) -> object:
 
     def rank(shape: shapes.Class, value: object) -> tuple[bool, int]:
         names = document.keys() if isinstance(document, Mapping) else set()
-        is_same = _ENCODER.encode(_decode(_encode(value))) == _ENCODER.encode(document)
+        is_same = _ENCODER.encode(_decode(encode(value))) == _ENCODER.encode(document)
         return is_same, sum(not names.isdisjoint(member.names) for member in shape.members)
 
     ranks = [rank(*pair) for pair in values]

@@ -7,6 +7,7 @@ name its record. Avro's ``{"string": "a"}`` selects a branch, too.
 
 from __future__ import annotations
 
+import math
 import threading
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -22,8 +23,10 @@ from ottla.schemas.codec.base import (
     SchemaMismatchError,
     failing,
     listed,
+    masked,
     unexpected,
 )
+from ottla.schemas.codec.losses import lose
 from ottla.schemas.codec.schema_types import (
     BRANCH_KEY,
     MAP_BRANCH,
@@ -136,6 +139,8 @@ class PlainStores:
         """Convert a value that may not be plain, such as an enum or a dataclass."""
         if type(value).__module__ == "builtins" or isinstance(value, shapes.RICH_TYPES):
             raise mismatch from None
+        if hasattr(value, "get_secret_value"):
+            raise masked(value) from None
         if not isinstance(value, tuple) and (store := self._of_class(type(value), target)):
             return store(value)
         try:
@@ -216,7 +221,8 @@ class PlainStores:
         return with_shortcut(store, field.type) if self._is_quick else (None, store)
 
     def _union(self, target: Union) -> Convert:
-        if target.split is None and not any(isinstance(each, Map) for each in target.branches):
+        has_map = any(isinstance(each, Map) for each in target.branches)
+        if target.split is None and (not has_map or target.joins == [unchanged, unchanged]):
             return self._optional(target)
         stores = [self.of(each) for each in target.branches]
         labels = {each.base for each in labelled_branches(target)} if self._is_json else set()
@@ -227,13 +233,17 @@ class PlainStores:
         inner, join = self.of(target.branches[index]), target.joins[index]
         wrapper = {_label(target.branches[index])}
         has_null = getattr(target.branches[index], "name", "") == "google.protobuf.Value"
+        null = self.of(target.branches[1 - index]) if target.nan_field else None
 
         def store(value: Any) -> object:
             if value is None and not has_null:
-                return None
+                return null and null(None)
             try:
                 return join(inner(value))
             except SchemaMismatchError:
+                if null and isinstance(value, float) and not math.isfinite(value):
+                    lose(target.nan_field, "the field has no NaN or infinity, so it is left empty")
+                    return None
                 if not isinstance(value, Mapping) or value.keys() != wrapper or join is unchanged:
                     raise
             return join(inner(*value.values()))

@@ -33,7 +33,7 @@ from ottla.schemas.codec.base import (
     check_depth,
     json_number,
 )
-from ottla.schemas.codec.binding import class_writer, plain_writer
+from ottla.schemas.codec.binding import class_writer, plain_writer, tolerant_writer
 from ottla.schemas.codec.framing import encode_message_path, split_message_path
 from ottla.schemas.codec.json_schema import REASON_CHARACTERS_MAX, json_of, parse_json
 from ottla.schemas.codec.loading import loader
@@ -98,11 +98,19 @@ class ProtobufCodec:
         """A class is written as the message of its name, if there is one."""
         if hasattr(cls, "DESCRIPTOR"):
             return self._message_writer(cls.DESCRIPTOR, is_key=is_key)
-        named = (path for path, each in self._messages.items() if each.name == cls.__name__)
-        path = self._chosen or next(named, (0,))
+        path = self._path_for(cls)
         serialize, reader = self._serializer(path, is_key=is_key), partial(self.reader, cls)
         target, reread = self._type_at(path), self._types.reread
         return class_writer(cls, target, serialize, reread, reader, is_key=is_key)
+
+    def tolerant_writer(self, cls: Any, *, is_key: bool = False) -> Write:
+        is_message = hasattr(cls, "DESCRIPTOR")
+        path = self._path_of(cls.DESCRIPTOR.full_name) if is_message else self._path_for(cls)
+        serialize = self._serializer(path, is_key=is_key)
+        write = tolerant_writer(self._type_at(path), serialize, self._types.reread, is_key=is_key)
+        if is_message:
+            return lambda each: write(json_format.MessageToDict(each))
+        return write if cls is not None else lambda text: write(parse_json(text, JsonFraction))
 
     def reader(self, kind: object, versions: Sequence[Codec] | None = ()) -> Read:
         shape, readers = shapes.shape_of(kind), dict[Sequence[int], Read]()
@@ -120,6 +128,11 @@ class ProtobufCodec:
         found = self._message_at(tuple(split_message_path(body)[0]))
         if found.name != expected.name and self._named(expected.full_name) is not None:
             raise SchemaMismatchError(f"expected {expected.full_name}, but got {found.full_name}")
+
+    def _path_for(self, cls: object) -> Path:
+        name = getattr(cls, "__name__", None)
+        named = (path for path, each in self._messages.items() if each.name == name)
+        return self._chosen or next(named, (0,))
 
     def _named(self, name: str) -> Type | None:
         found = (path for path, each in self._messages.items() if each.full_name == name)

@@ -240,6 +240,8 @@ def _timestamp(parse: Convert, value: object) -> object:
     if not isinstance(value, datetime) or value.utcoffset() is None:
         raise unexpected("a timestamp with a time zone, such as 2026-01-31T12:00:00Z", value)
     span = value - _EPOCH
+    if type(span) is not timedelta:
+        _check_microseconds(span)
     return {"seconds": span.days * 86_400 + span.seconds, "nanos": span.microseconds * 1000}
 
 
@@ -251,9 +253,16 @@ def _duration(parse: Convert, value: object) -> object:
             value = msgspec.convert(value, timedelta)
     if not isinstance(value, timedelta) or (span := abs(value)) > _DURATION_MAX:
         raise unexpected("a duration of at most 10,000 years, such as 75.5s", value)
+    if type(span) is not timedelta:
+        _check_microseconds(span)
     sign = -1 if value.days < 0 else 1
     seconds = span.days * 86_400 + span.seconds
     return {"seconds": sign * seconds, "nanos": sign * span.microseconds * 1000}
+
+
+def _check_microseconds(span: timedelta) -> None:
+    if getattr(span, "nanoseconds", 0):  # of pandas
+        raise SchemaMismatchError("nanoseconds would be dropped")
 
 
 def _parsed(descriptor: Descriptor, value: object) -> object:

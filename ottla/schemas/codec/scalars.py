@@ -67,6 +67,13 @@ def single(value: Any) -> float:
     return _number(value, is_single=True)
 
 
+def rounded(value: Any, *, is_single: bool) -> float:
+    """Return the nearest finite number; raises :exc:`OverflowError` or :exc:`ValueError`."""
+    if not math.isfinite(number := float(value)):
+        raise OverflowError
+    return float(_FLOAT.unpack(_FLOAT.pack(number))[0]) if is_single else number
+
+
 def _number(value: Any, *, is_single: bool) -> float:
     if isinstance(value, str) and value in _NOT_FINITE:
         return float(value)

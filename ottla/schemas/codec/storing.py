@@ -52,14 +52,23 @@ class Stores:
     """Builds the conversion of one type. ``is_key`` sorts sets and maps, so that equal keys match.
 
     The conversion rejects a value whose class is not the declared one, unless ``is_lenient``.
-    ``reread`` is that of :func:`instance_store`.
+    ``reread`` is that of :func:`instance_store`. ``plain`` converts the values without a type.
     """
 
-    def __init__(self, reread: Reread, *, is_key: bool = False, is_lenient: bool = False) -> None:
+    def __init__(
+        self,
+        reread: Reread,
+        *,
+        is_key: bool = False,
+        is_lenient: bool = False,
+        plain: PlainStores | None = None,
+    ) -> None:
         self.needs_proof = is_lenient
         self._is_key = is_key
         self._is_lenient = is_lenient
-        self._plain = PlainStores(partial(instance_store, reread, is_key=is_key), is_key=is_key)
+        self._plain = plain or PlainStores(
+            partial(instance_store, reread, is_key=is_key), is_key=is_key
+        )
         self._records: dict[tuple[Shape, Record], Convert] = {}
         self._pending: list[Callable[[], None]] = []
 

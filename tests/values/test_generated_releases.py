@@ -1,0 +1,60 @@
+"""Releases 0.3.0 and 0.4.0 send the same values as this version, and the bytes are compared.
+
+``outcomes.py`` has three families: everyday values in fields of every type, values that would
+arrive as different ones beside each of those, and values of random classes.
+"""
+
+import json
+import os
+import subprocess
+import sys
+
+import pytest
+
+from tests.upgrade.release import RELEASES, REPOSITORY, UnavailableError
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
+
+
+def outcomes(python, root, mode="default"):
+    output = subprocess.check_output(
+        [python, "-m", "tests.values.outcomes", mode],
+        cwd=root,  # whose ottla comes first
+        env={**os.environ, "PYTHONPATH": str(REPOSITORY), "PYTHONHASHSEED": "0"},
+    )
+    return list(map(json.loads, output.splitlines()))
+
+
+def outcomes_of(version):
+    (release,) = (each for each in RELEASES if each.version == version)
+    try:
+        release.install()
+    except UnavailableError as error:
+        pytest.skip(str(error))
+    return outcomes(release.python, release.directory)
+
+
+def broken_rule(third, fourth, now, strict):
+    # 0.4.0 derived no Avro schema from a defaultdict, so it never judged those values.
+    had_no_schema = "has no Avro type" in fourth.get("error", "")
+    if strict["bytes"] not in (fourth["bytes"], had_no_schema and third["bytes"]):
+        return "strict_values differs from 0.4.0"
+    if fourth["bytes"] is not None:
+        return now["bytes"] != fourth["bytes"] and "the bytes of 0.4.0 have changed"
+    if now["family"] == "different":
+        return now["bytes"] is not None and "a different value would arrive"
+    if third["bytes"] is None:
+        return None
+    if now["bytes"] is None:
+        return (now["family"] == "everyday" or third["returns"]) and "0.3.0 sent it"
+    return now["bytes"] != third["bytes"] and "the bytes of 0.3.0 have changed"
+
+
+def test_values_are_sent_with_the_bytes_of_the_releases():
+    today = [outcomes(sys.executable, REPOSITORY, mode) for mode in ("default", "strict")]
+    cases = list(zip(outcomes_of("0.3.0"), outcomes_of("0.4.0"), *today, strict=True))
+
+    broken = [f"{rule}: {each}" for each in cases if (rule := broken_rule(*each))]
+
+    assert not broken, "\n".join([f"{len(broken)} of {len(cases)} cases:", *broken[:20]])
+    assert sum(bool(third["bytes"] and not fourth["bytes"]) for third, fourth, *_ in cases) > 1_000
