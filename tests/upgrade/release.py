@@ -148,5 +148,6 @@ RELEASES: Final = (
     Release("0.1.0", "ef95d085dfb8bf4d8bf30788f02de8237f93e147", 1, batches_kept_at_stop=1),
     Release("0.2.0", "158446f0d852f3f18b99a701d8e9324ca525e844", 2),
     Release("0.3.0", "f327bea088b64833823f0735e63517a6b9527332", 3),
+    Release("0.4.0", "fe8199876c9d8e904693b904a55a693c78d1576a", 4),
 )
 """Oldest first. The working tree must work with each."""

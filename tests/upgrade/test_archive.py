@@ -1,4 +1,4 @@
-"""Settings that a release accepted and ignored take effect only when the upgrade is finished."""
+"""A release's archive stays readable; settings that it ignored take effect after the upgrade."""
 
 import asyncio
 import subprocess
@@ -8,7 +8,9 @@ import time
 import pytest
 
 from ottla.client import Admin, Consumer, NewTopic, Producer
+from ottla.model.metadata_levels import ARCHIVE
 from tests.queues.programs import wait_until
+from tests.upgrade.release import RELEASES
 from tests.upgrade.versions import NEW, Version, cluster_of
 
 pytestmark = [pytest.mark.integration, pytest.mark.upgrade, pytest.mark.timeout(900)]
@@ -16,6 +18,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.upgrade, pytest.mark.timeout(
 ARCHIVED = {"remote.storage.enable": "true", "local.retention.ms": "1", "segment.bytes": "1048576"}
 VALUES = [b"%01000d" % number for number in range(3_000)]
 CHECK_INTERVAL_MS = 200
+IGNORING = [each for each in RELEASES if each.metadata_level == ARCHIVE - 1]
 
 
 async def write(cluster):
@@ -29,10 +32,10 @@ async def write(cluster):
             await producer.send("keys", value, key=b"%d" % number)
 
 
-async def read(cluster, topic):
+async def read(cluster, topic, rounds=1):
     consumer = Consumer(topic, bootstrap_servers=cluster.bootstrap, auto_offset_reset="earliest")
     async with consumer, asyncio.timeout(60):
-        return [(await consumer.getone()).value for _ in VALUES]
+        return [(await consumer.getone()).value for _ in VALUES * rounds]
 
 
 def finish_upgrade(cluster):
@@ -40,7 +43,7 @@ def finish_upgrade(cluster):
     subprocess.run([*command, "--bootstrap", cluster.bootstrap], check=True)
 
 
-@pytest.mark.from_level(3)
+@pytest.mark.parametrize("release", IGNORING, indirect=True, ids=str)
 def test_topic_of_a_release_is_archived_only_after_the_upgrade_is_finished(release, tmp_path):
     data, store = tmp_path / "data", tmp_path / "store"
     first_segment = data / "broker-0" / "old-0" / f"{0:020}.log"
@@ -74,3 +77,29 @@ def test_topic_of_a_release_is_archived_only_after_the_upgrade_is_finished(relea
             line for line in cluster.brokers[0].stderr().splitlines() if "topic_enabled" in line
         ]
         assert ["topic=old" in line for line in enabled] == [True]
+
+
+@pytest.mark.from_level(ARCHIVE)
+def test_each_version_reads_and_continues_the_archive_of_the_other(release, tmp_path):
+    old, data = Version.of(release), tmp_path / "data"
+    for rounds, version in enumerate((old, NEW, old), start=1):
+        cluster = cluster_of(version, release, 1, data)
+        cluster.settings |= {
+            "archive.location": str(tmp_path / "store"),
+            "log.retention.check.interval.ms": str(CHECK_INTERVAL_MS),
+        }
+        with cluster:
+            asyncio.run(archive_more(cluster, data / "broker-0" / "old-0"))
+
+            assert asyncio.run(read(cluster, "old", rounds)) == VALUES * rounds
+            cluster.kill()
+
+
+async def archive_more(cluster, partition):
+    async with Admin(cluster.bootstrap) as admin, Producer(cluster.bootstrap) as producer:
+        if not partition.exists():
+            await admin.create_topics([NewTopic("old", 1, 1, ARCHIVED)])
+        first = await producer.send_and_wait("old", VALUES[0])
+        for value in VALUES[1:]:
+            await producer.send("old", value)
+    wait_until(lambda: all(int(each.stem) > first.offset for each in partition.glob("*.log")))
