@@ -26,7 +26,8 @@ from ottla.celery._internal.options import DEFAULT_PORT as DEFAULT_PORT  # noqa:
 from ottla.celery._internal.options import PUBLISH_TIMEOUT_MS as PUBLISH_TIMEOUT_MS  # noqa: PLC0414
 from ottla.celery._internal.options import layout_of, producer_options
 from ottla.celery.relay_process import RelayProcess
-from ottla.client.errors import DeliveryTimeoutError
+from ottla.client.clock import monotonic_ms
+from ottla.client.errors import DeliveryTimeoutError, NoBrokersAvailableError
 from ottla.client.settings import (
     BOOTSTRAP_DEFAULT,
     ProducerSettings,
@@ -37,6 +38,9 @@ from ottla.client.sockets.local_client import LocalClient
 from ottla.model.errors import InvalidConfigError, OttlaError
 
 _PLAIN: Final = str | int | float | list | tuple | Path | None
+
+_REPEAT_MS: Final = 1_000
+"""A request that has timed out fails at once for this long, because kombu nests its retries."""
 
 _publishers: Final[dict[str, Publisher]] = {}
 
@@ -50,6 +54,7 @@ class Publisher:
         self.is_reply_queue: dict[str, bool] = {}
         """What is known about the queues with generated names."""
         self._options = options
+        self._timed_out: list[tuple[requests.Request, float, str]] = []
         self._functions = [name for name, value in options.items() if not isinstance(value, _PLAIN)]
         self._local = LocalClient(partial(Operations, options, self.layout))
 
@@ -74,6 +79,10 @@ class Publisher:
 
     def perform(self, request: requests.Request) -> Any:  # noqa: ANN401 -- depends on the request
         """Return the result that the request's class describes."""
+        began_ms = monotonic_ms()
+        for earlier, ended_ms, text in self._timed_out:
+            if began_ms - ended_ms < _REPEAT_MS and earlier == request:
+                raise BrokerConnectionError(text)
         try:
             if self._needs_relay(request):
                 return self._perform_in_relay(request)
@@ -83,11 +92,7 @@ class Publisher:
         except OttlaError as error:
             if not is_transient(error):
                 raise
-            if not isinstance(request, requests.Publish):
-                raise BrokerConnectionError(str(error)) from error
-            if isinstance(error, DeliveryTimeoutError) and error.may_be_stored:
-                raise OperationalError(str(error)) from error
-            raise BrokerConnectionError(f"the message was not sent: {error}") from error
+            raise self._for_kombu(request, error, monotonic_ms() - began_ms) from error
 
     def relay_options(self) -> dict[str, Any]:
         """Return the settings as plain values, for another process."""
@@ -113,6 +118,19 @@ class Publisher:
     def encoded_options(self) -> bytes:
         """:meth:`relay_options` as MessagePack."""
         return msgspec.msgpack.encode(self.relay_options())
+
+    def _for_kombu(self, request: requests.Request, error: OttlaError, took_ms: float) -> Any:  # noqa: ANN401 -- kombu has no types
+        """If brokers responded, the client has retried, and reconnecting only adds to the wait."""
+        is_slow = took_ms > self.settings.request_timeout_ms / 2
+        has_retried = is_slow and not isinstance(error, NoBrokersAvailableError)
+        if not isinstance(request, requests.Publish):
+            if has_retried:
+                self._timed_out = [(request, monotonic_ms(), str(error))]
+            return BrokerConnectionError(str(error))
+        if isinstance(error, DeliveryTimeoutError) and error.may_be_stored:
+            return OperationalError(str(error))
+        kind = OperationalError if has_retried else BrokerConnectionError
+        return kind(f"the message was not sent: {error}")
 
     def _needs_relay(self, request: requests.Request) -> bool:
         if isinstance(request, requests.Post | requests.Ping):  # a worker's ping starts its relay

@@ -155,8 +155,10 @@ class _SocketLoopThread(LoopThread):
         self._loop.shut_down()
 
     def _run(self) -> None:
-        with suppress(ClientClosedError):  # a greenlet in the child of a fork
+        try:
             self._loop.run(self._stopping.wait())
+        except ClientClosedError:  # a greenlet in the child of a fork
+            threading.Event().wait()  # it cannot end, because `threading` has forgotten it
 
 
 def _report(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:

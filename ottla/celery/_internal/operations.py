@@ -153,7 +153,8 @@ class Operations:
     ) -> None:
         try:
             for each in records:
-                handles.append(await _send(self._producer, *each))  # noqa: PERF401
+                handles.append(await _send(self._producer, *each))
+                self._producer.send_soon(handles[-1])
             for handle in handles:
                 await handle
         except OttlaError as error:

@@ -1,8 +1,8 @@
 """Ends requests that cannot reach the cluster early, so that Celery's retry policy decides.
 
 While a request is slow, the cluster is pinged. If no broker responds within the connection timeout,
-the request fails. If brokers respond, a message waits for its leader for ``request_timeout_ms``.
-Neither applies once it has left the process: only the producer can repeat it without a duplicate.
+the request fails, unless its message has left the process: only the producer can repeat that
+without a duplicate.
 """
 
 from __future__ import annotations
@@ -56,12 +56,10 @@ class OutageWatch:
         return Watched(self._requests)
 
     async def _run(self) -> None:
-        timeout_ms = self._producer.settings.request_timeout_ms
         while True:
             await asyncio.sleep(_SLOW_MS / 1000)
-            for request in self._older_than(timeout_ms):
-                self._withdraw(request)
-            if slow := self._older_than(_SLOW_MS):
+            now_ms = monotonic_ms()
+            if slow := [each for each in self._requests if now_ms - each.since_ms >= _SLOW_MS]:
                 try:
                     await self._ping()
                 except OttlaError as error:
@@ -69,17 +67,10 @@ class OutageWatch:
                     if error.retriable and not self._requests.isdisjoint(slow):
                         self._fail_all(error)
 
-    def _older_than(self, age_ms: float) -> list[Watched]:
-        return [each for each in self._requests if monotonic_ms() - each.since_ms >= age_ms]
-
     def _fail_all(self, error: OttlaError) -> None:
         for request in self._requests:
-            if request.handles:
-                self._withdraw(request)
-            elif request.failure is None:
+            for handle in request.handles:
+                self._producer.withdraw(handle, error)
+            if not request.handles and request.failure is None:
                 request.failure = error
                 request.task.cancel()
-
-    def _withdraw(self, request: Watched) -> None:
-        for handle in request.handles:
-            self._producer.withdraw(handle, round(monotonic_ms() - request.since_ms, -2))

@@ -309,7 +309,7 @@ class Producer(BlockingClient):
             thread.release()
 
     def _can_restart_in_child(self) -> bool:
-        transactions = self._session and self._session.transactions
+        transactions = None if self._session is None else self._session.transactions
         return transactions is None or transactions.is_idle
 
     def _send_without_thread(self, session: ProducerSession[DeliveryHandle]) -> None:

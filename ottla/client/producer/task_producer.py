@@ -10,6 +10,7 @@ from ottla.client.admin.session import AdminSession
 from ottla.client.admin.share_groups import ShareGroupAdmin
 from ottla.client.producer.delivery import RecordHandle
 from ottla.client.producer.producer import Producer
+from ottla.model.errors import OttlaError
 from ottla.runtime.futures import may_go_unretrieved, shield
 
 
@@ -42,10 +43,14 @@ class TaskProducer(Producer):
             await asyncio.wait([self._starting])
         await super().stop()
 
-    def withdraw(self, handle: RecordHandle, waited_ms: float) -> None:
+    def send_soon(self, handle: RecordHandle) -> None:
+        """Put a record into the next request, which saves an iteration of the event loop."""
+        self._usable().send_soon(handle)
+
+    def withdraw(self, handle: RecordHandle, error: OttlaError) -> None:
         """Fail a record and the others of its batch now, if they have never left the process."""
         if self._session is not None and not handle.done() and not handle.batch.was_sent:
-            self._session.accumulator.expire_batch(handle.batch, waited_ms)
+            self._session.accumulator.fail_batch(handle.batch, error)
 
     async def _start(self) -> None:
         await super().start()

@@ -55,9 +55,12 @@ class _Caller:
         self.context = contextvars.copy_context()
         self.deadline_s = math.inf if timeout_s is None else time.monotonic() + timeout_s
         self.task: asyncio.Task[Any] | None = None
-        self.has_left = False
+        self.is_cancelled = False
         self.asleep = threads.allocate_lock()
         self.asleep.acquire()
+
+    def is_served(self) -> bool:
+        return self.task is not None and self.task.done()
 
     def wake(self, _task: object = None) -> None:
         with suppress(RuntimeError):  # it was woken already
@@ -139,7 +142,7 @@ class CallerLoop(asyncio.SelectorEventLoop):
         try:
             self._callers[caller] = None
             self._unstarted.append(caller)
-            while caller.task is None or not caller.task.done():
+            while not caller.is_served():
                 if self._seat.setdefault("driver", caller) is caller:
                     self._drive(caller)
                 else:
@@ -147,8 +150,14 @@ class CallerLoop(asyncio.SelectorEventLoop):
                         self._write_to_self()
                     caller.asleep.acquire(timeout=self._time_left_s(caller))
                     self._check_process()
-        finally:
+                if not caller.is_served() and not self._time_left_s(caller):
+                    break
             self._leave(caller)
+        except BaseException:  # unlike `finally`, this also completes an interrupted `_leave`
+            self._leave(caller)
+            raise
+        if caller.task is None or caller.is_cancelled:
+            raise TimeoutError
         result: Result = caller.task.result()
         return result
 
@@ -179,7 +188,10 @@ class CallerLoop(asyncio.SelectorEventLoop):
             with suppress(RuntimeError):  # the loop is closed
                 self.call_soon_threadsafe(self._thread_ended, future, result, failure)
 
-        _thread.start_new_thread(call, ())  # Thread.start would switch greenlets in a callback
+        try:
+            _thread.start_new_thread(call, ())  # Thread.start would switch greenlets in a callback
+        except RuntimeError:  # the interpreter is exiting
+            call()
         return future
 
     def _thread_ended(
@@ -197,26 +209,17 @@ class CallerLoop(asyncio.SelectorEventLoop):
         self._run_once()
 
     def _drive(self, caller: _Caller) -> None:
-        try:
-            self._register()
-            self._catch_up()
-            while caller.task is None or not caller.task.done():
-                while self._unstarted:
-                    self._start(self._unstarted.popleft(), caller)
-                self._step(min(_WAIT_MAX_S, max(0, caller.deadline_s - time.monotonic())))
-                if time.monotonic() >= self._deadline_s(caller):
-                    break
-            for _ in range(_CATCH_UP_STEPS_MAX):  # such as callbacks that end spans
-                if not self._ready:
-                    break
-                self._step(0)
-        except BaseException:
-            self.is_intact &= self._outer is None  # an interrupted wait does no harm
-            raise
-        finally:
-            self._unregister()
-        if caller.task is None or not caller.task.done():
-            raise TimeoutError
+        self._register()
+        self._catch_up()
+        while not caller.is_served() and (left_s := self._time_left_s(caller)) > 0:
+            self._start_waiting(caller)
+            self._step(left_s)
+        self._start_waiting(caller)
+        for _ in range(_CATCH_UP_STEPS_MAX):  # such as callbacks that end spans
+            if not self._ready:
+                break
+            self._step(0)
+        self._unregister()
 
     def _catch_up(self) -> None:
         for _ in range(_CATCH_UP_STEPS_MAX):
@@ -224,32 +227,32 @@ class CallerLoop(asyncio.SelectorEventLoop):
             if not self._ready and not self._had_events:
                 return
 
-    def _start(self, caller: _Caller, driver: _Caller) -> None:
-        caller.task = asyncio.Task(caller.work, loop=self, context=caller.context)
-        if caller is not driver:
-            caller.task.add_done_callback(caller.wake)
-        if caller.has_left:
-            caller.task.cancel()
+    def _start_waiting(self, driver: _Caller) -> None:
+        while self._unstarted:
+            caller = self._unstarted.popleft()
+            caller.task = asyncio.Task(caller.work, loop=self, context=caller.context)
+            if caller is not driver:
+                caller.task.add_done_callback(caller.wake)
+            if caller.is_cancelled:
+                caller.task.cancel()
 
     def _leave(self, caller: _Caller) -> None:
-        caller.has_left = True
-        self._callers.pop(caller, None)
-        if self._seat.get("driver") is caller:
-            self._seat.clear()
-        if caller.task is not None and not caller.task.done():
+        caller.is_cancelled = not caller.is_served()
+        if caller.is_cancelled and caller.task is not None:
             self.call_soon_threadsafe(may_go_unretrieved, caller.task)
             self.call_soon_threadsafe(caller.task.cancel)
+        self._callers.pop(caller, None)
+        if self._seat.get("driver") is caller:
+            self.is_intact &= self._outer is None  # an interrupted wait does no harm
+            self._unregister()
+            self._seat.clear()
         if not self._seat:
             for successor in list(self._callers)[-1:]:  # the newest will stay longest
                 successor.wake()
 
-    def _deadline_s(self, caller: _Caller) -> float:
-        return min(caller.deadline_s, self.deadline_s)
-
     def _time_left_s(self, caller: _Caller) -> float:
-        if (left_s := self._deadline_s(caller) - time.monotonic()) <= 0:
-            raise TimeoutError
-        return min(left_s, _WAIT_MAX_S)
+        left_s = min(caller.deadline_s, self.deadline_s) - time.monotonic()
+        return max(0, min(left_s, _WAIT_MAX_S))
 
     def _wait(self, timeout_s: float | None) -> _Events:
         if self._ready and time.monotonic() - self._polled_s < _POLL_INTERVAL_S:

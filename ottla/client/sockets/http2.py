@@ -74,7 +74,7 @@ class Stream:
         partial = self._partial
         partial += data
         while len(partial) >= _PREFIX.size:
-            end = _PREFIX.size + _PREFIX.unpack_from(partial)[1]
+            end: int = _PREFIX.size + _PREFIX.unpack_from(partial)[1]
             if len(partial) < end:
                 return end <= RESPONSE_BYTES_MAX
             self.messages.append(bytes(partial[_PREFIX.size : end]))
@@ -269,7 +269,7 @@ class Connection(asyncio.BufferedProtocol):
             case events.WindowUpdated():
                 stream.writable.set()
             case events.ResponseReceived() | events.TrailersReceived():
-                stream.headers.update(cast("list[tuple[bytes, bytes]]", event.headers))
+                stream.headers.update(event.headers)
                 if stream.headers.get(b":status") != b"200":
                     self.end(stream, _outcome(stream.headers))
             case events.StreamEnded():

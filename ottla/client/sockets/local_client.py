@@ -54,7 +54,9 @@ class _ClientLoop(CallerLoop):
 
     def create_task(self, coro: Any, **options: Any) -> asyncio.Task[Any]:  # noqa: ANN401
         task = super().create_task(coro, **options)
-        task.add_done_callback(lambda _: task.cancelled() or self._check(task.exception()))
+        task.add_done_callback(
+            lambda _: self._check(None if task.cancelled() else task.exception())
+        )
         return task
 
     def default_exception_handler(self, context: dict[str, Any]) -> None:
@@ -135,7 +137,7 @@ class LocalClient(Generic[Client]):
                 depth += 1
                 continue
             loop.users.add(user)
-            if self._loops.setdefault(depth, loop) is loop and loop.is_current:
+            if self._loops.setdefault(depth, loop) is loop and loop.is_current and loop.is_intact:
                 return depth, loop
             loop.users.discard(user)
             self._retire(depth, loop)

@@ -1,0 +1,186 @@
+"""Sending survives greenlets, interruptions, forks without hooks, silence and outages."""
+
+import time
+from importlib.util import find_spec
+
+import pytest
+from kombu import Connection, Exchange, Queue
+from kombu.exceptions import OperationalError
+
+from ottla.celery.publisher import close_publishers
+from ottla.grpc_api.server import GRPC_KEEPALIVE_INTERVAL_MS, GRPC_KEEPALIVE_TIMEOUT_MS
+from tests.queues.programs import running
+from tests.queues.test_celery_channel import get_all, send
+
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(120)]
+
+SENDER = """
+import asyncio, ctypes, json, os, random, signal, sys, threading
+from uuid import uuid4
+from kombu import Connection
+import ottla.celery
+from ottla.celery.publisher import Publisher
+from ottla.client import OttlaError, TopicPartition
+from ottla.client.blocking import Admin, Consumer, Producer, Worker
+
+address, queue = sys.argv[1].replace("127.0.0.1", "localhost"), uuid4().hex
+publisher, producer = Publisher.of(Connection(f"ottla://{address}")), Producer(address)
+
+def publish(number):
+    publisher.publish(queue, {"number": number})
+
+def produce(number):
+    producer.send_and_wait(queue, {"number": number})
+
+def stored():
+    found = []
+    with Consumer(queue, bootstrap_servers=address, auto_offset_reset="earliest") as consumer:
+        partitions = [TopicPartition(queue, each) for each in producer.partitions_for(queue)]
+        for _ in range(sum(consumer.end_offsets(partitions).values())):
+            found.append(json.loads(consumer.getone().value)["number"])
+    assert len(found) == len(set(found))
+    return set(found)
+
+publish(0)
+print("connected")
+"""
+
+PATCHES = {
+    "gevent": "import gevent as green, gevent.monkey; green.monkey.patch_all()",
+    "eventlet": "import eventlet as green; green.monkey_patch()",
+}
+
+GREENLETS = """
+confirmed = {0}
+
+def work(first):
+    for number in range(first, first + 20):
+        with green.Timeout(random.random() / 100 if number % 3 == 0 else None, False):
+            (publish if number % 2 else produce)(number)
+            confirmed.add(number)
+        assert asyncio._get_running_loop() is None
+
+threads = [threading.Thread(target=work, args=[first]) for first in range(1, 600, 20)]
+[each.start() for each in threads]
+[each.join() for each in threads]
+if not (pid := os.fork()):
+    publish(-1), produce(-2), sys.exit()
+assert os.waitpid(pid, 0)[1] == 0
+assert len(confirmed) > 400 and confirmed | {-1, -2} <= stored()
+with Admin(address) as admin:
+    assert queue in admin.list_topics()
+try:
+    Worker(queue, lambda job: None, bootstrap_servers=address).run()
+except OttlaError as error:
+    assert "separate program" in str(error)
+"""
+
+INTERRUPTED = """
+def interrupt(*_):
+    raise kind
+
+signal.signal(signal.SIGALRM, interrupt)
+confirmed = set()
+for number in range(1, 400):
+    kind = random.choice([KeyboardInterrupt, ZeroDivisionError])
+    try:
+        signal.setitimer(signal.ITIMER_REAL, random.random() / 400)
+        publish(-number)
+        signal.setitimer(signal.ITIMER_REAL, 0)
+        confirmed.add(-number)
+    except kind:
+        pass
+    assert asyncio._get_running_loop() is None
+    publish(number)
+    confirmed.add(number)
+assert confirmed <= stored()
+"""
+
+FORKED_WITHOUT_HOOKS = """
+assert "grpc" not in sys.modules and threading.active_count() == 1
+if not (pid := ctypes.PyDLL(None).fork()):
+    publish(1), sys.exit()
+assert os.waitpid(pid, 0)[1] == 0
+publish(2)
+assert stored() == {0, 1, 2}
+"""
+
+
+@pytest.fixture
+def run(ottla_shared_broker, tmp_path):
+    def output_of(program):
+        with running(tmp_path, "-W", "ignore", "-c", program, ottla_shared_broker.grpc) as started:
+            assert started.process.wait(90) == 0, started.output.read_text()
+        return started.output.read_text()
+
+    return output_of
+
+
+@pytest.fixture
+def connection(ottla_broker):
+    with Connection(f"ottla://{ottla_broker.grpc}", connect_timeout=1) as opened:
+        send(opened, "jobs", "first")
+        yield opened
+    close_publishers()
+
+
+@pytest.mark.parametrize("library", PATCHES)
+def test_greenlets_with_timeouts_share_the_clients(run, library):
+    if not find_spec(library):
+        pytest.skip(f"needs {library}")
+
+    assert run(PATCHES[library] + SENDER + GREENLETS).endswith("connected\n")
+
+
+def test_signal_at_any_moment_neither_loses_nor_repeats_a_confirmed_message(run):
+    run(SENDER + INTERRUPTED)
+
+
+def test_child_of_a_fork_without_hooks_leaves_the_connection_of_its_parent_alone(run):
+    assert run(SENDER + FORKED_WITHOUT_HOOKS) == "connected\n"
+
+
+@pytest.mark.parametrize("queue", ["jobs", "new"])
+def test_message_for_a_stopped_broker_is_reported_as_not_sent(ottla_broker, connection, queue):
+    ottla_broker.kill()
+    began_s = time.monotonic()
+    with pytest.raises(OperationalError, match="was not sent"):
+        send(connection, queue, "lost", retry=True, retry_policy={"max_retries": 0})
+    assert time.monotonic() - began_s < 8
+    ottla_broker.start()
+    send(connection, queue, "last", retry=True)
+
+    assert set(get_all(connection, queue)) - {"first"} == {"last"}
+
+
+def test_retry_policy_sends_a_message_once_when_the_broker_is_back(ottla_broker, connection):
+    ottla_broker.kill()
+    starts = [ottla_broker.start]
+    policy = {"errback": lambda *_: starts and starts.pop()()}
+
+    send(connection, "jobs", "second", retry=True, retry_policy=policy)
+
+    assert sorted(get_all(connection, "jobs")) == ["first", "second"]
+
+
+@pytest.mark.parametrize("declare", [[], [Queue("jobs", Exchange("work"), "jobs")]])
+def test_retries_of_kombu_do_not_multiply_the_wait_without_a_majority(ottla_cluster, declare):
+    survivor, *others = ottla_cluster.brokers
+    with Connection(f"ottla://{survivor.grpc}", transport_options={"socket_timeout": 6}) as opened:
+        send(opened, "jobs", "first", declare=[Queue("jobs", Exchange("other"))])
+        for broker in others:
+            broker.kill()
+        began_s = time.monotonic()
+        with pytest.raises(OperationalError):
+            send(opened, "jobs", "second", declare=list(declare), retry=True)
+    close_publishers()
+
+    assert time.monotonic() - began_s < 11
+
+
+def test_message_is_sent_after_the_broker_has_given_up_on_its_pings(connection):
+    time.sleep((GRPC_KEEPALIVE_INTERVAL_MS + GRPC_KEEPALIVE_TIMEOUT_MS) / 1000 + 2)
+
+    send(connection, "jobs", "second")
+
+    assert sorted(get_all(connection, "jobs")) == ["first", "second"]
