@@ -4,6 +4,7 @@ READY := .venv/.ready
 STREAMS := .venv-streams/.ready
 WAREHOUSE := .venv-warehouse/.ready
 DJANGO := .venv-django/.ready
+SERVERS := .venv-django/.servers
 BENCH := .venv/.bench
 FRAMEWORKS := .venv/.frameworks
 COMPARISON := .venv/.comparison
@@ -13,7 +14,7 @@ SITE := .venv/.site
 # A skipped test is reported as "not run", with exit status 77.
 PYTEST := $(PY) -m pytest -q --no-skips
 # These have targets of their own.
-APART := browser buckets comparison containers deploy monitoring streams tidy
+APART := browser buckets comparison containers deploy monitoring servers streams tidy
 IN_TESTS := $(APART:%=--ignore=tests/%) tests
 
 # Tests start hundreds of processes. Where images set this, each would compile the package anew.
@@ -37,6 +38,9 @@ $(WAREHOUSE): $(READY) scripts/setup-warehouse examples/warehouse/requirements.t
 
 $(DJANGO): $(READY) scripts/setup-django
 	@scripts/setup-django
+
+$(SERVERS): $(DJANGO) scripts/setup-servers
+	@scripts/setup-servers
 
 $(BENCH): $(READY)
 	@$(PY) -P compat/verdict.py $(PY) -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[bench]' && touch $@
@@ -174,6 +178,10 @@ streams: $(STREAMS)  ## ottla.streams, in an environment of its own
 django: $(DJANGO)    ## ottla.django with Django 6; `make slow` tests it with 5.2 and django-tasks
 	@.venv-django/bin/python -m pytest -q --no-skips tests/queues/test_django.py
 
+.PHONY: servers
+servers: $(SERVERS)  ## sending under gunicorn, uWSGI, uvicorn and fork while brokers fail; ONLY='gevent and plain' BASE=DIRECTORY
+	@BASE="$(BASE)" .venv-django/bin/python -m pytest -q --no-skips tests/servers -k "$(ONLY)"
+
 .PHONY: celery
 celery: $(COMPARISON) ## the same Celery scenarios on Redis and on three brokers, and Flower in Chromium; needs Debian
 	@scripts/setup-browser
@@ -218,8 +226,9 @@ bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=ordinary,s
 	  $(if $(QUICK),--quick) $(if $(DOCS),--docs)
 
 .PHONY: bench-celery
-bench-celery: $(BENCH) ## Celery on Redis, on one broker and on three; ROUNDS=3 SCALE=1
-	@$(PY) -m benchmarks.celery_brokers $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SCALE),--scale $(SCALE))
+bench-celery: $(BENCH) $(FRAMEWORKS) ## Celery's and Django's tasks beside Redis and 0.4.0; ONLY=sending|running BASE=COMMIT ROUNDS=3 SCALE=1
+	@$(PY) -m benchmarks.celery_brokers $(if $(ONLY),--only $(ONLY)) $(if $(BASE),--base "$(BASE)") \
+	  $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SCALE),--scale $(SCALE))
 
 .PHONY: bench-tables
 bench-tables: $(READY) ## topics to Arrow, pandas and SQL, beside confluent-kafka; ONLY=rates,formats,memory ROUNDS=3 SCALE=1
