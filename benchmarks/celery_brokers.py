@@ -1,27 +1,28 @@
 """Celery on Redis with ``appendfsync always``, on one Ottla broker, and on three; run it alone.
 
-make bench-celery ROUNDS=3 SCALE=1
+make bench-celery ROUNDS=3 SCALE=1 ONLY=sending|running BASE=COMMIT
 
-It prints the table of docs/celery.md. The brokers take turns, each with a new worker per round.
+It prints the tables of docs/celery.md. The brokers take turns, each with a new worker per round.
+:mod:`benchmarks.task_sending` measures the senders alone.
 """
 
 from __future__ import annotations
 
 import argparse
 import signal
-import statistics
 import sys
 import tempfile
 from collections.abc import Sequence
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from typing import Final
 
+from benchmarks import task_sending
 from benchmarks.load import programs
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers.bench import Bench
 from benchmarks.peers.results import Results, Round, counted
-from benchmarks.peers.table import short
 from benchmarks.systems.ottla_brokers import Ottla
 from benchmarks.systems.redis_server import Redis
 from benchmarks.systems.system import System, addresses_of
@@ -55,20 +56,20 @@ def measure(bench: Bench) -> None:
             bench.record(heading, system, figures, meter.doubts())
 
 
-def report(rounds: Sequence[Round]) -> str:
-    """Return Markdown: medians, with the lowest and the highest round."""
+def table(rounds: Sequence[Round]) -> list[list[str]]:
+    """Return the cells, with a column per broker."""
     columns = {each.work: counted(rounds, each.work, each.system) for each in rounds}
     lines = [["", *columns], ["---", *["--:"] * len(columns)]]
     for figure, title in _ROWS.items():
-        lines.append([title])
-        for found in columns.values():
-            values = [each.figures[figure] for each in found]
-            spread = f"{short(min(values))} – {short(max(values))}"
-            mark = " (disturbed)" if found[0].doubts else ""
-            lines[-1].append(f"{short(statistics.median(values))} ({spread}){mark}")
+        lines.append([title, *(task_sending.cell(found, figure) for found in columns.values())])
+    return lines
+
+
+def report(rounds: Sequence[Round], lines: Sequence[Sequence[str]]) -> str:
+    """Return a table as Markdown, with the origin of its figures."""
     origin = f"commit `{rounds[0].commit}`" if rounds[0].commit else "a modified checkout"
-    table = "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
-    return f"Measured by `make bench-celery` on {rounds[0].machine}, at {origin}.\n\n{table}"
+    text = "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
+    return f"Measured by `make bench-celery` on {rounds[0].machine}, at {origin}.\n\n{text}"
 
 
 def main() -> None:
@@ -77,23 +78,29 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--scale", type=float, default=1.0, help="multiplies the number of tasks")
     parser.add_argument("--data", type=Path, help="a directory on the disk to measure")
+    parser.add_argument("--only", choices=("sending", "running"))
+    parser.add_argument("--base", default=task_sending.RELEASE, help="a commit or a directory")
     options = parser.parse_args()
     if options.rounds < 1 or options.scale < 0.01:
         parser.error("--rounds is 1 or more, --scale 0.01 or more")
-    with tempfile.TemporaryDirectory(dir=options.data) as name:
-        results = Results(Path(name) / "rounds")
-        measure(
-            Bench(
+    parts = {
+        "sending": (partial(task_sending.measure, base=options.base), task_sending.table),
+        "running": (measure, table),
+    }
+    for measure_part, table_of in [parts[options.only]] if options.only else parts.values():
+        with tempfile.TemporaryDirectory(dir=options.data) as name:
+            bench = Bench(
                 directory=Path(name).resolve(),
-                results=results,
+                results=Results(Path(name) / "rounds"),
                 kinds=(),
                 rounds=options.rounds,
                 scale=options.scale,
                 warm_up_max_s=0,
                 scenario="celery",
             )
-        )
-        print(report(results.read()))
+            measure_part(bench)
+            rounds = bench.results.read()
+            print(report(rounds, table_of(rounds)), flush=True)
 
 
 if __name__ == "__main__":

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
@@ -68,13 +68,21 @@ def others_s(pids: Iterable[int]) -> float:
 
 def strangers_s() -> float:
     """Like :func:`others_s`, for all but this process and its descendants, running or ended."""
-    ours = sum(int(fields[11]) + int(fields[13]) for fields in _family([os.getpid()]))
+    ours = sum(int(fields[11]) + int(fields[13]) for fields in _family([os.getpid()]).values())
     return (_machine_ticks() - ours) / _TICKS_PER_S
 
 
 def family_cpu_s(pids: Iterable[int]) -> float:
     """Processor time of these and their descendants, running or ended."""
-    return sum(int(ticks) for fields in _family(pids) for ticks in fields[11:15]) / _TICKS_PER_S
+    return (
+        sum(int(ticks) for fields in _family(pids).values() for ticks in fields[11:15])
+        / _TICKS_PER_S
+    )
+
+
+def descendants(pid: int) -> list[int]:
+    """The running children of a process, their children, and so on."""
+    return [each for each in _family([pid]) if each != pid]
 
 
 def may_raise_priority() -> bool:
@@ -88,15 +96,16 @@ def _machine_ticks() -> int:
     return machine[0] + machine[1] + machine[7]
 
 
-def _family(pids: Iterable[int]) -> Iterator[list[str]]:
-    """Yield the fields of ``/proc/PID/stat`` after the name, for these and their descendants."""
+def _family(pids: Iterable[int]) -> dict[int, list[str]]:
+    """Return the fields of ``/proc/PID/stat`` after the name, for these and their descendants."""
     stats = {}
     for path in Path("/proc").iterdir():
         if path.name.isdigit():
             with contextlib.suppress(OSError):
                 stat = (path / "stat").read_text(errors="replace")
                 stats[int(path.name)] = stat.rpartition(")")[2].split()
-    generation = stats.keys() & pids
+    family, generation = {}, stats.keys() & pids
     while generation:
-        yield from (stats[pid] for pid in generation)
+        family |= {pid: stats[pid] for pid in generation}
         generation = {pid for pid, fields in stats.items() if int(fields[1]) in generation}
+    return family

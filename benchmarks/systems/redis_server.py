@@ -37,7 +37,8 @@ class Redis(System):
         return [
             *server_command(),
             *("--bind", HOST, "--port", str(self.ports[broker]), "--dir", str(self.home)),
-            *("--appendonly", "yes", "--appendfsync", "always", "--save", ""),
+            *("--appendonly", "yes" if self.syncs else "no"),
+            *("--appendfsync", "always", "--save", ""),
         ]
 
     def _serves(self) -> bool:
@@ -58,6 +59,13 @@ class Redis(System):
     def _reach(self, topic: str) -> tuple[str, Mapping[str, str]]:
         del topic
         return f"{HOST}:{self.ports[0]}", {}
+
+
+class RedisInMemory(Redis):
+    """Without an append-only file, as by default."""
+
+    name = "Redis in memory"
+    syncs = False
 
 
 def server_command() -> list[str]:

@@ -1,0 +1,8 @@
+"""The task of ``task_sender`` for Django, which cannot enqueue one of a main program."""
+
+from django_tasks import task
+
+
+@task
+def welcome(email: str) -> None:
+    """Do nothing."""
