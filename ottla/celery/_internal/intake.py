@@ -22,6 +22,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from ottla.celery import frames
+from ottla.celery._internal.former_names import watch_former_name
 from ottla.celery._internal.operations import Operations, is_transient
 from ottla.client.errors import error_of_task
 from ottla.client.worker.consumer import ShareConsumer
@@ -160,6 +161,7 @@ class Intake:
         topics = self._operations.topics
         first = await topics.of_queue(queue)
         await self._add_sources(queue, await topics.existing(queue) | {0: first})
+        self._spawn(watch_former_name(self._operations.settings, queue, first))
         if len(self._operations.layout.steps) > 1:
             self._spawn(self._discover_steps(queue))
 

@@ -19,10 +19,12 @@ from ottla.client.admin import queue_state
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.queue_creation import is_group_setting
 from ottla.client.admin.queue_readers import other_readers
+from ottla.client.admin.queue_retention import retention_warning
 from ottla.client.admin.queue_state import QueueDescription, scheduled_count
 from ottla.client.admin.resets import ResetPlan, plan_queue_reset
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import GroupIdNotFoundError, OttlaError
+from ottla.model.queues import KEEP_UNFINISHED
 from ottla.model.wording import counted, duration, named, plural
 
 COLUMNS: Final = ("queue", "waiting", "locked", "retrying", "dead", "oldest_seconds", "members")
@@ -51,6 +53,12 @@ def create(
                 say(f"queue {name} already exists, and keeps its settings")
             elif not as_json:
                 print(f"created queue {name}")
+            if (
+                is_new
+                and KEEP_UNFINISHED not in configs
+                and (text := await retention_warning(admin, name))
+            ):
+                say(f"Warning: {text}.")
 
     try:
         with_admin(connection, call)

@@ -82,6 +82,8 @@ class JsonValues(LineRecords):
         self._retry_characters = 0
         self._expects: Literal["start", "value", "first", "element", "comma", "nothing"] = "start"
         self._count = 0
+        self._array_line = 0
+        self.is_array_on_one_line = False
         self._list_name: str | None = None
         """A field of the first value that has several objects, as in a wrapped export."""
 
@@ -166,9 +168,10 @@ class JsonValues(LineRecords):
         """Follow the brackets and commas of the array; return false where a value begins."""
         match self._expects, character:
             case "start", "[":
-                self._expects = "first"
+                self._expects, self._array_line = "first", self.lines_read
             case "first" | "comma", "]":
                 self._expects = "nothing"
+                self.is_array_on_one_line = self.lines_read == self._array_line
             case "comma", ",":
                 self._expects = "element"
             case "comma", _:

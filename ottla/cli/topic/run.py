@@ -14,6 +14,7 @@ from ottla.cli.output import ByteCount, print_facts, print_json, print_table, sa
 from ottla.client.admin import consequences
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import Count, records_of_topics
+from ottla.client.admin.queue_retention import LIMITS, retention_warning
 from ottla.client.admin.sizes import archived_bytes, compaction_of, uploads_behind, with_sizes
 from ottla.client.admin.values import CreatedTopic, NewTopic, PartitionDescription, TopicDescription
 from ottla.model.administration import (
@@ -200,6 +201,10 @@ def alter(
             connection, lambda admin: reassign.change_replication_factor(admin, name, factor)
         )
     print(f"altered topic {name}")
+    if configs.keys() & LIMITS and (
+        text := with_admin(connection, lambda admin: retention_warning(admin, name))
+    ):
+        say(f"Warning: {text}.")
 
 
 def delete(connection: Connection, names: Sequence[str], *, if_exists: bool) -> None:

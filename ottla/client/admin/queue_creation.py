@@ -20,6 +20,7 @@ from typing import Final
 
 from ottla.client.addresses import Address
 from ottla.client.admin.convert import config_entry
+from ottla.client.admin.queue_retention import retention_warning
 from ottla.client.admin.session import AdminSession, session_of
 from ottla.client.admin.share_groups import ShareGroupAdmin
 from ottla.client.admin.values import NewTopic
@@ -120,6 +121,13 @@ async def create_queue(admin: ShareGroupAdmin, wanted: NewTopic) -> bool:
     if not has_topic:
         changed |= await _create(admin, topic)
     await _wait_for_brokers(session_of(admin), name)  # also for the changes of a concurrent call
+    keeps_by_default = is_new and KEEP_UNFINISHED not in of_group | present
+    if (
+        keeps_by_default
+        and (has_topic or topic.configs)
+        and (text := await retention_warning(admin, name))
+    ):
+        _log.warning("%s", text)
     return changed
 
 
