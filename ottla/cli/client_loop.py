@@ -7,17 +7,24 @@ by the corresponding options.
 
 from __future__ import annotations
 
+import asyncio
 import logging
+import signal
 import sys
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from typing import Any, Final, TypeVar
 
 import click
-import uvloop
 
 from ottla.cli.failure import INTERRUPTED, CommandError
 from ottla.cli.output import say
 from ottla.model.errors import OttlaError
+from ottla.runtime.host import IS_UNIX
+
+if IS_UNIX:
+    from uvloop import run as _run
+else:
+    from asyncio import run as _run  # type: ignore[assignment]
 
 T = TypeVar("T")
 
@@ -37,7 +44,7 @@ def run_client(main: Coroutine[Any, Any, T]) -> T:
     """
     silence_client_log()
     try:
-        result: T = uvloop.run(main)
+        result: T = _run(main)
     except KeyboardInterrupt:
         if sys.stderr.isatty():
             say("")  # the terminal shows ^C, and the prompt should not stand beside it
@@ -45,6 +52,18 @@ def run_client(main: Coroutine[Any, Any, T]) -> T:
     except OttlaError as error:
         raise CommandError(in_words_of_the_command_line(str(error))) from error
     return result
+
+
+def on_signal(number: int, callback: Callable[[], object]) -> Callable[[], object]:
+    """Call back in the running loop on each such signal. Return a function that ends this."""
+    loop = asyncio.get_running_loop()
+    if IS_UNIX:
+        loop.add_signal_handler(number, callback)
+        return lambda: loop.remove_signal_handler(number)
+    previous = signal.signal(
+        number, lambda *_: loop.is_closed() or loop.call_soon_threadsafe(callback)
+    )
+    return lambda: signal.signal(number, previous)
 
 
 def silence_client_log() -> None:

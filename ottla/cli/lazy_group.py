@@ -9,6 +9,8 @@ from typing import Any, NamedTuple
 
 import click
 
+from ottla.cli.failure import require_unix
+
 
 class LazyCommand(NamedTuple):
     """Where a subcommand is, and its line in the list of all."""
@@ -16,6 +18,7 @@ class LazyCommand(NamedTuple):
     place: str
     """``package.module:name``"""
     short_help: str
+    needs_unix: bool = False
 
 
 class LazyGroup(click.Group):
@@ -45,6 +48,8 @@ class LazyGroup(click.Group):
         command = self._commands_by_name.get(cmd_name)
         if command is None:
             return None
+        if command.needs_unix:
+            require_unix(cmd_name)
         module, _, name = command.place.partition(":")
         found = getattr(importlib.import_module(module), name)
         assert isinstance(found, click.Command), command.place

@@ -33,10 +33,12 @@ WIDTH_MAX: Final = 100
 READER_GONE: Final = 141
 
 _COMMANDS: Final = {
-    "up": LazyCommand("ottla.cli.server.up:up", "Run a cluster on this machine."),
-    "broker": LazyCommand("ottla.cli.server.broker:broker", "Run one broker."),
+    "up": LazyCommand("ottla.cli.server.up:up", "Run a cluster on this machine.", needs_unix=True),
+    "broker": LazyCommand("ottla.cli.server.broker:broker", "Run one broker.", needs_unix=True),
     "health": LazyCommand(
-        "ottla.cli.server.health:health", "Check whether the local broker is ready."
+        "ottla.cli.server.health:health",
+        "Check whether the local broker is ready.",
+        needs_unix=True,
     ),
     "cluster": LazyCommand(
         "ottla.cli.cluster.commands:cluster",
@@ -76,10 +78,14 @@ _COMMANDS: Final = {
         "List, describe and abort transactions.",
     ),
     "backup": LazyCommand(
-        "ottla.cli.backup.commands:backup", "Create, list, verify and prune backups of a cluster."
+        "ottla.cli.backup.commands:backup",
+        "Create, list, verify and prune backups of a cluster.",
+        needs_unix=True,
     ),
     "restore": LazyCommand(
-        "ottla.cli.backup.commands:restore", "Restore a cluster or one topic from a backup."
+        "ottla.cli.backup.commands:restore",
+        "Restore a cluster or one topic from a backup.",
+        needs_unix=True,
     ),
     "connect": LazyCommand(
         "ottla.cli.connect.commands:connect",
@@ -93,10 +99,11 @@ _COMMANDS: Final = {
     "settings": LazyCommand(
         "ottla.cli.settings:settings", "List the settings of topics and brokers."
     ),
-    "log": LazyCommand("ottla.cli.tools.log:log", "Dump and verify log files."),
+    "log": LazyCommand("ottla.cli.tools.log:log", "Dump and verify log files.", needs_unix=True),
     "simulate": LazyCommand(
         "ottla.cli.tools.simulate:simulate",
         "Test simulated clusters under failures, in virtual time.",
+        needs_unix=True,
     ),
 }
 

@@ -32,6 +32,7 @@ from typing import Any, Final
 
 from ottla.config.user_directories import user_directory
 from ottla.model.errors import InvalidConfigError
+from ottla.runtime.host import IS_UNIX
 
 LOCAL_BOOTSTRAP: Final = "127.0.0.1:7092,127.0.0.1:7093,127.0.0.1:7094"
 """The gRPC ports of the brokers that ``ottla up`` starts: one that runs is enough."""
@@ -284,6 +285,8 @@ def _line_of(error: ValueError, content: bytes) -> int:
 
 def _check_private(file: Path, status: os.stat_result) -> None:
     """Refuse a file that others can read; root may let a group read it, as in containers."""
+    if not IS_UNIX:
+        return  # Windows reports every file as readable by all
     others = stat.S_IRWXO | stat.S_IWGRP | stat.S_IXGRP
     if status.st_uid != 0 or os.geteuid() == 0:
         others |= stat.S_IRWXG

@@ -143,8 +143,7 @@ def _decompress_stream(
         except cramjam.DecompressionError:
             # Too small or corrupt: the error does not say reliably which.
             pass
-    flags = mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS
-    with mmap.mmap(-1, max(1, size_bytes_max), flags=flags) as largest:
+    with mmap.mmap(-1, max(1, size_bytes_max), access=mmap.ACCESS_COPY) as largest:
         return largest[: decompress_into(content, largest)]
 
 

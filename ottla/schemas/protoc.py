@@ -17,10 +17,12 @@ import threading
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import ExitStack
 from importlib import import_module
+from pathlib import Path
 from typing import IO, Final, TypeAlias
 
 from google.protobuf.descriptor_pb2 import FileDescriptorProto, FileDescriptorSet
 
+from ottla.runtime.host import IS_UNIX
 from ottla.schemas.errors import (
     InvalidSchemaError,
     SchemaCheckerUnavailableError,
@@ -81,23 +83,23 @@ def compile_text(
     try:
         with ExitStack() as stack:
             source, known, output, errors = (
-                stack.enter_context(_anonymous_file()) for _ in range(4)
+                stack.enter_context(_scratch_file(stack)) for _ in range(4)
             )
             source.write(text.encode())
             known.write(FileDescriptorSet(file=imports).SerializeToString())
             source.seek(0)
             known.seek(0)
             arguments = [
-                f"--proto_path={FILE_NAME}=/dev/fd/{source.fileno()}",
-                f"--descriptor_set_in=/dev/fd/{known.fileno()}",
-                f"--descriptor_set_out=/dev/fd/{output.fileno()}",
-                f"/dev/fd/{source.fileno()}",
+                f"--proto_path={FILE_NAME}={_path_of(source)}",
+                f"--descriptor_set_in={_path_of(known)}",
+                f"--descriptor_set_out={_path_of(output)}",
+                _path_of(source),
             ]
-            files = [source.fileno(), known.fileno(), output.fileno()]
+            files = [source.fileno(), known.fileno(), output.fileno()] if IS_UNIX else []
             status = run(arguments, files, errors.fileno())
             output.seek(0)
             errors.seek(0)
-            if status == -signal.SIGKILL:
+            if IS_UNIX and status == -signal.SIGKILL:
                 raise SchemaCheckerUnavailableError(
                     "the Protobuf compiler was killed; the machine may be short of memory, so "
                     "retry later"
@@ -111,7 +113,13 @@ def compile_text(
         ) from None
 
 
-def _anonymous_file() -> IO[bytes]:
+def _path_of(file: IO[bytes]) -> str:
+    return f"/dev/fd/{file.fileno()}" if IS_UNIX else file.name
+
+
+def _scratch_file(stack: ExitStack) -> IO[bytes]:
+    if not IS_UNIX:  # A child can open it only by a name.
+        return Path(stack.enter_context(tempfile.TemporaryDirectory()), "schema").open("w+b")
     if hasattr(os, "memfd_create"):  # Needs no writable directory.
         return os.fdopen(os.memfd_create("schema"), "w+b")
     return tempfile.TemporaryFile()

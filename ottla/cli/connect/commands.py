@@ -13,6 +13,7 @@ from typing import TextIO
 import click
 
 from ottla.cli.arguments import parse_configs
+from ottla.cli.failure import require_unix
 from ottla.cli.metrics_port import parse_listen_address
 from ottla.cli.options import json_option
 from ottla.config.addresses import PORT_MAX, Address
@@ -142,6 +143,7 @@ def up(
     The first start downloads Kafka Connect and Debezium with Apache Maven, using
     ~/.m2/settings.xml. Failed tasks and a failed worker are restarted automatically.
     """
+    require_unix("connect up")
     from ottla.cli.connect.run import read_config  # noqa: PLC0415 -- only what the command needs
     from ottla.cli.connect.up import Wanted, run  # noqa: PLC0415 -- only what the command needs
 

@@ -39,6 +39,7 @@ from ottla.client.schemas.decoder import has_frames
 from ottla.model.ids import TopicPartition
 from ottla.model.wording import counted
 from ottla.record.filters import RecordFilter
+from ottla.runtime.host import IS_UNIX
 
 RECORDS_AT_ONCE: Final = 10_000
 """Written with one system call, a few megabytes at most."""
@@ -368,6 +369,8 @@ def _is_reader_gone() -> bool:
     A write would reveal that, but no write happens while no record arrives or matches:
     ``consume --follow | head -1`` would never exit.
     """
+    if not IS_UNIX:
+        return False
     look = select.poll()
     look.register(sys.stdout.fileno(), 0)  # errors are always reported
     return any(event & select.POLLERR for _, event in look.poll(0))

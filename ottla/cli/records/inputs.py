@@ -47,6 +47,7 @@ from ottla.cli.records.parquet_records import ParquetRecords
 from ottla.cli.records.record_json import decode_record
 from ottla.model.replacing import replace
 from ottla.model.wording import named
+from ottla.runtime.host import READ_BINARY
 
 STANDARD_INPUT: Final = "-"
 
@@ -199,7 +200,7 @@ class Input:
         self._reader: LineReader | None = None
         self._is_stopped = False
         with self._reading():
-            descriptor = sys.stdin.fileno() if self.is_standard else os.open(name, os.O_RDONLY)
+            descriptor = sys.stdin.fileno() if self.is_standard else os.open(name, READ_BINARY)
             mode = os.fstat(descriptor).st_mode
             self.is_regular = stat.S_ISREG(mode)
             self.is_terminal = os.isatty(descriptor)
@@ -244,7 +245,7 @@ class Input:
         with self._reading():
             descriptor = self._descriptor
             if descriptor is None:
-                descriptor = os.open(self._path, os.O_RDONLY)
+                descriptor = os.open(self._path, READ_BINARY)
             elif self.is_regular:
                 os.lseek(descriptor, self._start, os.SEEK_SET)
             if isinstance(parser, ParquetRecords):

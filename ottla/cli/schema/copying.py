@@ -6,12 +6,13 @@ import asyncio
 import signal
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from typing import Final
 
 import click
 from rich.markup import escape
 
-from ottla.cli.client_loop import run_client
+from ottla.cli.client_loop import on_signal, run_client
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, printable, say
 from ottla.cli.schema_registry import other_registry
@@ -20,6 +21,7 @@ from ottla.client.schemas.copy_plan import CopyPlan, plan_copy
 from ottla.client.schemas.copying import RegistryCopy
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.model.wording import counted
+from ottla.runtime.host import IS_UNIX
 
 SOURCE_VARIABLES: Final = "OTTLA_SOURCE_REGISTRY"
 
@@ -88,7 +90,7 @@ def copy(
 @contextmanager
 def _cancelled_by_signals() -> Iterator[None]:
     """Let SIGTERM and SIGHUP cancel the task like Ctrl-C, so that it can restore the modes."""
-    loop, task = asyncio.get_running_loop(), asyncio.current_task()
+    task = asyncio.current_task()
     assert task is not None
     received: list[int] = []
 
@@ -96,11 +98,12 @@ def _cancelled_by_signals() -> Iterator[None]:
         received.append(number)
         task.cancel()
 
-    handled = [
-        each for each in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(each) != signal.SIG_IGN
+    numbers = (signal.SIGTERM, signal.SIGHUP) if IS_UNIX else (signal.SIGTERM,)
+    removals = [
+        on_signal(each, partial(cancel, each))
+        for each in numbers
+        if signal.getsignal(each) != signal.SIG_IGN
     ]
-    for number in handled:
-        loop.add_signal_handler(number, cancel, number)
     try:
         yield
     except asyncio.CancelledError:
@@ -109,8 +112,8 @@ def _cancelled_by_signals() -> Iterator[None]:
             raise click.exceptions.Exit(128 + received[0]) from None
         raise
     finally:
-        for number in handled:
-            loop.remove_signal_handler(number)
+        for remove in removals:
+            remove()
 
 
 def _report_problems(plan: CopyPlan) -> None:

@@ -14,6 +14,8 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Any, Final
 
+from ottla.runtime.host import IS_UNIX
+
 WAKE_INTERVAL_S: Final = 0.25
 """The kernel may give a signal to any thread, but its handler runs only when the main one wakes."""
 
@@ -61,7 +63,8 @@ class _Handlers:
 
 
 _handlers: Final = _Handlers()
-os.register_at_fork(after_in_child=_handlers.forget)
+if IS_UNIX:
+    os.register_at_fork(after_in_child=_handlers.forget)
 
 
 @contextmanager
