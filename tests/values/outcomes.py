@@ -10,9 +10,10 @@ import json
 import logging
 import math
 import random
+import re
 import sys
 import warnings
-from collections import OrderedDict, defaultdict
+from collections import Counter, OrderedDict, defaultdict
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from itertools import product
@@ -142,11 +143,18 @@ def groups():
         yield "random", f"seed {FIRST_SEED + seed}", chosen, None, [kind.make() for _ in range(10)]
 
 
+def classes_in(value):
+    """Count the instances of each random class."""
+    return Counter(re.findall(r"\bC\d+\(", repr(value)))
+
+
 async def outcome(topic, value, chosen):
     found = {"bytes": None, "returns": False}
     try:
         found["bytes"] = (content := await topic.send(value, chosen)).hex()
-        found["returns"] = exactly(await topic.read(content, type(value))) == exactly(value)
+        read = await topic.read(content, type(value))
+        found["returns"] = exactly(read) == exactly(value)
+        found["keeps classes"] = not classes_in(read) - classes_in(value)
     except Exception as error:  # noqa: BLE001 -- each version has its own
         found["error"] = repr(error)[:300]
     return found

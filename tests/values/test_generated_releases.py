@@ -41,13 +41,16 @@ def broken_rule(third, fourth, now, strict):
         return "strict_values differs from 0.4.0"
     if fourth["bytes"] is not None:
         return now["bytes"] != fourth["bytes"] and "the bytes of 0.4.0 have changed"
-    if now["family"] == "different":
+    if now["family"] == "different" or now.get("keeps classes") is False:
         return now["bytes"] is not None and "a different value would arrive"
     if third["bytes"] is None:
         return None
     if now["bytes"] is None:
         return (now["family"] == "everyday" or third["returns"]) and "0.3.0 sent it"
-    return now["bytes"] != third["bytes"] and "the bytes of 0.3.0 have changed"
+    # 0.3.0 wrote a member of a union as the first Avro record that had its fields.
+    is_random_avro = now["family"] == "random" and ", avro: " in now["case"]
+    is_corrected = now.get("keeps classes") and not third.get("keeps classes") and is_random_avro
+    return now["bytes"] != third["bytes"] and not is_corrected and "the bytes of 0.3.0 have changed"
 
 
 def test_values_are_sent_with_the_bytes_of_the_releases():
