@@ -138,11 +138,12 @@ class Shape(msgspec.Struct, frozen=True):
     """Each process, with its number of consumers."""
     workers: int = 0
     needs_ottla: bool = False
+    window_s: float = 60.0
 
 
 SHAPES: Final = {
     "rollout": Shape(((groups.services, 200),)),
-    "fivefold": Shape(((groups.services, 200),) * 5),
+    "fivefold": Shape(((groups.services, 200),) * 5, window_s=150.0),
     "mixed": Shape(
         ((groups.assorted_services, 150), (python_clients.python_services, 50)),
         workers=50,

@@ -31,7 +31,6 @@ RATE: Final = 20
 RECOVERY_S: Final = 10.0
 
 _TEAMS: Final = 100
-_WINDOW_S: Final = 60.0
 _WINDOW_MIN_S: Final = 15.0
 """A new member may get its partitions only with its second heartbeat."""
 _SAMPLE_S: Final = 2.0
@@ -101,7 +100,7 @@ def _load(
     bench: Bench, site: Site, shape: Shape, workers: Target
 ) -> tuple[Figures, list[str], cores.Usage]:
     """Run the clients; return their figures and failures, and the usage at their end."""
-    window_s = bench.choices.window_s or max(_WINDOW_MIN_S, _WINDOW_S * bench.scale)
+    window_s = bench.choices.window_s or max(_WINDOW_MIN_S, shape.window_s * bench.scale)
     targets = [(work, site.target_for(count)) for work, count in shape.consumers]
     with ExitStack() as stack:
         tenants = [stack.enter_context(site.tenant(*each)) for each in targets]
