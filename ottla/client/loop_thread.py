@@ -32,10 +32,11 @@ class LoopThread:
     _users: ClassVar[int] = 0
 
     def __init__(self) -> None:
-        self._is_up = threading.Event()
+        self._loop = asyncio.new_event_loop()  # here, so that the caller gets its failure
+        self._loop.set_exception_handler(_report)
+        self._stopping = asyncio.Event()
         self._thread = threading.Thread(target=self._run, name="ottla-client", daemon=True)
         self._thread.start()
-        self._is_up.wait()
 
     @classmethod
     def acquire(cls) -> LoopThread:
@@ -108,15 +109,9 @@ class LoopThread:
 
     def _run(self) -> None:
         # The runner cancels what is left and closes the loop.
-        with asyncio.Runner() as runner:
-            runner.run(self._wait_for_stop())
-
-    async def _wait_for_stop(self) -> None:
-        self._loop = asyncio.get_running_loop()
-        self._loop.set_exception_handler(_report)
-        self._stopping = asyncio.Event()
-        self._is_up.set()
-        await self._stopping.wait()
+        with asyncio.Runner(loop_factory=lambda: self._loop) as runner:
+            asyncio.set_event_loop(self._loop)
+            runner.run(self._stopping.wait())
 
 
 class _SocketLoopThread(LoopThread):

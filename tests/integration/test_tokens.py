@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
+from contextlib import closing
 
 import grpc
 import pytest
 from confluent_kafka import KafkaError, Producer
+from kombu import Connection
 
+from ottla.celery.publisher import Publisher
 from ottla.testing.broker_process import BrokerProcess, free_port
 from ottla.v1.access_pb2 import ListUsersRequest, ListUsersResponse
 from tests.integration.token_provider import AUDIENCE, ISSUER, Provider
@@ -97,3 +100,14 @@ def test_token_lets_a_grpc_client_in(broker: BrokerProcess, provider: Provider) 
     assert users(broker, provider.token("robot")) is grpc.StatusCode.OK
     assert users(broker, provider.token("ann")) is grpc.StatusCode.PERMISSION_DENIED
     assert users(broker, "no.token.this") is grpc.StatusCode.UNAUTHENTICATED
+
+
+def test_task_is_sent_after_its_token_expired_between_calls(broker, provider):
+    options = {"token": lambda: provider.token("robot", exp=int(time.time()) + 4)}
+    connection = Connection(f"ottla://{broker.grpc_address}", transport_options=options)
+    with closing(Publisher.of(connection)) as publisher:
+        publisher.publish("jobs", {})
+        time.sleep(5)
+
+        publisher.publish("jobs", {})
+        publisher.publish("other-jobs", {})
