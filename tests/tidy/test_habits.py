@@ -37,6 +37,7 @@ MAY_CATCH_EVERYTHING = {
     PACKAGE / "client" / "worker" / "handler.py",  # a job's exception fails only that job
     PACKAGE / "client" / "sockets" / "caller_loop.py",  # passes on the exception of a thread
     PACKAGE / "http" / "application_process.py",  # the broker logs a page's bug
+    PACKAGE / "cluster" / "replication" / "send_queue.py",  # raises it in the stream's task
     # A value is read back before it is sent, and the application's validators may raise anything.
     PACKAGE / "client" / "serialization.py",
     PACKAGE / "client" / "producer" / "declaring.py",
