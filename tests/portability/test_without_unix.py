@@ -115,7 +115,7 @@ def test_commands_work_with_a_cluster(ottla_broker, tmp_path):
         "group list",
         "schema list",
         "doctor",
-        "certs create",
+        "certs create --out certs",
     ):
         ottla(*command.split())
 

@@ -24,7 +24,7 @@ from tests.servers.records import KEY, text_of
 
 CONNECTION = json.loads(os.environ["CONNECTION"])
 BOUNDED = {"max_block_ms": 10_000, "request_timeout_ms": 10_000, "delivery_timeout_ms": 15_000}
-"""The defaults of `Producer` are longer than a request. Celery and Django keep theirs."""
+"""The defaults of `Producer` are longer than a request. Celery has the limit of the manual."""
 
 HAS_COMMIT_OPTION = hasattr(ottla.django.options, "ENQUEUE_ON_COMMIT")
 """Release 0.4.0 would reject it, and fail for that reason alone."""
@@ -42,8 +42,10 @@ settings.configure(
 django.setup()
 
 URL = ";".join(f"ottla://{each}" for each in CONNECTION["bootstrap_servers"].split(","))
-celery = Celery(broker=URL, broker_transport_options=dict(CONNECTION))
-with_results = Celery(broker=URL, broker_transport_options=dict(CONNECTION), backend="rpc://")
+celery = Celery(broker=URL, broker_transport_options=CONNECTION | {"socket_timeout": 20})
+with_results = Celery(
+    broker=URL, broker_transport_options=CONNECTION | {"socket_timeout": 20}, backend="rpc://"
+)
 producer = blocking.Producer(**CONNECTION, **BOUNDED)
 
 

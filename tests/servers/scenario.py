@@ -14,7 +14,6 @@ from ottla.client.blocking import Admin, Consumer
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.testing.cluster_processes import ClusterProcesses
-from tests.queues.programs import wait_until
 from tests.servers.records import LARGE, SCHEDULED, text_in
 from tests.servers.web_servers import APPLICATION, CASES, MAIN_WAYS, Server, running
 
@@ -26,6 +25,7 @@ OTHER_CLIENTS = ("admin", "consumer", "transaction", "asyncio")
 
 PAUSE_S = 12
 """Longer than an election and a request's timeout, so records are sent again."""
+RECOVERY_TIMEOUT_S = 90
 STARTING_MAX = 2
 REQUESTS_PER_S = 40
 
@@ -50,11 +50,11 @@ def play(cases, directory):
         cluster.stop()
         _together(_send_in_outage, servers)
         cluster.start()
-        wait_until(lambda: _is_in_sync(admin))
+        _wait_until(lambda: _is_in_sync(admin))
         worker = f"celery -A {APPLICATION}:with_results worker -P solo -Q echo --without-mingle"
         stack.enter_context(running(worker.split(), directory / "worker", connection))
         _together(_finish, servers, 2 * STARTING_MAX)
-        wait_until(
+        _wait_until(
             lambda: all(admin.describe_queue(each).scheduled == 0 for each in _queues(admin))
         )
         return {each.case: each for each in servers}, _stored(admin, connection)
@@ -84,6 +84,13 @@ def _cluster(security, directory):
                 admin.set_password("shop", "secret")
             connection |= {"username": "shop", "password": "secret"}
         yield cluster, connection
+
+
+def _wait_until(condition):
+    deadline_s = time.monotonic() + RECOVERY_TIMEOUT_S
+    while not condition():
+        assert time.monotonic() < deadline_s, "the cluster has not recovered"
+        time.sleep(0.5)
 
 
 def _together(work, items, at_once=None):
@@ -129,7 +136,7 @@ def _traffic(servers, phase, admin):
         sending = pool.submit(_together, send, servers)
         try:
             yield
-            wait_until(lambda: _is_in_sync(admin))
+            _wait_until(lambda: _is_in_sync(admin))
         finally:
             is_over.set()
         sending.result()

@@ -4,6 +4,7 @@
 `-k`. With `BASE=DIRECTORY`, the application uses the Ottla of another checkout.
 """
 
+import traceback
 from concurrent.futures import ThreadPoolExecutor
 from itertools import groupby
 
@@ -30,20 +31,24 @@ def played(request, tmp_path_factory):
     selected = {item.callspec.params["case"] for item in request.session.items}
     groups = groupby((case for case in CASES if case in selected), lambda case: case.security)
     with ThreadPoolExecutor() as pool:
-        return {
+        plays = {
             security: pool.submit(play, list(cases), tmp_path_factory.mktemp(security))
             for security, cases in groups
         }
+    for each in plays.values():
+        if error := each.exception():  # reported once, instead of by hundreds of tests
+            pytest.exit("".join(traceback.format_exception(error)), returncode=1)
+    return {security: each.result() for security, each in plays.items()}
 
 
 @pytest.fixture
 def server(case, played):
-    return played[case.security].result()[0][case]
+    return played[case.security][0][case]
 
 
 @pytest.fixture
 def stored(case, played):
-    return played[case.security].result()[1]
+    return played[case.security][1]
 
 
 def written(request, stored):
