@@ -19,11 +19,15 @@ from pathlib import Path
 from benchmarks import processes
 
 
+def _welcome(email: str) -> None:
+    """Do nothing."""
+
+
 def _celery(url: str) -> Callable[[str], object]:
     if url.startswith("ottla:"):
         import_module("ottla.celery")
     app = import_module("celery").Celery(broker=url, task_default_queue="sent")
-    return app.task(name="welcome")(lambda _email: None).delay
+    return app.task(name="welcome")(_welcome).delay
 
 
 def _django(url: str) -> Callable[[str], object]:

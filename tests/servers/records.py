@@ -3,6 +3,8 @@
 import base64
 import json
 
+import msgspec
+
 SCHEDULED = "__scheduled_records"
 KEY = b"customer-7"
 LARGE = "large"
@@ -15,12 +17,9 @@ def text_of(token):
 
 def text_in(record):
     """Decode a record without Ottla's or Celery's code."""
-    value = record.value
-    topic = (
-        dict(record.headers)["schedule.topic"].decode()
-        if record.topic == SCHEDULED
-        else record.topic
-    )
+    topic, value = record.topic, record.value
+    if topic == SCHEDULED:  # see ottla/coordinator/scheduling/records.py
+        topic, value = record.key.decode().partition("/")[0], msgspec.msgpack.decode(value[9:])[3]
     if topic == "records":
         return value.decode()
     fields = json.loads(value)
