@@ -6,6 +6,7 @@ Further arguments name installed extras, each of which is used instead. ``--extr
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import re
@@ -112,13 +113,18 @@ def with_schemas(address: str) -> None:
 
 
 def with_celery(address: str) -> None:
-    """Send a task."""
+    """Send a task, also from inside another event loop, which depends on Python's version."""
     from celery import Celery
 
     import ottla.celery  # noqa: F401 -- registers ottla://
 
+    async def view() -> None:
+        app.send_task("welcome", queue="mail")
+        await asyncio.sleep(0)
+
     with Celery(broker=f"ottla://{address}") as app:
         app.send_task("welcome", queue="mail")
+        asyncio.run(view())
     with Admin(address) as admin:
         assert "mail" in admin.list_topics()
 

@@ -106,16 +106,17 @@ class MetadataCache:
         )
         self.snapshot = ClusterMetadata()
 
-    async def connect(self) -> None:
+    async def connect(self, timeout_ms: int | None = None) -> None:
         """Get a first snapshot.
 
         Raises:
-            NoBrokersAvailableError: no broker answered within ``connect_timeout_ms``.
+            NoBrokersAvailableError: no broker answered within ``timeout_ms``, by default
+                ``connect_timeout_ms``.
             AccessDeniedError: one answered that it does not let this client in.
             AuthenticationError: one did not take the user's password, or wants one.
         """
         await self._connections.authorize()
-        timeout_ms = self._settings.connect_timeout_ms
+        timeout_ms = timeout_ms or self._settings.connect_timeout_ms
         deadline_ms = self._connections.now_ms() + timeout_ms
         backoff = self._connections.backoff()
         while True:

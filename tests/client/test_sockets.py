@@ -114,6 +114,7 @@ async def test_connection_that_was_closed_between_calls_is_replaced(cluster, con
     assert await send(client) == 1
 
 
+@pytest.mark.slow
 async def test_response_after_goaway_is_received(cluster, connect):
     cluster.acks_flow.clear()
     client = connect(cluster)
@@ -126,12 +127,14 @@ async def test_response_after_goaway_is_received(cluster, connect):
         await until(lambda: not connection.takes_calls)
 
     stopping = asyncio.create_task(cluster.brokers[0]._server.stop(60))
-    await asyncio.to_thread(client.call, goaway)
-    cluster.acks_flow.set()
+    try:
+        await asyncio.to_thread(client.call, goaway)
+        cluster.acks_flow.set()
 
-    assert await sending == 0
-    client.stop()
-    await stopping
+        assert await sending == 0
+    finally:  # grpcio crashes if the fixture stops a server that is still stopping
+        client.stop()
+        await stopping
 
 
 @pytest.mark.slow

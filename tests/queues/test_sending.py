@@ -8,6 +8,7 @@ from kombu import Connection, Exchange, Queue
 from kombu.exceptions import OperationalError
 
 from ottla.celery.publisher import close_publishers
+from ottla.client.blocking import Admin
 from ottla.grpc_api.server import GRPC_KEEPALIVE_INTERVAL_MS, GRPC_KEEPALIVE_TIMEOUT_MS
 from tests.queues.programs import running
 from tests.queues.test_celery_channel import get_all, send
@@ -164,14 +165,17 @@ def test_retry_policy_sends_a_message_once_when_the_broker_is_back(ottla_broker,
 
 
 @pytest.mark.parametrize("declare", [[], [Queue("jobs", Exchange("work"), "jobs")]])
-def test_retries_of_kombu_do_not_multiply_the_wait_without_a_majority(ottla_cluster, declare):
-    survivor, *others = ottla_cluster.brokers
-    with Connection(f"ottla://{survivor.grpc}", transport_options={"socket_timeout": 6}) as opened:
+def test_retries_of_kombu_do_not_multiply_the_wait_for_a_leader(ottla_cluster, declare):
+    with Admin(ottla_cluster.grpc) as admin:
+        admin.create_queue("jobs", partitions=1)
+        (topic,) = admin.describe_topics(["jobs"])
+    survivor = ottla_cluster.brokers[topic.partitions[0].leader - 1]
+    with Connection(f"ottla://{survivor.grpc}", transport_options={"max_block_ms": 6000}) as opened:
         send(opened, "jobs", "first", declare=[Queue("jobs", Exchange("other"))])
-        for broker in others:
-            broker.kill()
+        for broker in (topic.partitions[0].leader - 2, topic.partitions[0].leader):
+            ottla_cluster.brokers[broker].kill()
         began_s = time.monotonic()
-        with pytest.raises(OperationalError):
+        with pytest.raises(OperationalError, match=r"bindings could not be stored|was not sent"):
             send(opened, "jobs", "second", declare=list(declare), retry=True)
     close_publishers()
 

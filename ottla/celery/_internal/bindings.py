@@ -8,7 +8,8 @@ binding applies to every message that is published after its declaration has ret
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from typing import Final
 
 import msgspec
@@ -37,22 +38,28 @@ class Bindings:
         """Store or remove a binding."""
         topic, partition = await self._topics.shared("bindings")
         key = msgspec.json.encode([binding.exchange, binding.routing_key, binding.queue])
-        await producer.send_and_wait(topic, binding.exchange_type, key=key, partition=partition)
+        async with self._in_time("stored"):
+            await producer.send_and_wait(topic, binding.exchange_type, key=key, partition=partition)
 
     async def read(self, exchange: str | None) -> list[tuple[str, str, str, str]]:
         """Return the current bindings of an exchange, or of all."""
         end_offset = await self._topics.end_of("bindings")
         if end_offset != self._position:
-            try:
-                async with asyncio.timeout(self._settings.max_block_ms / 1000), self._reading:
-                    await self._catch_up()
-            except TimeoutError:
-                raise RequestTimedOutError(
-                    f"the bindings could not be read within {self._settings.max_block_ms} ms; "
-                    "check that the brokers are available"
-                ) from None
+            async with self._in_time("read"), self._reading:
+                await self._catch_up()
         types = self._types.items()
         return [(*key, kind) for key, kind in types if exchange in {None, key[0]}]
+
+    @asynccontextmanager
+    async def _in_time(self, action: str) -> AsyncIterator[None]:
+        try:
+            async with asyncio.timeout(self._settings.max_block_ms / 1000):
+                yield
+        except TimeoutError:
+            raise RequestTimedOutError(
+                f"the bindings could not be {action} within {self._settings.max_block_ms} ms; "
+                "check that the brokers are available"
+            ) from None
 
     async def _catch_up(self) -> None:
         from ottla.client.consumer.consumer import Consumer  # noqa: PLC0415 -- few senders read

@@ -19,6 +19,7 @@ from ottla.celery._internal.outages import OutageWatch
 from ottla.celery._internal.revocations import Revocations
 from ottla.celery._internal.topics import Topics
 from ottla.client.admin.session import session_of
+from ottla.client.clock import monotonic_ms
 from ottla.client.errors import BufferFullError, DeliveryTimeoutError
 from ottla.client.producer.delivery import RecordHandle, wait_for_outcome
 from ottla.client.producer.producer import Producer
@@ -60,6 +61,7 @@ class Operations:
         self.topics = Topics(producer.admin, settings, layout)
         self._bindings = Bindings(self.topics, settings)
         self.revocations = Revocations(producer.admin)
+        self._ping_failed_ms = float("-inf")
         self._outages = OutageWatch(producer, self._ping)
         self._posts: set[asyncio.Task[None]] = set()
         self._posted_bytes = 0
@@ -130,7 +132,15 @@ class Operations:
         return admin
 
     async def _ping(self) -> None:
-        await session_of(self._producer.admin).metadata.connect()
+        """In a known outage it waits half as long, so that Celery's retries fit into a request."""
+        timeout_ms = self.settings.connect_timeout_ms
+        is_known = self._ping_failed_ms + timeout_ms > monotonic_ms()
+        metadata = session_of(self._producer.admin).metadata
+        try:
+            await metadata.connect(timeout_ms // 2 if is_known else timeout_ms)
+        except OttlaError:
+            self._ping_failed_ms = monotonic_ms()
+            raise
 
     async def _count_consumers(self, queue: str) -> int:
         for topic in (await self.topics.existing(queue, [0])).values():

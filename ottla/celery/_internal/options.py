@@ -27,12 +27,10 @@ _log = logging.getLogger("ottla.celery")
 DEFAULT_PORT: Final = int(BOOTSTRAP_DEFAULT.rpartition(":")[2])
 
 PUBLISH_TIMEOUT_MS: Final = 15_000
-"""How long a publication waits for metadata or memory. Celery's retry policy then applies."""
+"""How long a publication waits for metadata, memory or a leader."""
 
-DELIVERY_TIMEOUT_MS: Final = 20_000
-"""How long it then waits for its confirmation: enough for a leader election, and less than the 30 s
-that gunicorn allows a request. Only the producer can retry it without a duplicate.
-"""
+DELIVERY_TIMEOUT_MS: Final = 60_000
+"""How long it then waits for the broker. Only the producer can retry it without a duplicate."""
 
 _REQUEST_TIMEOUT_MS: Final = 10_000
 

@@ -1,8 +1,8 @@
 """Ends requests that cannot reach the cluster early, so that Celery's retry policy decides.
 
 While a request is slow, the cluster is pinged. If no broker responds within the connection timeout,
-the request fails, unless its message has left the process: only the producer can repeat that
-without a duplicate.
+the request fails. If brokers respond, a message waits for its leader for ``max_block_ms``. Neither
+applies once it has left the process: only the producer can repeat it without a duplicate.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Any, Final
 from ottla.client.clock import monotonic_ms
 from ottla.client.producer.delivery import RecordHandle
 from ottla.client.producer.task_producer import TaskProducer
-from ottla.model.errors import OttlaError
+from ottla.model.errors import LeaderNotAvailableError, OttlaError
 
 _SLOW_MS: Final = 250
 
@@ -60,12 +60,23 @@ class OutageWatch:
             await asyncio.sleep(_SLOW_MS / 1000)
             now_ms = monotonic_ms()
             if slow := [each for each in self._requests if now_ms - each.since_ms >= _SLOW_MS]:
+                self._withdraw_leaderless(slow, now_ms)
                 try:
                     await self._ping()
                 except OttlaError as error:
                     # Otherwise the loop may have been paused during the ping.
                     if error.retriable and not self._requests.isdisjoint(slow):
                         self._fail_all(error)
+
+    def _withdraw_leaderless(self, requests: list[Watched], now_ms: float) -> None:
+        timeout_ms = self._producer.settings.max_block_ms
+        for request in requests:
+            for handle in request.handles if now_ms - request.since_ms >= timeout_ms else ():
+                error = LeaderNotAvailableError(
+                    f"{handle.topic_partition} had no reachable leader for "
+                    f"{timeout_ms / 1000:g} s; start the missing brokers, or raise max_block_ms"
+                )
+                self._producer.withdraw(handle, error)
 
     def _fail_all(self, error: OttlaError) -> None:
         for request in self._requests:

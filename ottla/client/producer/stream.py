@@ -18,8 +18,8 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
-from threading import Lock
 from typing import TYPE_CHECKING, Final
 
 from ottla.client.connections import BrokerConnection
@@ -94,7 +94,7 @@ class ProduceStream:
         connection: BrokerConnection,
         settings: ProducerSettings,
         *,
-        lock: Lock,
+        lock: AbstractContextManager[object],
         shared_round: SharedRound,
         answered: Callable[[PartitionQueue, OttlaError | None], None],
         doubted: Callable[[], None],

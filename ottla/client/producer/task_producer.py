@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
+from contextlib import nullcontext
 from typing import Any
 
 from ottla.client.admin.session import AdminSession
@@ -55,6 +56,8 @@ class TaskProducer(Producer):
     async def _start(self) -> None:
         await super().start()
         own = self._usable()
+        # Only the loop appends, and on Python 3.14 a signal's exception can leave a lock taken.
+        own.accumulator.lock = nullcontext()
         session = AdminSession(self.settings, own.connections)
         session.metadata.snapshot = own.metadata.snapshot
         self.admin._session = session  # noqa: SLF001

@@ -168,8 +168,13 @@ class CallerLoop(asyncio.SelectorEventLoop):
 
     def shut_down(self) -> None:
         """Cancel all tasks, which closes their connections, and close the loop."""
-        with suppress(TimeoutError):
-            self.run(_cancel_other_tasks(), _WAIT_MAX_S)
+        deadline_s = time.monotonic() + _WAIT_MAX_S
+        # Ctrl-C in a task is raised again by each task that has waited for that one.
+        repeated = () if self.is_intact else (KeyboardInterrupt, SystemExit)
+        # Listed outside the loop: inside it, Python 3.14 omits those that other threads created.
+        while (tasks := asyncio.all_tasks(self)) and time.monotonic() < deadline_s:
+            with suppress(TimeoutError, *repeated):
+                self.run(_cancel(tasks), _WAIT_MAX_S)
         _loops.discard(self)
         self.close()
 
@@ -287,11 +292,10 @@ class CallerLoop(asyncio.SelectorEventLoop):
             self._outer = None
 
 
-async def _cancel_other_tasks() -> None:
-    while tasks := asyncio.all_tasks() - {asyncio.current_task()}:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+async def _cancel(tasks: set[asyncio.Task[Any]]) -> None:
+    for task in tasks:
+        task.cancel()
+    await asyncio.gather(*tasks, return_exceptions=True)
 
 
 def _keep_inherited() -> None:
