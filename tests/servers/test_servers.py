@@ -5,50 +5,53 @@
 """
 
 import traceback
-from concurrent.futures import ThreadPoolExecutor
-from itertools import groupby
 
 import pytest
 from kafka.partitioner.default import murmur2
 
+from ottla.model.errors import OttlaError
 from tests.servers.records import KEY, SCHEDULED, text_in, text_of
 from tests.servers.scenario import OTHER_CLIENTS, PARTITIONS, play
 from tests.servers.web_servers import CASES
 
 pytestmark = [
     pytest.mark.integration,
-    pytest.mark.timeout(600),
+    pytest.mark.timeout(1800),
     pytest.mark.parametrize("case", CASES, ids=str),
 ]
 
 WITHOUT_RECORD = ("health", "ping", "admin", "consumer")
 AT_ONCE_S = 5
+SERVERS_MAX = 14
+"""At one time. Many more would starve the brokers on two busy cores."""
 
 
 @pytest.fixture(scope="module")
 def played(request, tmp_path_factory):
-    """Both clusters run at the same time, because much of the scenario is waiting."""
+    """The server and its cluster's records, by case."""
     selected = {item.callspec.params["case"] for item in request.session.items}
-    groups = groupby((case for case in CASES if case in selected), lambda case: case.security)
-    with ThreadPoolExecutor() as pool:
-        plays = {
-            security: pool.submit(play, list(cases), tmp_path_factory.mktemp(security))
-            for security, cases in groups
-        }
-    for each in plays.values():
-        if error := each.exception():  # reported once, instead of by hundreds of tests
-            pytest.exit("".join(traceback.format_exception(error)), returncode=1)
-    return {security: each.result() for security, each in plays.items()}
+    results = {}
+    for security in ("plain", "secured"):
+        cases = [case for case in CASES if case in selected and case.security == security]
+        for start in range(0, len(cases), SERVERS_MAX):
+            try:
+                servers, records = play(
+                    cases[start:][:SERVERS_MAX], tmp_path_factory.mktemp(security)
+                )
+            except (AssertionError, OttlaError):  # reported once, instead of by hundreds of tests
+                pytest.exit(traceback.format_exc(), returncode=1)
+            results |= {case: (server, records) for case, server in servers.items()}
+    return results
 
 
 @pytest.fixture
 def server(case, played):
-    return played[case.security][0][case]
+    return played[case][0]
 
 
 @pytest.fixture
 def stored(case, played):
-    return played[case.security][1]
+    return played[case][1]
 
 
 def written(request, stored):
