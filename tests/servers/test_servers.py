@@ -4,6 +4,7 @@
 `-k`. With `BASE=DIRECTORY`, the application uses the Ottla of another checkout.
 """
 
+import signal
 import traceback
 
 import pytest
@@ -29,6 +30,7 @@ SERVERS_MAX = 14
 @pytest.fixture(scope="module")
 def played(request, tmp_path_factory):
     """The server and its cluster's records, by case."""
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the servers are ended
     selected = {item.callspec.params["case"] for item in request.session.items}
     results = {}
     for security in ("plain", "secured"):
