@@ -12,9 +12,11 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 import sys
 import threading
 import time
+import traceback
 from collections import Counter
 from dataclasses import dataclass, field
 from typing import Any
@@ -23,6 +25,7 @@ from confluent_kafka import Consumer, Producer
 from levels import additions
 
 from ottla.client import LATEST, Admin, NewTopic, TopicPartition
+from ottla.model.errors import OttlaError
 from ottla.testing.workload import Workload
 
 PER_SECOND = 50
@@ -170,5 +173,13 @@ async def make_topic(servers: str, topic: str, replicas: int) -> None:
         await admin.create_topics([NewTopic(topic, PARTITIONS, replicas)])
 
 
+async def main() -> None:
+    try:
+        print(json.dumps(await load(*sys.argv[1:4], *map(int, sys.argv[4:]))))
+    except OttlaError:
+        traceback.print_exc()
+        os._exit(1)  # An orderly exit would wait for the consumers' threads forever.
+
+
 if __name__ == "__main__":
-    print(json.dumps(asyncio.run(load(*sys.argv[1:4], *map(int, sys.argv[4:])))))
+    asyncio.run(main())
