@@ -41,6 +41,10 @@ RECONNECT_BACKOFF_MIN_MS: Final = 100
 RECONNECT_BACKOFF_MAX_MS: Final = 300
 """A broker that is back may lead soon, and must be noticed; gRPC's own bound is two minutes."""
 
+ANY_PING_TIMEOUT_MS: Final = 5_000
+"""Recent versions of grpcio notice a hung broker only by this timeout, a minute by default. It also
+applies to the pings that measure a busy link, so it is longer than ``PING_TIMEOUT_MS``."""
+
 _FITS_USER_AGENT: Final = re.compile(r"[ -'*-~]*")
 """A client id of printable ASCII without parentheses is a comment in the user agent, which costs
 nothing per call. Any other is metadata of its own."""
@@ -76,6 +80,7 @@ class Connections:
             ("grpc.dns_min_time_between_resolutions_ms", RECONNECT_BACKOFF_MAX_MS),
             ("grpc.keepalive_time_ms", PING_INTERVAL_MS),
             ("grpc.keepalive_timeout_ms", PING_TIMEOUT_MS),
+            ("grpc.http2.ping_timeout_ms", ANY_PING_TIMEOUT_MS),
             ("grpc.http2.max_pings_without_data", 0),
             # Otherwise clients of one process share sockets, and one's failures delay another.
             ("grpc.use_local_subchannel_pool", 1),
