@@ -19,7 +19,7 @@ from __future__ import annotations
 import logging
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
@@ -83,7 +83,8 @@ class Changes:
             self.deleted[row_id] = row_key
             self.written.pop(row_id, None)
         else:
-            # What a record leaves out stays as it is.
+            if self.table.omitted_as_null:
+                self.written.setdefault(row_id, {}).update(self.table.nulls_for(source))
             self.written[row_id] = {**self.written.get(row_id, {}), **self.table.row_of(source)}
 
     def rows_by_columns(self) -> Iterable[tuple[tuple[str, ...], list[Row]]]:
@@ -104,13 +105,15 @@ class PostgreSQLSink(RetryingSink):
         *,
         on_refused: OnRefused | None = None,
         as_replica: bool = False,
+        omitted_as_null: bool = False,
         **options: Any,  # noqa: ANN401 -- psycopg's
     ) -> None:
         """Take ``postgresql://USER@HOST/DATABASE``, a table, and options of ``psycopg.connect``.
 
         Without a password in the address, ``PGPASSWORD`` and ``~/.pgpass`` count. With
         ``as_replica``, foreign keys are not checked and triggers do not fire, as in PostgreSQL's
-        own logical replication.
+        own logical replication. With ``omitted_as_null``, a record is a whole row: the columns that
+        it omits become null instead of keeping their values.
         """
         super().__init__("PostgreSQL", on_refused=on_refused)
         self._address = address
@@ -118,6 +121,7 @@ class PostgreSQLSink(RetryingSink):
         self._options = {"connect_timeout": SINK_REQUEST_TIMEOUT_MS // 1000, **options}
         self._connection: Connection | None = None
         self._as_replica = as_replica
+        self._omitted_as_null = omitted_as_null
         self._waits = 0
 
     def flush(self) -> None:
@@ -136,7 +140,7 @@ class PostgreSQLSink(RetryingSink):
 
         try:
             connection = self._connected()
-            table = read_table(connection, self._table)  # each time: it may have been altered
+            table = self._read_table(connection)  # each time: it may have been altered
             rejection = _write(connection, [(table, records)], _in_order)
             if rejection is None or (rejection.is_by_foreign_key and self._write_together(records)):
                 yield from records
@@ -151,6 +155,9 @@ class PostgreSQLSink(RetryingSink):
                 raise
             self.close()
             raise SinkUnavailableError(str(error)) from error
+
+    def _read_table(self, connection: Connection) -> Table:
+        return replace(read_table(connection, self._table), omitted_as_null=self._omitted_as_null)
 
     def _connects_like(self, other: PostgreSQLSink) -> bool:
         theirs = (other._address, other._options, other._as_replica)
@@ -172,7 +179,8 @@ class PostgreSQLSink(RetryingSink):
         by_table: defaultdict[str, list[Record]] = defaultdict(list)
         for sink, its in unsent.items():
             by_table[sink._table] += its  # noqa: SLF001
-        parts = [(read_table(connection, name), its) for name, its in by_table.items() if its]
+        tables = {sink._table: sink._read_table(connection) for sink, its in unsent.items() if its}  # noqa: SLF001
+        parts = [(table, by_table[name]) for name, table in tables.items()]
         if _write(connection, parts, _as_constraints_allow) is not None:
             return False
         for sink, its in unsent.items():

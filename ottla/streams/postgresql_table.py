@@ -106,6 +106,7 @@ class Table:
     name: str
     """Quoted where SQL needs it."""
     columns: Mapping[str, Column]
+    omitted_as_null: bool = False
 
     @property
     def primary_key(self) -> list[str]:
@@ -122,6 +123,14 @@ class Table:
             if (column.is_key or not column.is_generated) and value != _UNAVAILABLE:
                 row[name] = column.converted(column.unrounded(value, exact_json(fields, name)))
         return row
+
+    def nulls_for(self, fields: Mapping[str, object]) -> Row:
+        """Return nulls for the columns that a record omits, unless PostgreSQL generates them."""
+        return {
+            name: None
+            for name, column in self.columns.items()
+            if name not in fields and not (column.is_generated or column.is_identity)
+        }
 
     def deletion(self) -> str:
         """Return the statement that deletes the rows with these keys."""

@@ -2,9 +2,13 @@
 
 import json
 import sys
+from inspect import signature
 
 from ottla.streams import Application
 from ottla.streams.postgresql import PostgreSQLSink
+
+WHOLE_ROWS = dict.fromkeys({"omitted_as_null"} & signature(PostgreSQLSink).parameters.keys(), True)
+"""Some ways in omit null fields. Version 0.4.0 lacks the option."""
 
 
 def report(table):
@@ -15,6 +19,6 @@ if __name__ == "__main__":
     kafka, registry, database, *pairs = sys.argv[1:]
     app = Application(kafka, consumer_group="sink", schema_registry=registry, loglevel="WARNING")
     for topic, table in (each.split("=") for each in pairs):
-        sink = PostgreSQLSink(database, table, on_refused=report(table))
+        sink = PostgreSQLSink(database, table, on_refused=report(table), **WHOLE_ROWS)
         app.dataframe(app.topic(topic)).sink(sink)
     app.run(timeout=8)

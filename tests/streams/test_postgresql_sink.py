@@ -65,6 +65,13 @@ def test_a_later_record_changes_the_row_and_leaves_alone_what_it_does_not_name(t
     assert rows(table) == ["1|bea|1990-02-03|[]"]
 
 
+def test_omitted_as_null_clears_what_the_last_record_does_not_name(table):
+    deliver(table, ANN)
+    later = {"id": 1, "born": "2000-01-01"}, {"id": 1, "name": "bea"}
+    deliver(table, *later, first_offset=1, omitted_as_null=True)
+    assert rows(table) == ["1|bea||"]
+
+
 def test_a_record_without_a_value_deletes_the_row_of_its_key(table):
     deliver(table, ANN, {"id": 2}, ({"id": 1}, None), ({"id": 2}, None), {"id": 2, "name": "new"})
     assert rows(table) == ["2|new||[]"]
