@@ -41,8 +41,8 @@ RESPONSE_BYTES_MAX: Final = REQUEST_BYTES_MAX + 64 * KIB
 
 PING_INTERVAL_MS: Final = 1_000
 PING_TIMEOUT_MS: Final = 1_500
-"""A broker that hangs, or is cut off, is given up after both, with all that waits for it. Only
-connections with something under way are pinged, and a broker responds without Python."""
+"""After both, the calls to a silent broker fail; for grpcio, see ``ANY_PING_TIMEOUT_MS``. Only
+connections with calls in progress are pinged, and a broker responds without Python."""
 
 
 class Status(IntEnum):

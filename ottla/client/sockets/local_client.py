@@ -48,7 +48,7 @@ class _ClientLoop(CallerLoop):
         self.users: set[object] = set()
         self.is_current = True
         self.closing = threading.Lock()
-        """Taken for good by the user that closes the loop."""
+        """The caller that closes the loop acquires this lock, and never releases it."""
         self._unexpected: BaseException | None = None
         self._thread_errors: deque[BaseException] = deque(maxlen=_THREAD_ERRORS_MAX)
 
