@@ -35,6 +35,7 @@ from ottla.cluster.api.admin import AdministrationService, ConfigsService
 from ottla.cluster.api.archives import ArchivesService
 from ottla.cluster.api.backups import BackupsService
 from ottla.cluster.api.jobs import JobsService
+from ottla.cluster.api.keys import KeysService
 from ottla.cluster.api.publish import PublishService
 from ottla.cluster.api.share import DeliveryService
 from ottla.cluster.api.subscribe import SubscribeService
@@ -689,6 +690,7 @@ class Services(Struct, frozen=True, kw_only=True):
     backups: BackupsService | None = None
     jobs: JobsService | None = None
     subscribe: SubscribeService | None = None
+    keys: KeysService | None = None
     publish: PublishService | None = None
     """Built on top of the others, so it is added last."""
     history: History = field(default_factory=History)
