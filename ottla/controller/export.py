@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ottla.config.topic_settings import ARCHIVE_KEYS, TOPIC_SETTINGS
+from ottla.config.topic_settings import ARCHIVE_KEYS, KEY_INDEX, TOPIC_SETTINGS
 from ottla.controller.recent_responses import RecentResponses
 from ottla.controller.records import level_needed
 from ottla.controller.snapshot import encode_snapshot
@@ -21,6 +21,7 @@ from ottla.model.metadata_levels import (
     ARCHIVE,
     DEAD_LETTER_AUTHORS,
     KEPT_JOBS,
+    KEY_INDEXES,
     METADATA_FEATURE,
     VERSIONS,
 )
@@ -68,6 +69,8 @@ def _features_of(image: ClusterImage) -> Iterator[tuple[int, str]]:
         TOPIC_SETTINGS[key].synonym in defaults for key in ARCHIVE_KEYS
     ):
         yield ARCHIVE, "the archive"
+    if any(KEY_INDEX.key in topic.configs for topic in image.topics.values()):
+        yield KEY_INDEXES, f"the topic setting {KEY_INDEX.key}"
     group_keys = {key for configs in image.group_configs.values() for key in configs}
     if KEEP_UNFINISHED in group_keys:
         yield KEPT_JOBS, KEEP_UNFINISHED

@@ -14,7 +14,7 @@ of a table of keys is bounded by their number.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from hashlib import blake2b
 from typing import Final, NamedTuple
@@ -54,23 +54,39 @@ class KeyScan(NamedTuple):
     """Which of them have no value, by number."""
 
 
-def scan_keys(  # noqa: C901, PLR0912 -- compaction's inner loop: calls cost more than lines
-    records: bytes, count: int, *, last_offset_delta: int
-) -> KeyScan:
+def scan_keys(records: bytes, count: int, *, last_offset_delta: int) -> KeyScan:
     """Read the keys of the ``count`` records of a batch, which are not compressed.
 
     Raises:
         InvalidRecordError: the bytes are not so many records.
     """
+    return _scan(records, 0, range(count), count, last_offset_delta)
+
+
+def scan_keys_in_steps(
+    records: bytes, count: int, *, last_offset_delta: int, step: int
+) -> Iterator[KeyScan]:
+    """Yield what :func:`scan_keys` returns, for ``step`` records at a time."""
+    position = 0
+    for first in range(0, count, step):
+        numbers = range(first, min(first + step, count))
+        scan = _scan(records, position, numbers, count, last_offset_delta)
+        position = scan.ends[-1]
+        yield scan
+
+
+def _scan(  # noqa: C901, PLR0912 -- compaction's inner loop: calls cost more than lines
+    records: bytes, position: int, numbers: range, count: int, last_offset_delta: int
+) -> KeyScan:
+    """Scan the records with these ``numbers``, of which the first is at ``position``."""
     keys: list[bytes | None] = []
     sparse_deltas: list[int] = []
     ends: list[int] = []
     tombstones: list[int] = []
     # A batch that has all of its offsets need not say which they are.
     is_dense = last_offset_delta == count - 1
-    position = 0
     try:
-        for number in range(count):
+        for number in range(len(numbers)):
             byte = records[position]
             if byte <= _ONE_BYTE:
                 position += 1
@@ -103,16 +119,16 @@ def scan_keys(  # noqa: C901, PLR0912 -- compaction's inner loop: calls cost mor
             else:
                 length, start = read_varint(records, position)
                 position = start + length
-                keys.append(_stand_in(records[start:position]))
+                keys.append(stand_in(records[start:position]))
             if records[position] == _NULL:
                 tombstones.append(number)
             ends.append(end)
             position = end
     except IndexError:
         position = -1
-    if position != len(records):
+    if position < 0 or (numbers.stop == count and position != len(records)):
         raise InvalidRecordError(f"{len(records)} bytes do not contain {count} records")
-    return KeyScan(keys, range(count) if is_dense else sparse_deltas, ends, tombstones)
+    return KeyScan(keys, numbers if is_dense else sparse_deltas, ends, tombstones)
 
 
 def record_ends(records: bytes, count: int) -> list[int]:
@@ -226,7 +242,8 @@ def _read_bytes(records: bytes, position: int) -> tuple[bytes | None, int]:
     return records[position : position + length], position + length
 
 
-def _stand_in(key: bytes) -> bytes:
+def stand_in(key: bytes) -> bytes:
+    """Return what stands for ``key`` in a :class:`KeyScan`."""
     if len(key) <= KEY_BYTES_MAX:
         return key
     return blake2b(key, digest_size=_DIGEST_BYTES).digest()
