@@ -14,7 +14,7 @@ from ottla.cluster.subscribe.decoding import Decoder
 from ottla.cluster.subscribe.feeds import Feeds
 from ottla.cluster.subscribe.peers import Peers
 from ottla.cluster.subscribe.queue_setup import QueueSetup
-from ottla.cluster.subscribe.relay import RelaySession
+from ottla.cluster.subscribe.relay import Handlers, RelaySession
 from ottla.cluster.subscribe.relay_groups import GroupRelay
 from ottla.cluster.subscribe.service import BrokerSubscribeService, Host
 from ottla.cluster.subscribe.subscription import Shared
@@ -67,6 +67,9 @@ class SubscribeParts:
         self.queues = QueueSetup(control.metadata)
         self._new_session: Callable[[], RelaySession]
         self.service: BrokerSubscribeService
+        self.peers: Peers
+        self.other_handlers: Handlers = {}
+        """The calls that the relay serves for other services."""
         self.links = RelayLinks(
             control.broker_id,
             control.metadata,
@@ -80,7 +83,7 @@ class SubscribeParts:
         """Add the service to ``services``, which must not apply the caller's rights."""
         control, tasks = self._control, self._tasks
         clock = control.surroundings.clock
-        peers = Peers(control.metadata, services.groups, self.links.link_to, clock)
+        self.peers = peers = Peers(control.metadata, services.groups, self.links.link_to, clock)
         decoder = Decoder(self._readers)
         feeds = Feeds(peers, decoder, tasks, clock, bytes_max=memory_budget().subscription_bytes)
         host = Host(
@@ -108,7 +111,7 @@ class SubscribeParts:
         )
         groups = GroupRelay(services.groups, control.metadata, settings)
         self._new_session = lambda: RelaySession(
-            services, groups, gate, control.lease, service.handlers
+            services, groups, gate, control.lease, service.handlers | self.other_handlers
         )
         return replace(services, subscribe=service)
 

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from ottla.v1.cluster_pb2_grpc import ClusterAsyncStub
     from ottla.v1.configs_pb2_grpc import ConfigsAsyncStub
     from ottla.v1.groups_pb2_grpc import GroupsAsyncStub
+    from ottla.v1.keys_pb2_grpc import KeysAsyncStub
     from ottla.v1.log_pb2_grpc import LogAsyncStub
     from ottla.v1.share_groups_pb2_grpc import ShareGroupsAsyncStub
     from ottla.v1.topics_pb2_grpc import TopicsAsyncStub
@@ -59,6 +60,7 @@ class BrokerConnection:
         self.address = address
         self.channel = channel
         self.log = cast("LogAsyncStub", _Stub(called, "log"))
+        self.keys = cast("KeysAsyncStub", _Stub(called, "keys"))
         self.topics = cast("TopicsAsyncStub", _Stub(called, "topics"))
         self.configs = cast("ConfigsAsyncStub", _Stub(called, "configs"))
         self.cluster = cast("ClusterAsyncStub", _Stub(called, "cluster"))

@@ -36,6 +36,7 @@ else:
 _BRING_RECORDS: Final = (
     "/ottla.v1.Archives/CheckArchive",
     "/ottla.v1.Backups/RestoreBatches",
+    "/ottla.v1.Keys/AppendIf",
     "/ottla.v1.Log/Produce",
     "/ottla.v1.Log/ProduceStream",
     "/ottla.v1.PubSub/Publish",

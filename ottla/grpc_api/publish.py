@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
@@ -25,7 +25,7 @@ from ottla.grpc_api.calls import StreamCall
 from ottla.grpc_common.streams import next_request
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.scheduler import Work, paced, start_scheduled
-from ottla.v1 import pubsub_pb2
+from ottla.v1 import pubsub_pb2, types_pb2
 
 if TYPE_CHECKING:
     from ottla.grpc_common.errors import Context
@@ -100,7 +100,7 @@ class PublishCall:
 def _publication(request: pubsub_pb2.PublishRequest) -> Publication:
     return Publication(
         request.topic,
-        _records(request),
+        records_in(request.records),
         request.publisher,
         request.sequence,
         request.timeout_ms,
@@ -109,8 +109,9 @@ def _publication(request: pubsub_pb2.PublishRequest) -> Publication:
     )
 
 
-def _records(request: pubsub_pb2.PublishRequest) -> Iterator[RecordToPublish]:
-    for record in request.records:
+def records_in(records: Iterable[types_pb2.Record]) -> Iterator[RecordToPublish]:
+    """Convert the records of a request, one at a time."""
+    for record in records:
         has, headers = record.HasField, record.headers
         yield RecordToPublish(
             record.key if has("key") else None,

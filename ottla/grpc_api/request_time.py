@@ -1,6 +1,6 @@
 """Delays gRPC responses to enforce the client's request time quota (``request_percentage``).
 
-``Publish`` and the calls of the ``Log`` service are left out: the services behind them count each
+``Publish`` and the calls of ``Log`` and ``Keys`` are left out: the services behind them count each
 request, also on a stream (:mod:`ottla.cluster.services.throttled_records`).
 """
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 else:
     ServerInterceptor = grpc.aio.ServerInterceptor
 
-_LEFT_OUT: Final = ("/ottla.v1.Log/", "/ottla.v1.PubSub/Publish")
+_LEFT_OUT: Final = ("/ottla.v1.Log/", "/ottla.v1.Keys/", "/ottla.v1.PubSub/Publish")
 
 
 class RequestTime(ServerInterceptor):

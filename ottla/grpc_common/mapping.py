@@ -15,6 +15,7 @@ dataclass, named tuple  a nested message; if there is no field of that name, its
                         in the enclosing message
 ``tuple[X, ...]``       repeated; where a message is expected, that message's only field, because
                         protobuf has no lists of lists
+``tuple[K, V | None]``  a message with ``key`` and ``value``, such as a header
 ``Mapping``             a map, or repeated messages with ``key`` and ``value``
 ======================  ===========================================================================
 
@@ -213,6 +214,8 @@ def _error_in(error: Error) -> OttlaError | None:
 
 
 def _message(kind: TypeForm, message: Descriptor) -> Conversion:
+    if _origin(kind) is tuple and ... not in get_args(kind):
+        return _PAIR
     if _origin(kind) is tuple:
         (only,) = message.fields
         encode, decode = conversion_to_field(kind, message, only.name)
@@ -225,10 +228,8 @@ def _message(kind: TypeForm, message: Descriptor) -> Conversion:
     if message.GetOptions().map_entry:
         return Conversion(dict, dict)
     return Conversion(
-        lambda value: [{"key": key, "value": item} for key, item in value.items()],
-        lambda found: {
-            entry.key: entry.value if entry.HasField("value") else None for entry in found
-        },
+        lambda value: list(map(_PAIR.encode, value.items())),
+        lambda found: dict(map(_PAIR.decode, found)),
     )
 
 
@@ -237,3 +238,7 @@ def _origin(kind: TypeForm) -> TypeForm:
 
 
 _ITSELF: Final = Conversion(lambda value: value, lambda found: found)
+_PAIR: Final = Conversion(
+    lambda pair: {"key": pair[0], "value": pair[1]},
+    lambda found: (found.key, found.value if found.HasField("value") else None),
+)

@@ -66,6 +66,11 @@ class MemoryBudget(Struct, frozen=True):
         return min(_FORWARDING_BYTES_MAX, self.limit_bytes // 16)
 
     @property
+    def key_request_bytes(self) -> int:
+        """For reads by key, waits and conditional appends, until they end."""
+        return self.limit_bytes // 16
+
+    @property
     def publish_bytes(self) -> int:
         """For the records of publish requests, until they are committed."""
         return self.forwarding_bytes

@@ -16,7 +16,7 @@ class RelayMessage(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ..., relayed: _Optional[_Iterable[_Union[Relayed, _Mapping]]] = ...) -> None: ...
 
 class Relayed(_message.Message):
-    __slots__ = ("number", "is_cancelled", "error", "done", "partition_read", "read_partition", "offsets", "find_offset", "open_share", "acquired", "acquire", "unsettled", "settle", "close_share", "assigned", "reconcile", "await_change", "join_classic", "stay_classic", "stay_shared", "leave", "fetch_committed", "commit", "polled", "poll", "expired", "acknowledge", "unsubscribe")
+    __slots__ = ("number", "is_cancelled", "error", "done", "partition_read", "read_partition", "offsets", "find_offset", "open_share", "acquired", "acquire", "unsettled", "settle", "close_share", "assigned", "reconcile", "await_change", "join_classic", "stay_classic", "stay_shared", "leave", "fetch_committed", "commit", "polled", "poll", "expired", "acknowledge", "unsubscribe", "key_records", "get_keys", "await_keys", "get_history", "append_outcome", "append_if")
     class Acknowledgement(_message.Message):
         __slots__ = ("first_offset", "end_offset", "type", "retry_after_ms", "reason", "traceback", "reclaim")
         FIRST_OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -357,6 +357,87 @@ class Relayed(_message.Message):
         host: str
         subscription_id: str
         def __init__(self, principal: _Optional[str] = ..., host: _Optional[str] = ..., subscription_id: _Optional[str] = ...) -> None: ...
+    class KeyPartition(_message.Message):
+        __slots__ = ("topic", "partition", "topic_id", "leader_epoch", "timeout_ms")
+        TOPIC_FIELD_NUMBER: _ClassVar[int]
+        PARTITION_FIELD_NUMBER: _ClassVar[int]
+        TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+        LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+        TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
+        topic: str
+        partition: int
+        topic_id: bytes
+        leader_epoch: int
+        timeout_ms: int
+        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ..., timeout_ms: _Optional[int] = ...) -> None: ...
+    class KeyRecords(_message.Message):
+        __slots__ = ("records", "absent", "has_more")
+        RECORDS_FIELD_NUMBER: _ClassVar[int]
+        ABSENT_FIELD_NUMBER: _ClassVar[int]
+        HAS_MORE_FIELD_NUMBER: _ClassVar[int]
+        records: _containers.RepeatedCompositeFieldContainer[_types_pb2.Record]
+        absent: _containers.RepeatedScalarFieldContainer[bytes]
+        has_more: bool
+        def __init__(self, records: _Optional[_Iterable[_Union[_types_pb2.Record, _Mapping]]] = ..., absent: _Optional[_Iterable[bytes]] = ..., has_more: _Optional[bool] = ...) -> None: ...
+    class GetKeys(_message.Message):
+        __slots__ = ("at", "keys", "max_bytes")
+        AT_FIELD_NUMBER: _ClassVar[int]
+        KEYS_FIELD_NUMBER: _ClassVar[int]
+        MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
+        at: Relayed.KeyPartition
+        keys: _containers.RepeatedScalarFieldContainer[bytes]
+        max_bytes: int
+        def __init__(self, at: _Optional[_Union[Relayed.KeyPartition, _Mapping]] = ..., keys: _Optional[_Iterable[bytes]] = ..., max_bytes: _Optional[int] = ...) -> None: ...
+    class AwaitKeys(_message.Message):
+        __slots__ = ("at", "keys", "offsets", "max_bytes", "max_wait_ms")
+        AT_FIELD_NUMBER: _ClassVar[int]
+        KEYS_FIELD_NUMBER: _ClassVar[int]
+        OFFSETS_FIELD_NUMBER: _ClassVar[int]
+        MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
+        MAX_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+        at: Relayed.KeyPartition
+        keys: _containers.RepeatedScalarFieldContainer[bytes]
+        offsets: _containers.RepeatedScalarFieldContainer[int]
+        max_bytes: int
+        max_wait_ms: int
+        def __init__(self, at: _Optional[_Union[Relayed.KeyPartition, _Mapping]] = ..., keys: _Optional[_Iterable[bytes]] = ..., offsets: _Optional[_Iterable[int]] = ..., max_bytes: _Optional[int] = ..., max_wait_ms: _Optional[int] = ...) -> None: ...
+    class GetHistory(_message.Message):
+        __slots__ = ("at", "key", "after", "before", "newest_first", "limit", "max_bytes")
+        AT_FIELD_NUMBER: _ClassVar[int]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        AFTER_FIELD_NUMBER: _ClassVar[int]
+        BEFORE_FIELD_NUMBER: _ClassVar[int]
+        NEWEST_FIRST_FIELD_NUMBER: _ClassVar[int]
+        LIMIT_FIELD_NUMBER: _ClassVar[int]
+        MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
+        at: Relayed.KeyPartition
+        key: bytes
+        after: int
+        before: int
+        newest_first: bool
+        limit: int
+        max_bytes: int
+        def __init__(self, at: _Optional[_Union[Relayed.KeyPartition, _Mapping]] = ..., key: _Optional[bytes] = ..., after: _Optional[int] = ..., before: _Optional[int] = ..., newest_first: _Optional[bool] = ..., limit: _Optional[int] = ..., max_bytes: _Optional[int] = ...) -> None: ...
+    class AppendOutcome(_message.Message):
+        __slots__ = ("offset", "is_repeat", "conflicting_key")
+        OFFSET_FIELD_NUMBER: _ClassVar[int]
+        IS_REPEAT_FIELD_NUMBER: _ClassVar[int]
+        CONFLICTING_KEY_FIELD_NUMBER: _ClassVar[int]
+        offset: int
+        is_repeat: bool
+        conflicting_key: bytes
+        def __init__(self, offset: _Optional[int] = ..., is_repeat: _Optional[bool] = ..., conflicting_key: _Optional[bytes] = ...) -> None: ...
+    class AppendIf(_message.Message):
+        __slots__ = ("at", "batch", "keys", "offsets")
+        AT_FIELD_NUMBER: _ClassVar[int]
+        BATCH_FIELD_NUMBER: _ClassVar[int]
+        KEYS_FIELD_NUMBER: _ClassVar[int]
+        OFFSETS_FIELD_NUMBER: _ClassVar[int]
+        at: Relayed.KeyPartition
+        batch: bytes
+        keys: _containers.RepeatedScalarFieldContainer[bytes]
+        offsets: _containers.RepeatedScalarFieldContainer[int]
+        def __init__(self, at: _Optional[_Union[Relayed.KeyPartition, _Mapping]] = ..., batch: _Optional[bytes] = ..., keys: _Optional[_Iterable[bytes]] = ..., offsets: _Optional[_Iterable[int]] = ...) -> None: ...
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     IS_CANCELLED_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
@@ -385,6 +466,12 @@ class Relayed(_message.Message):
     EXPIRED_FIELD_NUMBER: _ClassVar[int]
     ACKNOWLEDGE_FIELD_NUMBER: _ClassVar[int]
     UNSUBSCRIBE_FIELD_NUMBER: _ClassVar[int]
+    KEY_RECORDS_FIELD_NUMBER: _ClassVar[int]
+    GET_KEYS_FIELD_NUMBER: _ClassVar[int]
+    AWAIT_KEYS_FIELD_NUMBER: _ClassVar[int]
+    GET_HISTORY_FIELD_NUMBER: _ClassVar[int]
+    APPEND_OUTCOME_FIELD_NUMBER: _ClassVar[int]
+    APPEND_IF_FIELD_NUMBER: _ClassVar[int]
     number: int
     is_cancelled: bool
     error: _types_pb2.Error
@@ -413,4 +500,10 @@ class Relayed(_message.Message):
     expired: Relayed.Expired
     acknowledge: Relayed.Acknowledge
     unsubscribe: Relayed.Unsubscribe
-    def __init__(self, number: _Optional[int] = ..., is_cancelled: _Optional[bool] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., done: _Optional[_Union[Relayed.Done, _Mapping]] = ..., partition_read: _Optional[_Union[Relayed.PartitionRead, _Mapping]] = ..., read_partition: _Optional[_Union[Relayed.ReadPartition, _Mapping]] = ..., offsets: _Optional[_Union[Relayed.Offsets, _Mapping]] = ..., find_offset: _Optional[_Union[Relayed.FindOffset, _Mapping]] = ..., open_share: _Optional[_Union[Relayed.OpenShare, _Mapping]] = ..., acquired: _Optional[_Union[Relayed.Acquired, _Mapping]] = ..., acquire: _Optional[_Union[Relayed.Acquire, _Mapping]] = ..., unsettled: _Optional[_Union[Relayed.Unsettled, _Mapping]] = ..., settle: _Optional[_Union[Relayed.Settle, _Mapping]] = ..., close_share: _Optional[_Union[Relayed.CloseShare, _Mapping]] = ..., assigned: _Optional[_Union[Relayed.Assigned, _Mapping]] = ..., reconcile: _Optional[_Union[Relayed.Reconcile, _Mapping]] = ..., await_change: _Optional[_Union[Relayed.AwaitChange, _Mapping]] = ..., join_classic: _Optional[_Union[Relayed.JoinClassic, _Mapping]] = ..., stay_classic: _Optional[_Union[Relayed.StayClassic, _Mapping]] = ..., stay_shared: _Optional[_Union[Relayed.StayShared, _Mapping]] = ..., leave: _Optional[_Union[Relayed.Leave, _Mapping]] = ..., fetch_committed: _Optional[_Union[Relayed.FetchCommitted, _Mapping]] = ..., commit: _Optional[_Union[Relayed.Commit, _Mapping]] = ..., polled: _Optional[_Union[Relayed.Polled, _Mapping]] = ..., poll: _Optional[_Union[Relayed.Poll, _Mapping]] = ..., expired: _Optional[_Union[Relayed.Expired, _Mapping]] = ..., acknowledge: _Optional[_Union[Relayed.Acknowledge, _Mapping]] = ..., unsubscribe: _Optional[_Union[Relayed.Unsubscribe, _Mapping]] = ...) -> None: ...
+    key_records: Relayed.KeyRecords
+    get_keys: Relayed.GetKeys
+    await_keys: Relayed.AwaitKeys
+    get_history: Relayed.GetHistory
+    append_outcome: Relayed.AppendOutcome
+    append_if: Relayed.AppendIf
+    def __init__(self, number: _Optional[int] = ..., is_cancelled: _Optional[bool] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., done: _Optional[_Union[Relayed.Done, _Mapping]] = ..., partition_read: _Optional[_Union[Relayed.PartitionRead, _Mapping]] = ..., read_partition: _Optional[_Union[Relayed.ReadPartition, _Mapping]] = ..., offsets: _Optional[_Union[Relayed.Offsets, _Mapping]] = ..., find_offset: _Optional[_Union[Relayed.FindOffset, _Mapping]] = ..., open_share: _Optional[_Union[Relayed.OpenShare, _Mapping]] = ..., acquired: _Optional[_Union[Relayed.Acquired, _Mapping]] = ..., acquire: _Optional[_Union[Relayed.Acquire, _Mapping]] = ..., unsettled: _Optional[_Union[Relayed.Unsettled, _Mapping]] = ..., settle: _Optional[_Union[Relayed.Settle, _Mapping]] = ..., close_share: _Optional[_Union[Relayed.CloseShare, _Mapping]] = ..., assigned: _Optional[_Union[Relayed.Assigned, _Mapping]] = ..., reconcile: _Optional[_Union[Relayed.Reconcile, _Mapping]] = ..., await_change: _Optional[_Union[Relayed.AwaitChange, _Mapping]] = ..., join_classic: _Optional[_Union[Relayed.JoinClassic, _Mapping]] = ..., stay_classic: _Optional[_Union[Relayed.StayClassic, _Mapping]] = ..., stay_shared: _Optional[_Union[Relayed.StayShared, _Mapping]] = ..., leave: _Optional[_Union[Relayed.Leave, _Mapping]] = ..., fetch_committed: _Optional[_Union[Relayed.FetchCommitted, _Mapping]] = ..., commit: _Optional[_Union[Relayed.Commit, _Mapping]] = ..., polled: _Optional[_Union[Relayed.Polled, _Mapping]] = ..., poll: _Optional[_Union[Relayed.Poll, _Mapping]] = ..., expired: _Optional[_Union[Relayed.Expired, _Mapping]] = ..., acknowledge: _Optional[_Union[Relayed.Acknowledge, _Mapping]] = ..., unsubscribe: _Optional[_Union[Relayed.Unsubscribe, _Mapping]] = ..., key_records: _Optional[_Union[Relayed.KeyRecords, _Mapping]] = ..., get_keys: _Optional[_Union[Relayed.GetKeys, _Mapping]] = ..., await_keys: _Optional[_Union[Relayed.AwaitKeys, _Mapping]] = ..., get_history: _Optional[_Union[Relayed.GetHistory, _Mapping]] = ..., append_outcome: _Optional[_Union[Relayed.AppendOutcome, _Mapping]] = ..., append_if: _Optional[_Union[Relayed.AppendIf, _Mapping]] = ...) -> None: ...

@@ -123,6 +123,9 @@ class Error(_message.Message):
         FENCED_STATE_EPOCH: _ClassVar[Error.Code]
         INVALID_REGULAR_EXPRESSION: _ClassVar[Error.Code]
         SHARE_SESSION_LIMIT_REACHED: _ClassVar[Error.Code]
+        KEY_CONFLICT: _ClassVar[Error.Code]
+        OUTCOME_UNKNOWN: _ClassVar[Error.Code]
+        TOPIC_REPLACED: _ClassVar[Error.Code]
     NONE: Error.Code
     UNKNOWN_SERVER_ERROR: Error.Code
     OFFSET_OUT_OF_RANGE: Error.Code
@@ -215,6 +218,9 @@ class Error(_message.Message):
     FENCED_STATE_EPOCH: Error.Code
     INVALID_REGULAR_EXPRESSION: Error.Code
     SHARE_SESSION_LIMIT_REACHED: Error.Code
+    KEY_CONFLICT: Error.Code
+    OUTCOME_UNKNOWN: Error.Code
+    TOPIC_REPLACED: Error.Code
     CODE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     RETRIABLE_FIELD_NUMBER: _ClassVar[int]

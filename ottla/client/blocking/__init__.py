@@ -22,8 +22,18 @@ from __future__ import annotations
 
 from ottla.client.blocking.admin import Admin
 from ottla.client.blocking.consumer import Consumer, RebalanceListener
+from ottla.client.blocking.keys import Keys
 from ottla.client.blocking.producer import DeliveryHandle, Producer
 from ottla.client.blocking.worker import Worker
 from ottla.client.worker.job import Job
 
-__all__ = ["Admin", "Consumer", "DeliveryHandle", "Job", "Producer", "RebalanceListener", "Worker"]
+__all__ = [
+    "Admin",
+    "Consumer",
+    "DeliveryHandle",
+    "Job",
+    "Keys",
+    "Producer",
+    "RebalanceListener",
+    "Worker",
+]

@@ -16,6 +16,7 @@ from ottla.cluster.api.publish import RecordToPublish
 from ottla.model.ids import LeaderEpoch, TopicId, TopicPartition
 from ottla.model.keys import HISTORY_RECORDS_DEFAULT
 from ottla.record.records import Record
+from ottla.runtime.response_memory import Reservation
 
 
 class HistoryRange(Struct, frozen=True):
@@ -39,6 +40,8 @@ class KeyTopic(Struct, frozen=True):
     """That of the response from which the request's offsets come; empty: it is not checked."""
     timeout_ms: int = 0
     """How long the broker retries, apart from a wait for a change; 0 means 30 seconds."""
+    reservation: Reservation | None = None
+    """Empty. A read makes it hold the memory of its records, and the caller releases it."""
 
 
 class KeyState(Struct, frozen=True):
@@ -104,7 +107,7 @@ class KeysService(Protocol):
         """Return each distinct key's state, in order; a full response omits some, but not all."""
 
     async def wait(self, topic: KeyTopic, after: Mapping[bytes, int], wait_ms: int) -> KeyStates:
-        """Return some keys that have changed (``has_changed``), or none after ``wait_ms``."""
+        """Like :meth:`get`, for the keys that have changed; none if ``wait_ms`` passes first."""
 
     async def history(self, topic: KeyTopic, wanted: HistoryRange) -> KeyHistory:
         """Return one page."""

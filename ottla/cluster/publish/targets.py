@@ -59,11 +59,14 @@ class Targets:
         needed = max(publication.partition_count, (publication.partition or 0) + 1)
         if _partition_count(self._metadata.image, name) < needed:
             await self._wait_for_partitions(name, needed)
-        image = self._metadata.image
-        topic = image.topics[name]
-        if name not in self._settings:
-            self._settings[name] = self._settings_of(topic.configs, image)
-        return topic, self._settings[name]
+        topic = self._metadata.image.topics[name]
+        return topic, self.settings(topic)
+
+    def settings(self, topic: TopicImage) -> PartitionSettings:
+        """Return the settings of a topic of the current image."""
+        if topic.name not in self._settings:
+            self._settings[topic.name] = self._settings_of(topic.configs, self._metadata.image)
+        return self._settings[topic.name]
 
     def check_record(self, topic: str, record: RecordToPublish) -> None:
         """Raise if the record's headers need a right that the caller lacks."""

@@ -21,7 +21,7 @@ import grpc
 from ottla.grpc_common.errors import abort
 from ottla.model.errors import BrokerNotAvailableError, OttlaError, Result, UnsupportedVersionError
 from ottla.model.ids import BrokerId
-from ottla.runtime.waiting import wait_for_event
+from ottla.runtime.outbox import Outbox
 from ottla.security.identity import check_broker
 
 if TYPE_CHECKING:
@@ -36,48 +36,8 @@ class FromBroker(Protocol):
 
 CallT = TypeVar("CallT")
 ReplyT = TypeVar("ReplyT")
-ItemT = TypeVar("ItemT")
 MessageT = TypeVar("MessageT")
 RequestT = TypeVar("RequestT", bound=FromBroker)
-
-
-class Outbox(Generic[ItemT]):
-    """The calls or replies that one end has not written yet, by number."""
-
-    def __init__(self, message_bytes_max: int) -> None:
-        self.unsent: dict[int, tuple[ItemT, int]] = {}
-        self.has_ended = False
-        self._message_bytes_max = message_bytes_max
-        self._woken = asyncio.Event()
-
-    def put(self, number: int, item: ItemT, size_bytes: int = 0) -> None:
-        """Queue an item for the next message."""
-        self.unsent[number] = item, size_bytes
-        self._woken.set()
-
-    def end(self) -> None:
-        """Make :meth:`take` return nothing from now on."""
-        self.has_ended = True
-        self._woken.set()
-
-    async def take(self, idle_ms: int | None = None) -> dict[int, ItemT]:
-        """Wait for the items of the next message; return none after the end, or after ``idle_ms``.
-
-        A message exceeds its size limit only if its first item does.
-        """
-        while not (self.unsent or self.has_ended):
-            self._woken.clear()
-            if not await wait_for_event(self._woken, idle_ms):
-                return {}
-        taken: dict[int, ItemT] = {}
-        total_bytes = 0
-        for number, (item, size_bytes) in () if self.has_ended else list(self.unsent.items()):
-            total_bytes += size_bytes
-            if taken and total_bytes > self._message_bytes_max:
-                break
-            del self.unsent[number]
-            taken[number] = item
-        return taken
 
 
 class CallingEnd(ABC, Generic[CallT, ReplyT, MessageT]):

@@ -154,10 +154,16 @@ def wait_after(quotas: QuotasService, results: Sequence[PartitionFetched | Fetch
     """Take note of records that are sent; return for how long that should wait."""
     if not quotas.has_quotas:
         return 0
+    return charge_read(quotas, (each.topic_partition.topic for each in results), _sizes(results))
+
+
+def charge_read(
+    quotas: QuotasService, topics: Iterable[str], sizes: Iterable[tuple[str, int]]
+) -> int:
+    """Charge the caller for bytes, each with its topic; return the milliseconds that it waits."""
     names = caller_names()
-    rate = quotas.consumer_rate(*names, (each.topic_partition.topic for each in results))
-    if rate is not None:
-        rate.spend(_sizes(results))
+    if (rate := quotas.consumer_rate(*names, topics)) is not None:
+        rate.spend(sizes)
     time_rate = quotas.time_rate(*names)
     return _wait_ms([each for each in (rate, time_rate) if each is not None])
 

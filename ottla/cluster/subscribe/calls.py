@@ -2,7 +2,7 @@
 
 Each is a message of the same name in ``subscription_relay.proto``, which has the same fields. Calls
 have the rights of a broker. Those that wait do so at their target, so that an idle subscription
-causes no traffic between brokers.
+causes no traffic between brokers. Requests by key reach their leaders in the same way.
 """
 
 from __future__ import annotations
@@ -11,9 +11,11 @@ from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
 from msgspec import Struct
 
+from ottla.cluster.api.keys import HistoryRange, KeyPartition
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.share_delivery import Acknowledgement, AcquiredRange
+from ottla.record.records import Record
 
 Reply_co = TypeVar("Reply_co", covariant=True)
 T = TypeVar("T")
@@ -345,3 +347,61 @@ class Unsubscribe(Call[Done], frozen=True):
     principal: str
     host: str
     subscription_id: str
+
+
+# --- To the leaders of keys, from metadata level 5: the methods of ``KeyLeader`` ---
+
+
+class KeyRecords(Struct, frozen=True):
+    """Last records and absent keys, or a page of one key's history."""
+
+    records: tuple[Record, ...]
+    absent: tuple[bytes, ...] = ()
+    has_more: bool = False
+
+
+class GetKeys(Call[KeyRecords], frozen=True):
+    """Read the last record of each key."""
+
+    at: KeyPartition
+    keys: tuple[bytes, ...]
+    max_bytes: int
+
+
+class AwaitKeys(Call[KeyRecords], frozen=True):
+    """Read the keys that have changed since their offsets."""
+
+    at: KeyPartition
+    keys: tuple[bytes, ...]
+    offsets: tuple[int, ...]
+    max_bytes: int
+    max_wait_ms: int
+
+    @property
+    def wait_ms(self) -> int:
+        return self.max_wait_ms
+
+
+class GetHistory(Call[KeyRecords], frozen=True):
+    """Read a page of one key's records."""
+
+    at: KeyPartition
+    wanted: HistoryRange
+    max_bytes: int
+
+
+class AppendOutcome(Struct, frozen=True):
+    """The offset of the batch, or else the current one of the conflicting key."""
+
+    offset: int
+    is_repeat: bool = False
+    conflicting_key: bytes | None = None
+
+
+class AppendIf(Call[AppendOutcome], frozen=True):
+    """Append a publisher's batch if the keys have these offsets."""
+
+    at: KeyPartition
+    batch: bytes
+    keys: tuple[bytes, ...]
+    offsets: tuple[int, ...]

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final, TypeVar
 
 from ottla.cluster.api.services import GroupsService
+from ottla.cluster.deadline import Deadline
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.subscribe.calls import CALL_TIMEOUT_MS, Call, Link
 from ottla.model.errors import (
@@ -35,9 +36,9 @@ def new_backoff() -> Backoff:
     return Backoff(RETRY_BACKOFF_MIN_MS, RETRY_BACKOFF_MAX_MS)
 
 
-async def timed(link: Link, call: Call[T]) -> T:
+async def timed(link: Link, call: Call[T], timeout_ms: int = CALL_TIMEOUT_MS) -> T:
     """Make one attempt; raise :exc:`RequestTimedOutError` if there is no reply in time."""
-    timeout_ms = call.wait_ms + CALL_TIMEOUT_MS
+    timeout_ms += call.wait_ms
     try:
         async with asyncio.timeout(timeout_ms / 1000):
             return await link.call(call)
@@ -105,8 +106,12 @@ class Peers:
         target: str,
         *,
         is_final: Callable[[OttlaError], bool] = lambda _: False,
+        deadline: Deadline | None = None,
     ) -> T:
-        """Repeat after retriable errors; raise :exc:`BrokerNotAvailableError` if they persist."""
+        """Repeat after retriable errors; raise :exc:`BrokerNotAvailableError` if they persist.
+
+        With a ``deadline``, raise the last error when there is no time for another attempt.
+        """
         backoff = new_backoff()
         failing_since_ms: int | None = None
         while True:
@@ -120,9 +125,12 @@ class Peers:
                 has_waited = now_ms - began_ms > 2 * CALL_TIMEOUT_MS
                 if failing_since_ms is None or has_waited:
                     backoff, failing_since_ms = new_backoff(), now_ms
-                if now_ms - failing_since_ms >= RETRIES_MAX_MS:
+                delay_ms = backoff.next_delay_ms()
+                if deadline is not None and delay_ms >= deadline.left_ms:
+                    raise
+                if deadline is None and now_ms - failing_since_ms >= RETRIES_MAX_MS:
                     raise BrokerNotAvailableError(
                         f"{target} was unavailable for {RETRIES_MAX_MS} ms ({error}); subscribe "
                         "again"
                     ) from None
-            await backoff.pause()
+            await asyncio.sleep(delay_ms / 1000)

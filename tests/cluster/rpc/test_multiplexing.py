@@ -1,6 +1,6 @@
 """An outbox fills each message up to its size limit, and gives nothing after its end."""
 
-from ottla.cluster.rpc.multiplexing import Outbox
+from ottla.runtime.outbox import Outbox
 
 
 def outbox_with(*sizes_bytes):

@@ -1,0 +1,103 @@
+"""Reads by key and conditional appends, without an event loop of the application.
+
+The methods of :class:`ottla.client.Keys` run in the caller, and so do its serializers. Only their
+requests run on a loop, which the callers drive (:mod:`ottla.client.sockets`). So there is no thread
+and no grpcio, and the client works under gevent and uWSGI, and on both sides of a fork.
+"""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from functools import partial, wraps
+from typing import Any, Concatenate, ParamSpec, Self, TypeVar, Unpack
+
+from ottla.client.errors import DeliveryTimeoutError
+from ottla.client.keys.keys import Keys as AsyncKeys
+from ottla.client.keys.session import KeysSession
+from ottla.client.keys.settings import KeysOptions
+from ottla.client.settings import BOOTSTRAP_DEFAULT
+from ottla.client.sockets.local_client import LocalClient
+from ottla.model.keys import unknown_outcome
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+class _InCaller(AsyncKeys):
+    """Its coroutines block, and never suspend."""
+
+    def __init__(self, topic: str, servers: str | Iterable[str], options: KeysOptions) -> None:
+        super().__init__(topic, servers, **options)
+        self._local = LocalClient(partial(KeysSession, topic, self._settings))
+        self._is_used = False
+        weakref.finalize(self, self._local.stop).atexit = False
+
+    async def stop(self) -> None:
+        was_stopped, self._is_stopped = self._is_stopped, True
+        try:
+            if self._is_used and not was_stopped:
+                self._local.call(KeysSession.stop)
+        finally:
+            self._local.stop()
+
+    async def _run(self, work: Callable[..., Awaitable[T]], *arguments: object) -> T:
+        self._is_used = True
+        while True:
+            self._check_open()
+            try:
+                return self._local.call(work, *arguments)
+            except DeliveryTimeoutError:  # The session was replaced, so a read begins again.
+                if work is KeysSession.append:
+                    raise unknown_outcome("the client was interrupted in another thread") from None
+
+
+def _blocking(
+    method: Callable[Concatenate[AsyncKeys, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[Keys, P], T]:
+    @wraps(method, assigned=("__name__", "__qualname__", "__doc__"))
+    def call(self: Keys, /, *arguments: P.args, **options: P.kwargs) -> T:
+        try:
+            getattr(self._behind, method.__name__)(*arguments, **options).send(None)
+        except StopIteration as end:
+            result: T = end.value
+            return result
+        raise AssertionError(f"{method.__name__} has suspended")
+
+    return call
+
+
+class Keys:
+    """:class:`ottla.client.Keys` with blocking methods, and the same arguments and guarantees.
+
+    Any number of threads or greenlets may call it at a time. Ctrl-C interrupts a call and leaves
+    the client usable; an interrupted append may be written.
+    """
+
+    def __init__(
+        self,
+        topic: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        **options: Unpack[KeysOptions],
+    ) -> None:
+        self._behind = _InCaller(topic, bootstrap_servers, options)
+
+    start = _blocking(AsyncKeys.start)
+    stop = close = _blocking(AsyncKeys.stop)
+    get = _blocking(AsyncKeys.get)
+    get_many = _blocking(AsyncKeys.get_many)
+    history = _blocking(AsyncKeys.history)
+    wait = _blocking(AsyncKeys.wait)
+    wait_any = _blocking(AsyncKeys.wait_any)
+    partition_for = _blocking(AsyncKeys.partition_for)
+    append = _blocking(AsyncKeys.append)
+    put = _blocking(AsyncKeys.put)
+    delete = _blocking(AsyncKeys.delete)
+    append_many = _blocking(AsyncKeys.append_many)
+
+    def __enter__(self) -> Self:
+        self.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.stop()

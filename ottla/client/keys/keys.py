@@ -1,0 +1,425 @@
+"""Read a topic by key, and append on a condition. The topic needs ``key.index=true``.
+
+    async with Keys("orders", bootstrap_servers="127.0.0.1:7092", value_type=dict) as keys:
+        await keys.put("o-7", {"state": "created"}, if_offset=ABSENT)
+        last = await keys.get("o-7")
+        await keys.put("o-7", {"state": "paid"}, if_offset=last.offset)
+
+A read sees every write that was acknowledged before it began. An append is written at most once,
+however often the client retries it. If it raises :exc:`OutcomeUnknownError`, or is cancelled, it
+may be written; after any other error it is not.
+
+A topic that is recreated or restored uses its offsets again, as a new *incarnation*. A call with an
+offset raises :exc:`TopicReplacedError` unless the topic has the call's ``incarnation``. By default,
+that is the first one that the object has seen.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from dataclasses import replace
+from typing import Any, Self, TypeAlias, TypeVar, Unpack
+
+from ottla.client import forks, host_process
+from ottla.client.errors import ClientClosedError, DeserializationError
+from ottla.client.keys.arguments import checked_list, checked_offset, checked_timeout_s, in_requests
+from ottla.client.keys.session import KeysSession
+from ottla.client.keys.settings import KeysOptions, KeysSettings
+from ottla.client.keys.values import ANY, AnyOffset, Appended, KeyRecord
+from ottla.client.producer.declaring import serialized
+from ottla.client.schemas.reading import SchemaPendingError, TypedRecords
+from ottla.client.serialization import GivenHeaders, checked_headers, deserializer_for, to_bytes
+from ottla.client.settings import BOOTSTRAP_DEFAULT, read_settings
+from ottla.grpc_common.keys import version_message
+from ottla.model.errors import ConflictError
+from ottla.model.ids import TopicPartition
+from ottla.model.keys import (
+    ABSENT,
+    ANY_INCARNATION,
+    HISTORY_RECORDS_MAX,
+    KEYS_PER_REQUEST_MAX,
+    KEYS_PER_RESPONSE_MAX,
+    shown_key,
+)
+from ottla.model.topic_names import check_topic_name
+from ottla.v1 import keys_pb2 as pb
+from ottla.v1 import types_pb2
+
+T = TypeVar("T")
+
+GivenRecord: TypeAlias = tuple[object, object] | tuple[object, object, GivenHeaders]
+Conditions: TypeAlias = Mapping[Any, int | AnyOffset] | Iterable[tuple[object, int | AnyOffset]]
+
+
+class Keys:
+    """Reads and writes one topic by key; :mod:`ottla.client.keys.keys` describes its guarantees.
+
+    Args:
+        topic: a topic that was created with ``key.index=true``.
+        bootstrap_servers: ``host:port`` of the gRPC port of one or more brokers.
+        **options: the connection settings, and those by which producers and consumers convert keys
+            and values, such as ``value_type``. A call retries for ``request_timeout_ms``.
+
+    Raises:
+        InvalidConfigError: a setting is invalid.
+        TypeError: there is no such setting.
+
+    It connects at its first use. Any number of tasks of that event loop may call it at a time.
+    """
+
+    def __init__(
+        self,
+        topic: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        **options: Unpack[KeysOptions],
+    ) -> None:
+        check_topic_name(topic)
+        self._topic = topic
+        self._settings = settings = read_settings(KeysSettings, bootstrap_servers, options)
+        self._writing = settings.for_writing()
+        read_key = deserializer_for(settings.key_type, "key_type") or settings.key_deserializer
+        read_value = deserializer_for(settings.value_type) or settings.value_deserializer
+        self._reading = TypedRecords(
+            replace(
+                settings.for_reading(), key_deserializer=read_key, value_deserializer=read_value
+            )
+        )
+        self._first_incarnation = ""
+        self._session: KeysSession | None = None
+        self._is_stopped = False
+        forks.session_owners.add(self)
+
+    async def start(self) -> None:
+        """Connect now instead of at first use.
+
+        Raises:
+            NoBrokersAvailableError: no broker responded within ``connect_timeout_ms``.
+            ClientClosedError: the client was stopped; create a new one.
+        """
+        await self._run(KeysSession.start)
+
+    async def stop(self) -> None:
+        """End the calls in progress, and disconnect. Does nothing if already stopped."""
+        host_process.notice_fork()
+        session, self._session, self._is_stopped = self._session, None, True
+        if session is not None:
+            await session.stop()
+            await self._reading.lookups.stop()
+
+    async def __aenter__(self) -> Self:
+        try:
+            await self.start()
+        except BaseException:
+            await self.stop()
+            raise
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.stop()
+
+    # --- Reading ---
+
+    async def get(self, key: object) -> KeyRecord | None:
+        """Return the key's last record, or ``None`` if it was never written, deleted or expired.
+
+        Raises:
+            UnknownTopicOrPartitionError: the topic does not exist.
+            PolicyViolationError: the topic has no key index.
+            DeserializationError: the record does not have the configured type.
+            RetriableError: the partition was unavailable for ``request_timeout_ms``.
+        """
+        return (await self._get([await self._key(key)]))[0]
+
+    async def get_many(self, keys: Iterable[object]) -> list[KeyRecord | None]:
+        """Return what :meth:`get` would for each key, in order. This is not a snapshot."""
+        given = checked_list("keys", keys, "use get for one key")
+        return await self._get([await self._key(each) for each in given])
+
+    async def history(
+        self,
+        key: object,
+        *,
+        after: int | None = None,
+        before: int | None = None,
+        newest_first: bool = False,
+        limit: int | None = None,
+        incarnation: str | None = None,
+    ) -> list[KeyRecord]:
+        """Return the key's records between two offsets, which are both excluded.
+
+        A deletion has the value ``None``. For the next page, pass the last offset as ``after``, or
+        with ``newest_first`` as ``before``. A compacted topic raises :exc:`PolicyViolationError`.
+        """
+        if limit is not None and (type(limit) is not int or limit < 0):
+            raise ValueError(f"limit is {limit!r}; pass a number of records, or None for all")
+        request = pb.ReadHistoryRequest(
+            key=await self._key(key),
+            after=None if after is None else checked_offset("after", after),
+            before=None if before is None else checked_offset("before", before),
+            newest_first=newest_first,
+            incarnation=self._incarnation(incarnation, (after, before)),
+        )
+        records: list[KeyRecord] = []
+        while (left := math.inf if limit is None else limit - len(records)) > 0:
+            request.limit = int(min(left, HISTORY_RECORDS_MAX))
+            page = await self._run(KeysSession.call, request.key, request)
+            request.incarnation = seen = self._seen(page.incarnation)
+            records += [await self._record(each, page.partition, seen) for each in page.records]
+            if not page.has_more:
+                break
+            setattr(request, "before" if newest_first else "after", records[-1].offset)
+        return records
+
+    async def wait(
+        self,
+        key: object,
+        *,
+        after: int = ABSENT,
+        timeout: float | None = None,  # noqa: ASYNC109 -- the broker waits
+        incarnation: str | None = None,
+    ) -> KeyRecord | None:
+        """Return the key's last record once it is beyond ``after``, or ``None`` once it is deleted.
+
+        By default, this waits until the key exists.
+
+        Raises:
+            TimeoutError: no change was seen within ``timeout`` seconds.
+        """
+        offsets = {await self._key(key): checked_offset("after", after)}
+        (record,) = (await self._wait(offsets, timeout, incarnation)).values()
+        return record
+
+    async def wait_any(
+        self,
+        keys: Mapping[Any, int] | Iterable[object],
+        *,
+        timeout: float | None = None,  # noqa: ASYNC109 -- the broker waits
+        incarnation: str | None = None,
+    ) -> dict[Any, KeyRecord | None]:
+        """Like :meth:`wait`, for the first change among keys; a mapping has the ``after`` of each.
+
+        Returns the keys that have changed, as far as they fit one response.
+        """
+        if not isinstance(keys, Mapping):
+            keys = dict.fromkeys(checked_list("keys", keys, "use wait for one key"), ABSENT)
+        if not keys:
+            raise ValueError("keys is empty; pass at least one key to wait for")
+        given = {await self._key(key): key for key in keys}
+        offsets = {raw: checked_offset("a key's offset", keys[key]) for raw, key in given.items()}
+        changed = await self._wait(offsets, timeout, incarnation)
+        return {given[raw]: record for raw, record in changed.items()}
+
+    async def partition_for(self, key: object) -> int:
+        """Return the partition of a key. One append can cover only the keys of one partition."""
+        return await self._run(KeysSession.partition_for, await self._key(key))
+
+    # --- Writing ---
+
+    async def append(
+        self,
+        key: object,
+        values: Iterable[object],
+        *,
+        if_offset: int | AnyOffset = ANY,
+        headers: GivenHeaders = (),
+        incarnation: str | None = None,
+    ) -> Appended:
+        """Append a record for each value, all or none, and return when they are committed.
+
+        Args:
+            key: the key of all records.
+            values: a list; ``None`` in it deletes the key.
+            if_offset: the offset that the key's last record must have, or ``ABSENT``.
+            headers: the headers of each record.
+            incarnation: that of the record which had ``if_offset``.
+
+        Raises:
+            ConflictError: the key has another offset.
+            OutcomeUnknownError: the records may be written. After other errors they are not.
+            TopicReplacedError: the topic was recreated or restored since ``if_offset`` was read.
+        """
+        given = checked_list("values", values, "use put for one value")
+        shared = checked_headers(headers) if headers else ()
+        records = [(key, value, shared) for value in given]
+        return await self._append(records, [(key, if_offset)], incarnation)
+
+    async def put(
+        self,
+        key: object,
+        value: object,
+        *,
+        if_offset: int | AnyOffset = ANY,
+        headers: GivenHeaders = (),
+        incarnation: str | None = None,
+    ) -> Appended:
+        """Like :meth:`append`, for one value."""
+        return await self._append([(key, value, headers)], [(key, if_offset)], incarnation)
+
+    async def delete(
+        self, key: object, *, if_offset: int | AnyOffset = ANY, incarnation: str | None = None
+    ) -> Appended:
+        """Like :meth:`append`, for a tombstone. The key is then ``ABSENT``, and has no offset."""
+        return await self._append([(key, None, ())], [(key, if_offset)], incarnation)
+
+    async def append_many(
+        self,
+        records: Iterable[GivenRecord],
+        *,
+        if_offsets: Conditions = (),
+        incarnation: str | None = None,
+    ) -> Appended:
+        """Like :meth:`append`, for several keys of one partition.
+
+        Args:
+            records: tuples of a key, a value, and optionally headers.
+            if_offsets: the condition of each key that has one, even if it is not written.
+            incarnation: that of the records which had these offsets.
+
+        Raises:
+            InvalidRequestError: the keys are in different partitions.
+        """
+        complete = []
+        for index, each in enumerate(checked_list("records", records, "a dictionary's items()")):
+            if not isinstance(each, tuple | list) or len(each) not in (2, 3):
+                raise TypeError(
+                    f"record {index} is {each!r:.80}; pass (key, value) or (key, value, headers)"
+                )
+            complete.append((*each, ())[:3])
+        pairs = if_offsets.items() if isinstance(if_offsets, Mapping) else if_offsets
+        return await self._append(complete, pairs, incarnation)
+
+    # --- Requests ---
+
+    async def _run(self, work: Callable[..., Awaitable[T]], *arguments: object) -> T:
+        """Return ``await work(session, *arguments)``. Calls wait nowhere else."""
+        host_process.notice_fork()
+        self._check_open()
+        if self._session is None:
+            self._session = KeysSession(self._topic, self._settings)
+        return await work(self._session, *arguments)
+
+    def _check_open(self) -> None:
+        if self._is_stopped:
+            raise ClientClosedError("the client was stopped; create a new one")
+
+    async def _get(self, keys: list[bytes]) -> list[KeyRecord | None]:
+        found: dict[bytes, KeyRecord | None] = {}
+        for some in in_requests(keys, KEYS_PER_RESPONSE_MAX):
+            while left := [key for key in some if key not in found]:
+                request = pb.ReadKeysRequest(keys=left)
+                found |= await self._states(await self._run(KeysSession.call, left[0], request))
+        return [found[key] for key in keys]
+
+    async def _wait(
+        self, offsets: dict[bytes, int], timeout_s: float | None, incarnation: str | None
+    ) -> dict[bytes, KeyRecord | None]:
+        timeout_ms = 1000 * checked_timeout_s(timeout_s)
+        checked = self._incarnation(incarnation, offsets.values())
+        requests = [
+            pb.WaitForKeysRequest(
+                incarnation=checked, after=[version_message(key, offsets[key]) for key in some]
+            )
+            for some in in_requests(offsets, KEYS_PER_REQUEST_MAX)
+        ]
+        changed = await self._run(KeysSession.wait, requests, timeout_ms)
+        if changed is None:
+            what = f"key {shown_key(*offsets)}" if len(offsets) == 1 else f"{len(offsets)} keys"
+            raise TimeoutError(f"no change of {what} was seen within {timeout_s} s")
+        return await self._states(changed)
+
+    async def _append(
+        self,
+        records: Iterable[tuple[Any, ...]],
+        if_offsets: Iterable[tuple[object, int | AnyOffset]],
+        incarnation: str | None,
+    ) -> Appended:
+        conditions: dict[bytes, int] = {}
+        given: dict[bytes, object] = {}
+        request = pb.AppendIfRequest()
+        for key, offset in if_offsets:
+            if offset is not ANY:
+                raw = await self._key(key)
+                given[raw], conditions[raw] = key, checked_offset("if_offset", offset)
+                request.conditions.append(version_message(raw, conditions[raw]))
+        for record in records:
+            await self._add(request, *record)
+        if not request.records:
+            raise ValueError("there is nothing to append; pass at least one value")
+        request.incarnation = self._incarnation(incarnation, conditions.values())
+        first_key = request.records[0].key
+        try:
+            written = await self._run(KeysSession.append, first_key, request, conditions)
+        except ConflictError as error:
+            error.key = given[error.key]
+            self._seen(error.incarnation)
+            raise
+        seen = self._seen(written.incarnation)
+        return Appended(written.partition, written.first_offset, written.last_offset, seen)
+
+    def _incarnation(self, given: str | None, offsets: Iterable[int | None]) -> str:
+        if given or {ABSENT, None}.issuperset(offsets):
+            return given or ""
+        return self._first_incarnation or ANY_INCARNATION
+
+    def _seen(self, incarnation: str) -> str:
+        self._first_incarnation = self._first_incarnation or incarnation
+        return incarnation
+
+    # --- Conversion ---
+
+    async def _key(self, key: object) -> bytes:
+        settings = self._settings
+        if settings.key_schema is not None:
+            key, _ = await self._run(lambda own: own.schemas.encode(self._topic, key, None))
+        raw = to_bytes("key", key, settings.key_serializer, is_strict=settings.strict_values)
+        if raw is None:
+            raise TypeError("key is None; every record of a topic with a key index needs a key")
+        return raw
+
+    async def _add(
+        self, request: pb.AppendIfRequest, key: object, value: object, headers: GivenHeaders
+    ) -> None:
+        if self._settings.value_schema is not None:
+            _, value = await self._run(lambda own: own.schemas.encode(self._topic, None, value))
+        raw, headers = serialized(self._writing, value, headers)
+        added = request.records.add(key=await self._key(key), value=raw)
+        # The same in every retry, by which a leader recognizes a batch that compaction has emptied.
+        added.timestamp_ms = self._wall_ms()
+        for name, content in checked_headers(headers) if headers else ():
+            added.headers.add(key=name, value=content)
+
+    def _wall_ms(self) -> int:
+        return time.time_ns() // 1_000_000
+
+    async def _states(self, response: pb.KeyStates) -> dict[bytes, KeyRecord | None]:
+        seen = self._seen(response.incarnation)
+        return {
+            state.key: await self._record(state.record, state.partition, seen)
+            if state.HasField("record")
+            else None
+            for state in response.states
+        }
+
+    async def _record(self, found: types_pb2.Record, partition: int, seen: str) -> KeyRecord:
+        topic, offset = self._topic, found.offset
+        headers = tuple((each.key, _value_in(each)) for each in found.headers)
+        while True:
+            try:
+                key, value = self._reading.read(found.key, _value_in(found), headers, topic)
+                break
+            except SchemaPendingError as pending:
+                await self._run(lambda _, id_: self._reading.lookups.load(id_), pending.schema_id)
+            except Exception as error:
+                raise DeserializationError(
+                    f"the record of key {shown_key(found.key)} at offset {offset} of {topic}-"
+                    f"{partition} cannot be deserialized: {error}; check key_type and value_type",
+                    topic_partition=TopicPartition(topic, partition),
+                    offset=offset,
+                ) from error
+        return KeyRecord(topic, partition, offset, found.timestamp_ms, key, value, headers, seen)
+
+
+def _value_in(message: types_pb2.Record | types_pb2.Header) -> bytes | None:
+    return message.value if message.HasField("value") else None

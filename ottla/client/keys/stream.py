@@ -1,0 +1,100 @@
+"""One ``KeyStream`` to one broker, which carries many concurrent calls until it breaks.
+
+A message has the calls that accumulated while the previous one was written. Nothing is written
+before the broker has confirmed the stream. So a call that fails with the stream's own error was
+never sent, and one that was sent but got no reply fails with :exc:`RequestTimedOutError`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from itertools import count
+from typing import Any, Final
+
+from ottla.client.connections import BrokerConnection
+from ottla.client.errors import BrokerUnavailableError, ClientClosedError
+from ottla.client.rpc import error_from_message
+from ottla.client.tasks import StreamTasks, write
+from ottla.model.errors import OttlaError, RequestTimedOutError
+from ottla.model.limits import KIB
+from ottla.runtime.outbox import Outbox
+from ottla.v1 import keys_pb2 as pb
+
+MESSAGE_BYTES_MAX: Final = 64 * KIB
+"""Every broker accepts a message of this size. A larger request gets a gRPC call of its own."""
+
+
+class KeyStream:
+    """See above. Run :meth:`run` as a task."""
+
+    def __init__(self, connection: BrokerConnection) -> None:
+        self.failure: OttlaError | None = None
+        self._connection = connection
+        self._loop = asyncio.get_running_loop()
+        self._tasks = StreamTasks(connection.address)
+        self._outbox: Outbox[dict[str, Any]] = Outbox(MESSAGE_BYTES_MAX)
+        self._numbers = count(1)
+        self._waiting: dict[int, asyncio.Future[pb.KeyReplies.Reply | None]] = {}
+        self._confirmed = asyncio.Event()
+
+    async def call(self, kind: str, request: object, size_bytes: int, timeout_ms: float) -> object:
+        """Return the response; ``kind`` is the field of both in their messages."""
+        number, reply = next(self._numbers), None
+        replied = self._waiting[number] = self._loop.create_future()
+        timer = self._loop.call_later(timeout_ms / 1000, self._resolve, number, None)
+        self._outbox.put(number, {kind: request}, size_bytes)
+        try:
+            reply = await replied
+        finally:
+            timer.cancel()
+            del self._waiting[number]
+            was_sent = self._outbox.unsent.pop(number, None) is None
+            if was_sent and reply is None:
+                self._outbox.put(number, {"cancel": True})
+        if reply is None:
+            raise self._without_reply(was_sent=was_sent)
+        if reply.HasField("error"):
+            raise error_from_message(reply.error)
+        return getattr(reply, kind)
+
+    def end(self, reason: OttlaError) -> None:
+        """End the stream and its calls. The first reason counts."""
+        self.failure = self.failure or reason
+        self._outbox.end()
+        self._tasks.end(reason)
+        for number in self._waiting:
+            self._resolve(number, None)
+
+    async def run(self) -> None:
+        """Send and receive until the stream breaks."""
+
+        async def write_calls() -> None:
+            await self._confirmed.wait()
+            while calls := await self._outbox.take():
+                message = pb.KeyCalls()
+                for number, request in calls.items():
+                    message.calls.add(number=number, **request)
+                if not await write(call, message):
+                    return
+
+        try:
+            call = self._connection.keys.KeyStream(request_iterator=None)
+            self.end(await self._tasks.run(call, self._receive, (write_calls,)))
+        finally:
+            self.end(ClientClosedError("the client was stopped"))
+
+    def _receive(self, message: pb.KeyReplies) -> None:
+        self._confirmed.set()
+        for reply in message.replies:
+            self._resolve(reply.number, reply)
+
+    def _resolve(self, number: int, reply: pb.KeyReplies.Reply | None) -> None:
+        replied = self._waiting.get(number)
+        if replied is not None and not replied.done():
+            replied.set_result(reply)
+
+    def _without_reply(self, *, was_sent: bool) -> OttlaError:
+        reason = self.failure or BrokerUnavailableError(
+            f"{self._connection.address} did not respond in time"
+        )
+        return (RequestTimedOutError if was_sent else type(reason))(str(reason))

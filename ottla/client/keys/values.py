@@ -1,0 +1,48 @@
+"""The values that :class:`~ottla.client.Keys` takes and returns."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum
+from typing import Any, Final
+
+
+class AnyOffset(Enum):
+    """The type of :data:`ANY`."""
+
+    ANY = "any"
+
+    def __repr__(self) -> str:
+        return "ANY"
+
+
+ANY: Final = AnyOffset.ANY
+"""As ``if_offset``: write without a condition."""
+
+
+@dataclass(frozen=True, slots=True)
+class KeyRecord:
+    """One record of a key."""
+
+    topic: str
+    partition: int
+    offset: int
+    timestamp_ms: int
+    key: Any
+    """``bytes``, or as ``key_type`` or ``key_deserializer`` specifies."""
+    value: Any
+    """``bytes``, or as ``value_type`` or ``value_deserializer`` specifies; ``None``: a deletion."""
+    headers: tuple[tuple[str, bytes | None], ...]
+    incarnation: str
+    """Changes when the topic is recreated or restored. Store it wherever you store the offset."""
+
+
+@dataclass(frozen=True, slots=True)
+class Appended:
+    """Where the records of an append are committed. Their offsets are consecutive."""
+
+    partition: int
+    first_offset: int
+    offset: int
+    """The offset of the last record."""
+    incarnation: str
