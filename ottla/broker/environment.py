@@ -6,7 +6,8 @@ import random
 import time
 from collections.abc import Callable
 from concurrent.futures import Executor, ThreadPoolExecutor
-from typing import Any, Final, TypeVar
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 from uuid import UUID
 
 import grpc
@@ -17,6 +18,7 @@ from ottla.cluster.archive.process import UploadProcess, UploadRunner
 from ottla.cluster.compaction.process import CompactionProcess, CompactionRunner
 from ottla.cluster.controller.catch_up import MetadataCatchUp
 from ottla.cluster.controller.log_reporter import DueReports
+from ottla.cluster.keys.sizes import KeyIndexSizes
 from ottla.cluster.partitions.log_syncs import SYNC_THREADS
 from ottla.cluster.partitions.maintenance import PRODUCER_EXPIRY_INTERVAL_MS
 from ottla.cluster.partitions.partition import Partition
@@ -28,12 +30,16 @@ from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.delivery.machine import DeliveryMachine
 from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.runtime.clock import Clock
+from ottla.runtime.databases import open_database
 from ottla.runtime.files import FileSystem
 from ottla.runtime.objects import ObjectStore
 from ottla.runtime.stores import open_store
 from ottla.runtime.worker import Worker, WorkerThread
 from ottla.schemas.model import SchemaChecker
 from ottla.security.certificate_files import CertificateFiles, Current
+
+if TYPE_CHECKING:
+    import sqlite3
 
 READER_THREADS: Final = 4
 """Reads that wait for the disk at the same time: enough for a disk to sort them."""
@@ -83,6 +89,9 @@ class BrokerEnvironment(Struct, frozen=True, kw_only=True):
     uploads: Callable[[str], UploadRunner] = UploadProcess
     """Makes what uploads segments to a location."""
     archive_sizes: ArchiveSizes = ArchiveSizes()
+    open_database: Callable[[Path], sqlite3.Connection] = open_database
+    """Opens the file of a key index."""
+    key_index_sizes: KeyIndexSizes = KeyIndexSizes()
     schema_checker: Callable[[], SchemaChecker] = _schema_checker
     engine: Callable[..., RaftEngine] = RaftEngine
     partition: type[Partition] = Partition

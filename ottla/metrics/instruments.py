@@ -100,6 +100,10 @@ class Instruments:
         """Count a failure to read an object of the archive."""
         self._metrics.archive.read_failures.inc()
 
+    def key_index_rebuilding(self) -> None:
+        """Count a key index that was discarded."""
+        self._metrics.key_index_rebuilds.inc()
+
     def compaction_planned(self, *, dirty_ratio: float, cleanable_bytes: int) -> None:
         """Record the highest dirty ratio of the logs that are due, and the dirty bytes of all."""
         self._metrics.compaction.dirty_ratio.set(dirty_ratio)

@@ -123,6 +123,8 @@ class ReplicaManager:
         self._instruments = instruments
         self._log_thread = log_thread
         self._went_offline = went_offline
+        self.index_needed: Callable[[Partition], object] = lambda _partition: None
+        """Called with each new partition that has ``key.index``."""
         self._partitions: dict[TopicPartition, Partition] = {}
         self._by_topic_id: dict[tuple[TopicId, int], Partition] = {}
         self._offline: dict[TopicPartition, StorageError] = {}
@@ -510,6 +512,8 @@ class ReplicaManager:
             partition.archive = assigned.image.archive
             self._partitions[topic_partition] = partition
             self._by_topic_id[partition.topic_id, topic_partition.partition] = partition
+            if settings.has_key_index:
+                self.index_needed(partition)
             if self._logs.kept.keeps_damaged(topic_partition):
                 self._rebuilding.add(topic_partition)
         await self._give_roles(image, [assigned.topic_partition for assigned in new])

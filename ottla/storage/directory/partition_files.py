@@ -10,6 +10,7 @@ not just by their suffix:
     log-cut-checkpoint  log-loss-checkpoint                               per log, usually absent
     log-compaction-checkpoint  log-compaction-keys                        per log, usually absent
     log-restart-checkpoint                                                per log, unless small
+    key-index.sqlite  key-index.sqlite-wal                                with key.index
     00000000000000000000.log.cleaned  .log.swap                           compaction output
     00000000000000000000.log.swap.cleaned                                 replaced by compaction
     leader-epoch-checkpoint.tmp                                           an interrupted write
@@ -53,6 +54,9 @@ FILES_OF_LOGS: Final = frozenset(
 )
 """The files that a log has once, each replaced as a whole."""
 
+KEY_INDEX_FILE: Final = "key-index.sqlite"
+_KEY_INDEX_FILES: Final = tuple(KEY_INDEX_FILE + each for each in ("", "-wal", "-shm", "-journal"))
+
 
 def has_log(names: Iterable[str]) -> bool:
     """Whether a directory with these files is that of a partition."""
@@ -85,10 +89,20 @@ def is_ours(name: str) -> bool:
     return (
         parse_name(name) is not None
         or name in FILES_OF_LOGS
+        or name in _KEY_INDEX_FILES
         or is_marked_deleted(name)
         or is_compacted(name)
         or is_unfinished(name)
     )
+
+
+def remove_key_index(directory: Path, *, file_system: FileSystem) -> None:
+    """Remove a partition's key index durably, if it has one. Raises :exc:`OSError`."""
+    paths = [path for name in _KEY_INDEX_FILES if file_system.exists(path := directory / name)]
+    for path in paths:
+        file_system.remove(path)
+    if paths:
+        file_system.sync_directory(directory)
 
 
 def remove_partition(directory: Path, *, file_system: FileSystem) -> bool:

@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 from ottla.model.limits import MIB
 from ottla.record.rewriting import gap
 from ottla.runtime.files import File, FileSystem
-from ottla.storage.directory.partition_files import TEMPORARY_SUFFIX
+from ottla.storage.directory.partition_files import TEMPORARY_SUFFIX, remove_key_index
 from ottla.storage.format import LOG_SUFFIX, RELATIVE_OFFSET_MAX, segment_file
 from ottla.storage.log.listing import tidy_directory
 from ottla.storage.segment.batch_scan import BatchScan
@@ -54,6 +54,7 @@ def salvage(
     ``start_offset`` and ``end_offset`` are what the log once had. Waits for the disk, for as long
     as it takes to read the log. Raises :exc:`OSError`; trying again goes on.
     """
+    remove_key_index(directory, file_system=file_system)  # It may have the lost records.
     bases = tidy_directory(directory, file_system=file_system).base_offsets
     if not bases:
         return [Loss(start_offset, end_offset)] if start_offset < end_offset else []

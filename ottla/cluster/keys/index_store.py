@@ -1,0 +1,173 @@
+"""The entries of one key index: the newest in memory, and the others in its file.
+
+    file: [ run ][ run ][ run ]   memory: [ entries ]
+                              ^ checkpoint          ^ end
+
+Computing runs on the event loop, as bulk work in slices; only SQLite runs on the indexes' thread.
+One task adds and flushes, another merges, and any may query. A rebuild replaces the whole store, so
+work that is still in progress on the old one does no harm.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from concurrent.futures import Executor
+from functools import partial
+from itertools import islice
+from random import Random
+from typing import Final, TypeVar
+
+from sortedcontainers import SortedList
+
+from ottla.cluster.keys.sizes import KeyIndexSizes
+from ottla.runtime.scheduler import give_way, paced
+from ottla.storage.keys.entries import ALL_OFFSETS, STEP_RECORDS, Entry, bounds
+from ottla.storage.keys.index_file import BLOCKS_PER_WRITE, IndexFile
+from ottla.storage.keys.merging import Merge, due_merge
+from ottla.storage.keys.runs import RUN_ID_BYTES, Checkpoint, RunBuilder
+
+KEYS_PER_LOOKUP: Final = 32
+"""Keys that are looked up at once, while other lookups wait for the thread."""
+
+T = TypeVar("T")
+
+
+class IndexStore:
+    """See the module. Methods raise the errors of :class:`IndexFile`."""
+
+    def __init__(
+        self, file: IndexFile, thread: Executor, sizes: KeyIndexSizes, random: Random
+    ) -> None:
+        self.file: Final = file
+        self.is_open = False
+        self.indexed = Checkpoint()
+        """What the file and the memory cover together."""
+        self.checkpoint_offset = 0
+        self.unflushed_bytes = 0
+        """The size of the log after the checkpoint."""
+        self._unflushed: SortedList[bytes] = SortedList()
+        self._thread = thread
+        self._sizes = sizes
+        self._random = random
+
+    @property
+    def unflushed_entries(self) -> int:
+        """The number of entries in memory."""
+        return len(self._unflushed)
+
+    @property
+    def start_offset(self) -> int:
+        """Entries below this offset may be missing."""
+        return max(self.indexed.start_offset, self.file.manifest.checkpoint.start_offset)
+
+    async def open(self, *, discard: bool) -> None:
+        """Continue from the file's checkpoint; with ``discard``, from nothing."""
+        await self._on_thread(partial(self.file.open, discard=discard))
+        self.indexed = self.file.manifest.checkpoint
+        self.checkpoint_offset = self.indexed.end_offset
+        self.is_open = True
+
+    def close(self) -> None:
+        """Close the file, before the thread does any later work."""
+        self._thread.submit(self.file.close)
+
+    # --- Queries ---
+
+    async def latest(self, digests: Sequence[bytes]) -> list[Entry | None]:
+        """Return the last entry of each key."""
+        found: dict[bytes, Entry] = {}
+        for first in range(0, len(digests), KEYS_PER_LOOKUP):
+            if first:
+                await give_way()
+            missing = []
+            for each in digests[first : first + KEYS_PER_LOOKUP]:
+                if entries := self._in_memory(each, ALL_OFFSETS, limit=1, backwards=True):
+                    found[each] = Entry.unpack(entries[0])
+                else:
+                    missing.append(each)
+            if missing and self.file.manifest.runs:
+                found |= await self._on_thread(partial(self.file.latest, missing))
+        return [found.get(each) for each in digests]
+
+    async def history(
+        self, key_digest: bytes, offsets: range, *, limit: int, backwards: bool
+    ) -> list[int]:
+        """Return the first offsets of a key among ``offsets``, in the given direction."""
+        entries = self._in_memory(key_digest, offsets, limit=limit, backwards=backwards)
+        flushed = range(offsets.start, min(offsets.stop, self.checkpoint_offset))
+        if flushed and not (backwards and len(entries) == limit):
+            entries += await self._on_thread(
+                partial(self.file.history, key_digest, flushed, limit=limit, backwards=backwards)
+            )
+        return [Entry.unpack(each).offset for each in sorted(entries, reverse=backwards)[:limit]]
+
+    def _in_memory(
+        self, key_digest: bytes, offsets: range, *, limit: int, backwards: bool
+    ) -> list[bytes]:
+        # Entries that are still being added are hidden, so that a batch appears all at once.
+        added = range(offsets.start, min(offsets.stop, self.indexed.end_offset))
+        start, end = bounds(key_digest, added)
+        entries = self._unflushed.irange(start, end, inclusive=(True, False), reverse=backwards)
+        return list(islice(entries, limit))
+
+    # --- Changes ---
+
+    async def add(self, entries: Sequence[bytes], indexed: Checkpoint, *, log_bytes: int) -> None:
+        """Add the entries of the next ``log_bytes`` of the log, which end at ``indexed``."""
+        async for first in paced(range(0, len(entries), STEP_RECORDS)):
+            self._unflushed.update(entries[first : first + STEP_RECORDS])
+        self.indexed = indexed
+        self.unflushed_bytes += log_bytes
+
+    async def flush(self) -> None:
+        """Move the entries from memory to a new run."""
+        builder, entries = self._new_run(), iter(self._unflushed)
+        while some := list(islice(entries, STEP_RECORDS)):
+            await give_way()
+            builder.add(some)
+        end_offset = self.indexed.end_offset
+        run = builder.finish(start_offset=self.checkpoint_offset, end_offset=end_offset)
+        await self._on_thread(partial(self.file.append, run, builder.blocks, self.indexed))
+        self._unflushed.clear()
+        self.checkpoint_offset, self.unflushed_bytes = end_offset, 0
+
+    async def merge(self, *, log_start_offset: int, keeps_history: bool) -> None:
+        """Merge the runs that are due, if any, and drop expired entries from them."""
+        runs = self.file.manifest.runs
+        if not (old := due_merge(runs, log_start_offset=log_start_offset)):
+            return
+        await self._delete_unused()  # what the previous merge replaced, or left unfinished
+        merge = Merge(
+            old,
+            start_offset=log_start_offset,
+            keeps_history=keeps_history,
+            is_oldest=old[0] is runs[0],
+        )
+        builder = self._new_run()
+        while not merge.is_done:
+            for cursor in merge.starved():
+                read = partial(self.file.blocks_from, cursor.run, cursor.end)
+                cursor.blocks.extend(await self._on_thread(read))
+            await give_way()
+            builder.add(merge.step())
+            if len(builder.blocks) >= BLOCKS_PER_WRITE:
+                await self._on_thread(partial(self.file.stage, builder.blocks))
+                builder.blocks = []
+        run = builder.finish(
+            start_offset=max(old[0].start_offset, log_start_offset), end_offset=old[-1].end_offset
+        )
+        await self._on_thread(
+            partial(self.file.substitute, old, run, builder.blocks, start_offset=log_start_offset)
+        )
+
+    async def _delete_unused(self) -> None:
+        while await self._on_thread(self.file.delete_unused):
+            await give_way()
+
+    def _new_run(self) -> RunBuilder:
+        run_id = self._random.randbytes(RUN_ID_BYTES)
+        return RunBuilder(run_id, block_entries=self._sizes.block_entries)
+
+    async def _on_thread(self, work: Callable[[], T]) -> T:
+        return await asyncio.get_running_loop().run_in_executor(self._thread, work)
