@@ -14,6 +14,7 @@ from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.metadata import decode_metadata
 from ottla.backup.store import BackupStore
 from ottla.config.settings import SETTINGS
+from ottla.config.key_index_rules import check_key_index
 from ottla.config.topic_settings import TopicSettings, canonical_values, resolve_topic_settings
 from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS, INTERNAL_TOPICS, TRANSACTION_STATE
@@ -86,7 +87,10 @@ class Selection:
         configs = dict(self.metadata.image.topics[topic.name].configs)
         if topic.is_compacted and "compact" not in self._resolved(configs).cleanup_policy:
             configs["cleanup.policy"] = "compact"  # it was in the files of the source's brokers
-        return configs if topic.name in INTERNAL_TOPICS else configs | self._configs
+        if topic.name in INTERNAL_TOPICS:
+            return configs
+        check_key_index(topic.name, configs | self._configs, before=configs)
+        return configs | self._configs
 
     def settings_of(self, topic: TopicBackup) -> TopicSettings:
         """Return those settings together with the source's defaults, as far as they are known."""

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from msgspec import Struct, field
 
-from ottla.model.administration import ArchiveStatus
+from ottla.model.administration import ArchiveStatus, KeyIndexStatus
 
 
 class PartitionSample(Struct, frozen=True, kw_only=True):
@@ -25,6 +25,7 @@ class PartitionSample(Struct, frozen=True, kw_only=True):
     is_under_replicated: bool
     is_under_min_insync: bool = False
     archive: ArchiveStatus | None = None
+    key_index: KeyIndexStatus | None = None
 
 
 class DirectorySample(Struct, frozen=True, kw_only=True):

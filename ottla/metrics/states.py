@@ -46,6 +46,7 @@ def state_gauges(sample: BrokerSample) -> Iterable[Metric]:
     yield from _partition_totals(sample.partitions)
     yield from _partition_gauges(sample.partitions)
     yield from _archive_gauges(sample.partitions)
+    yield from _key_index_gauges(sample.partitions)
     yield from _directory_gauges(sample.directories)
     yield from _group_gauges(sample.groups)
     yield from _lag_gauges(sample.groups)
@@ -125,6 +126,25 @@ def _archive_gauges(partitions: Sequence[PartitionSample]) -> Iterable[Metric]:
         labels = ((each.topic, str(each.partition)) for each in archived)
         series = zip(labels, map(attrgetter(f"archive.{attribute}"), archived), strict=True)
         yield Metric(name, help_text, ("topic", "partition"), series)
+
+
+def _key_index_gauges(partitions: Sequence[PartitionSample]) -> Iterable[Metric]:
+    indexes = [(each.key_index, each.high_watermark) for each in partitions if each.key_index]
+    yield single(
+        "ottla_key_index_size_bytes",
+        "Total size of the files of this broker's key indexes.",
+        sum(index.size_bytes for index, _ in indexes),
+    )
+    yield single(
+        "ottla_key_index_lag_offsets",
+        "Committed offsets that this broker has not indexed yet, including open transactions.",
+        sum(max(0, high_watermark - index.end_offset) for index, high_watermark in indexes),
+    )
+    yield single(
+        "ottla_key_index_failed_partitions",
+        "Replicas whose key index cannot be built or written; the event key_index.failed says why.",
+        sum(bool(index.failure) for index, _ in indexes),
+    )
 
 
 _DIRECTORY_GAUGES: Final = (

@@ -228,7 +228,7 @@ class KeptTruncation(_message.Message):
     def __init__(self, path: _Optional[str] = ..., partition: _Optional[str] = ..., first_offset: _Optional[int] = ..., size_bytes: _Optional[int] = ...) -> None: ...
 
 class HostedPartition(_message.Message):
-    __slots__ = ("topic", "partition", "size_bytes", "segments", "log_start_offset", "log_end_offset", "durable_end_offset", "high_watermark", "compaction", "archive")
+    __slots__ = ("topic", "partition", "size_bytes", "segments", "log_start_offset", "log_end_offset", "durable_end_offset", "high_watermark", "compaction", "archive", "key_index")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -239,6 +239,7 @@ class HostedPartition(_message.Message):
     HIGH_WATERMARK_FIELD_NUMBER: _ClassVar[int]
     COMPACTION_FIELD_NUMBER: _ClassVar[int]
     ARCHIVE_FIELD_NUMBER: _ClassVar[int]
+    KEY_INDEX_FIELD_NUMBER: _ClassVar[int]
     topic: str
     partition: int
     size_bytes: int
@@ -249,7 +250,20 @@ class HostedPartition(_message.Message):
     high_watermark: int
     compaction: CompactionProgress
     archive: _topics_pb2.ArchiveStatus
-    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., size_bytes: _Optional[int] = ..., segments: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., log_end_offset: _Optional[int] = ..., durable_end_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., compaction: _Optional[_Union[CompactionProgress, _Mapping]] = ..., archive: _Optional[_Union[_topics_pb2.ArchiveStatus, _Mapping]] = ...) -> None: ...
+    key_index: KeyIndexStatus
+    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., size_bytes: _Optional[int] = ..., segments: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., log_end_offset: _Optional[int] = ..., durable_end_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., compaction: _Optional[_Union[CompactionProgress, _Mapping]] = ..., archive: _Optional[_Union[_topics_pb2.ArchiveStatus, _Mapping]] = ..., key_index: _Optional[_Union[KeyIndexStatus, _Mapping]] = ...) -> None: ...
+
+class KeyIndexStatus(_message.Message):
+    __slots__ = ("checkpoint_offset", "end_offset", "size_bytes", "failure")
+    CHECKPOINT_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    checkpoint_offset: int
+    end_offset: int
+    size_bytes: int
+    failure: str
+    def __init__(self, checkpoint_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., size_bytes: _Optional[int] = ..., failure: _Optional[str] = ...) -> None: ...
 
 class CompactionProgress(_message.Message):
     __slots__ = ("clean_bytes", "cleanable_bytes", "finished_at_ms")

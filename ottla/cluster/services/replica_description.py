@@ -166,7 +166,8 @@ class ReplicaDescription:
 
 def _measured(partition: Partition) -> ReplicaSize:
     partition.apply_journaled()
-    return ReplicaSize(partition.log.size_bytes, partition.log.log_end_offset)
+    index_bytes = 0 if partition.key_index is None else partition.key_index.size_bytes
+    return ReplicaSize(partition.log.size_bytes + index_bytes, partition.log.log_end_offset)
 
 
 def _described(
@@ -185,6 +186,7 @@ def _described(
         durable_end_offset=log.durable_end_offset,
         high_watermark=partition.high_watermark,
         compaction=None if log.config.compaction is None else progress.get(name),
+        key_index=partition.key_index,
         archive=archive,
     )
 
@@ -204,6 +206,7 @@ def _sampled(partition: Partition, archive: ArchiveStatus | None) -> PartitionSa
         is_leader=partition.is_leader,
         is_under_replicated=partition.is_under_replicated,
         is_under_min_insync=partition.is_leader and partition.leader.is_under_min_insync,
+        key_index=partition.key_index,
         archive=archive,
     )
 
