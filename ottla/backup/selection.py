@@ -13,8 +13,8 @@ from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.metadata import decode_metadata
 from ottla.backup.store import BackupStore
-from ottla.config.settings import SETTINGS
 from ottla.config.key_index_rules import check_key_index
+from ottla.config.settings import SETTINGS
 from ottla.config.topic_settings import TopicSettings, canonical_values, resolve_topic_settings
 from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS, INTERNAL_TOPICS, TRANSACTION_STATE

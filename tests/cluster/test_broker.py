@@ -37,6 +37,7 @@ IN_THE_BACKGROUND = {
     "history": "the console's charts have the last hour",
     "in-sync sets": "who does not keep up is not waited for",
     "kafka connections": "silent clients are disconnected",
+    "key indexes": "topics with key.index can be read by key",
     "leader balance": "preferred leaders lead again",
     "load": "saturation is reported",
     "log reports": "the controller knows what the logs hold",

@@ -77,6 +77,7 @@ VALUES_OF_MESSAGES = {message: value for value, message in MESSAGES_OF_VALUES.it
     cluster_pb2.ListReportedLogsResponse.Log: requests.ReportedLog,
     cluster_pb2.LogDirectory: administration.LogDirectory,
     groups_pb2.ListGroupsResponse.Group: GroupListing,
+    cluster_pb2.KeyIndexStatus: administration.KeyIndexStatus,
     topics_pb2.ArchiveStatus: administration.ArchiveStatus,
     transactions_pb2.TransactionListing: TransactionListing,
 }

@@ -4,7 +4,7 @@ import pytest
 
 from ottla.backup.store import BackupStore
 from ottla.model.ids import NO_BROKER
-from ottla.model.metadata_levels import ARCHIVE, RESTORED_TOPICS
+from ottla.model.metadata_levels import ARCHIVE, KEY_INDEXES, RESTORED_TOPICS
 from ottla.runtime.stores import open_blocking_store
 from ottla.simulation.loop import run_in_virtual_time
 from ottla.testing.broker_process import BrokerProcess
@@ -51,6 +51,18 @@ def test_command_works_at_the_latest_level_until_a_newer_feature_is_used(release
         ottla(version, "restore", backups, "--data", tmp_path / version.name)
         with BrokerProcess(data_directory=tmp_path / version.name) as broker:
             assert read(broker.grpc_address, "web", 2) == [NEW.name.encode(), old.name.encode()]
+
+
+def test_older_commands_reject_a_cluster_and_a_backup_with_a_key_index(release, tmp_path):
+    old, backups = Version.of(release), tmp_path / "backups"
+    status = int(release.metadata_level < KEY_INDEXES)
+    with BrokerProcess(data_directory=tmp_path / "data") as broker:
+        at = ("--bootstrap", broker.grpc_address)
+        ottla(NEW, "topic", "create", "orders", "--config=key.index=true", *at)
+        printed = ottla(old, "backup", "create", backups, *at, status=status)
+        assert ("upgrade the command" in printed) == status
+        ottla(NEW, "backup", "create", backups, *at)
+    ottla(old, "restore", backups, "--data", tmp_path / "restored", status=status)
 
 
 @pytest.mark.parametrize("is_offline", [False, True], ids=["unreadable", "offline"])

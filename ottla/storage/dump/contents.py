@@ -20,6 +20,7 @@ any other                               ``TextLine``
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
 from pathlib import Path
 from typing import Final
 
@@ -47,6 +48,7 @@ from ottla.storage.log.loss_mark import decode_loss_mark
 from ottla.storage.log.truncation_note import FILE_NAME as CUT_MARK_FILE
 from ottla.storage.log.truncation_note import decode_truncation_mark
 
+_START_BYTES: Final = 512
 _TEXT_BYTES_MAX: Final = 1024 * 1024
 """A file of text that is larger is none of ours."""
 
@@ -122,10 +124,11 @@ def _dump_file(path: Path, *, file_system: FileSystem, records: bool) -> Iterato
         segment = SegmentDump(path.parent, base_offset, file_system=file_system, records=records)
         yield from segment.items(suffix)
         return
-    file = file_system.open(path)
-    size = file.size
-    file.close()
+    with closing(file_system.open(path)) as file:
+        size, start = file.size, file.read_at(0, _START_BYTES)
     yield FileItem(path, size)
+    if b"\0" in start and not is_checkable(path.name):
+        return  # a binary file, such as a key index
     if size > _TEXT_BYTES_MAX:
         yield Finding(
             path,

@@ -1,0 +1,127 @@
+"""No request gives a topic with a key index a setting that the index cannot support."""
+
+import pytest
+
+from ottla.cluster.partitions.settings import PartitionSettings
+from ottla.controller.export import exported_snapshot
+from ottla.controller.requests import ConfigChanges
+from ottla.controller.topic_rules import ElectionRules, TopicRules
+from ottla.model.administration import ConfigChange, ConfigOperation
+from ottla.model.errors import PolicyViolationError
+from ottla.model.metadata_levels import KEY_INDEXES
+from ottla.model.topic_names import INTERNAL_TOPICS
+from tests.controller.metadata import Metadata
+
+INDEXED = {"key.index": "true"}
+UNSUPPORTED = (
+    "errors.deadletterqueue.group.enable",
+    "remote.storage.enable",
+    "unclean.leader.election.enable",
+    "write.caching",
+)
+HOSTILE_DEFAULTS = {
+    "archive.location": "/archive",
+    "log.cleanup.policy": "compact,delete",
+    "log.remote.storage.enable": "true",
+    "log.retention.bytes": "1",
+    "log.retention.ms": "1",
+    "log.write.caching": "true",
+    "unclean.leader.election.enable": "true",
+}
+
+
+@pytest.fixture
+def metadata():
+    made = Metadata(brokers=1)
+    made.create("events", configs=INDEXED)
+    made.create("table", configs={**INDEXED, "cleanup.policy": "compact"})
+    return made
+
+
+def replaced(metadata, name, configs):
+    changes = tuple(ConfigChange(*each) for each in configs.items())
+    return metadata.alter_all(ConfigChanges(name=name, changes=changes, replaces=True))[0]
+
+
+def removal(key):
+    return ConfigChange(key, operation=ConfigOperation.DELETE)
+
+
+@pytest.mark.parametrize("key", UNSUPPORTED)
+def test_unsupported_setting_is_rejected_by_each_request(metadata, key):
+    for result in (
+        metadata.create("new", configs={"key.index": " TRUE", key: "True"}),
+        metadata.alter("events", ConfigChange(key, "true"), validate_only=True),
+        replaced(metadata, "events", {**INDEXED, key: "true"}),
+    ):
+        assert f"cannot have both key.index=true and {key}=true: " in str(result.error)
+
+
+@pytest.mark.parametrize("change", ["none", "removal", "replacement"])
+def test_defaults_of_brokers_never_apply(metadata, change):
+    if change == "removal":
+        metadata.alter("events", ConfigChange("retention.ms", "5"))
+        own = metadata.topic("events").configs.keys() - INDEXED.keys()
+        assert not metadata.alter("events", *map(removal, own)).error
+    elif change == "replacement":
+        assert not replaced(metadata, "events", INDEXED).error
+    topic = metadata.topic("events")
+    settings, by_default = (
+        PartitionSettings.of(
+            topic.configs,
+            broker_configs=defaults,
+            producer_id_expiration_ms=1,
+            metadata_level=KEY_INDEXES,
+        )
+        for defaults in (HOSTILE_DEFAULTS, {})
+    )
+
+    assert settings == by_default
+    assert settings.log.retention_ms == -1
+    assert ElectionRules(metadata.machine.image, HOSTILE_DEFAULTS).of(topic) == TopicRules()
+
+
+def test_index_cannot_be_enabled_or_disabled_later(metadata):
+    metadata.create("plain")
+
+    assert "cannot be enabled" in str(replaced(metadata, "plain", INDEXED).error)
+    assert "cannot be disabled" in str(replaced(metadata, "events", {}).error)
+    for change in (removal("key.index"), ConfigChange("key.index", "false")):
+        assert "cannot be disabled" in str(metadata.alter("events", change).error)
+
+
+def test_compaction_cannot_be_added_or_removed(metadata):
+    for name, change in (
+        ("events", ConfigChange("cleanup.policy", "compact", ConfigOperation.APPEND)),
+        ("table", removal("cleanup.policy")),
+    ):
+        assert "compact cannot be added to or removed" in str(metadata.alter(name, change).error)
+
+
+def test_table_can_be_given_a_retention(metadata):
+    expiring = {**INDEXED, "cleanup.policy": "compact,delete", "retention.ms": "5"}
+
+    assert not replaced(metadata, "table", expiring).error
+    assert metadata.topic("table").configs.items() >= expiring.items()
+
+
+def test_partitions_cannot_be_added(metadata):
+    assert "cannot get more partitions" in str(metadata.grow("events", 2).error)
+
+
+def test_internal_topics_cannot_be_indexed(metadata):
+    for name in INTERNAL_TOPICS:
+        assert "internal topic" in str(metadata.create(name, configs=INDEXED).error)
+
+
+def test_index_needs_a_finished_upgrade():
+    created = Metadata(brokers=1, of_first_version=True).create("events", configs=INDEXED)
+
+    assert "key.index needs Ottla 0.5.0" in str(created.error)
+
+
+def test_older_backup_command_is_rejected_only_while_an_indexed_topic_exists(metadata):
+    with pytest.raises(PolicyViolationError, match=r"key\.index, .* upgrade the command"):
+        exported_snapshot(metadata.machine.state, KEY_INDEXES - 1)
+    metadata.delete("events", "table")
+    assert exported_snapshot(metadata.machine.state, KEY_INDEXES - 1)
