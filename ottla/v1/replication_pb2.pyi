@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class FollowRequest(_message.Message):
-    __slots__ = ("identity", "begin", "end", "acknowledgements", "credit_bytes", "alive", "catch_up_bytes_per_second", "reads_packed", "packed_acknowledgements", "reads_rounds", "acknowledged_round", "excluded")
+    __slots__ = ("identity", "begin", "end", "acknowledgements", "credit_bytes", "alive", "catch_up_bytes_per_second", "reads_packed", "packed_acknowledgements", "reads_rounds", "acknowledged_round", "excluded", "echoed_probe")
     IDENTITY_FIELD_NUMBER: _ClassVar[int]
     BEGIN_FIELD_NUMBER: _ClassVar[int]
     END_FIELD_NUMBER: _ClassVar[int]
@@ -21,6 +21,7 @@ class FollowRequest(_message.Message):
     READS_ROUNDS_FIELD_NUMBER: _ClassVar[int]
     ACKNOWLEDGED_ROUND_FIELD_NUMBER: _ClassVar[int]
     EXCLUDED_FIELD_NUMBER: _ClassVar[int]
+    ECHOED_PROBE_FIELD_NUMBER: _ClassVar[int]
     identity: FollowerIdentity
     begin: _containers.RepeatedCompositeFieldContainer[FollowPartition]
     end: _containers.RepeatedScalarFieldContainer[int]
@@ -33,7 +34,8 @@ class FollowRequest(_message.Message):
     reads_rounds: bool
     acknowledged_round: int
     excluded: _containers.RepeatedCompositeFieldContainer[ExcludedPart]
-    def __init__(self, identity: _Optional[_Union[FollowerIdentity, _Mapping]] = ..., begin: _Optional[_Iterable[_Union[FollowPartition, _Mapping]]] = ..., end: _Optional[_Iterable[int]] = ..., acknowledgements: _Optional[_Iterable[_Union[FollowAcknowledgement, _Mapping]]] = ..., credit_bytes: _Optional[int] = ..., alive: _Optional[bool] = ..., catch_up_bytes_per_second: _Optional[int] = ..., reads_packed: _Optional[bool] = ..., packed_acknowledgements: _Optional[bytes] = ..., reads_rounds: _Optional[bool] = ..., acknowledged_round: _Optional[int] = ..., excluded: _Optional[_Iterable[_Union[ExcludedPart, _Mapping]]] = ...) -> None: ...
+    echoed_probe: int
+    def __init__(self, identity: _Optional[_Union[FollowerIdentity, _Mapping]] = ..., begin: _Optional[_Iterable[_Union[FollowPartition, _Mapping]]] = ..., end: _Optional[_Iterable[int]] = ..., acknowledgements: _Optional[_Iterable[_Union[FollowAcknowledgement, _Mapping]]] = ..., credit_bytes: _Optional[int] = ..., alive: _Optional[bool] = ..., catch_up_bytes_per_second: _Optional[int] = ..., reads_packed: _Optional[bool] = ..., packed_acknowledgements: _Optional[bytes] = ..., reads_rounds: _Optional[bool] = ..., acknowledged_round: _Optional[int] = ..., excluded: _Optional[_Iterable[_Union[ExcludedPart, _Mapping]]] = ..., echoed_probe: _Optional[int] = ...) -> None: ...
 
 class ExcludedPart(_message.Message):
     __slots__ = ("round", "handle")
@@ -90,14 +92,16 @@ class FollowAcknowledgement(_message.Message):
     def __init__(self, handle: _Optional[int] = ..., generation: _Optional[int] = ..., end_offset: _Optional[int] = ..., log_start_offset: _Optional[int] = ...) -> None: ...
 
 class FollowResponse(_message.Message):
-    __slots__ = ("partitions", "packed", "round")
+    __slots__ = ("partitions", "packed", "round", "probe")
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     PACKED_FIELD_NUMBER: _ClassVar[int]
     ROUND_FIELD_NUMBER: _ClassVar[int]
+    PROBE_FIELD_NUMBER: _ClassVar[int]
     partitions: _containers.RepeatedCompositeFieldContainer[FollowedPartition]
     packed: bytes
     round: bytes
-    def __init__(self, partitions: _Optional[_Iterable[_Union[FollowedPartition, _Mapping]]] = ..., packed: _Optional[bytes] = ..., round: _Optional[bytes] = ...) -> None: ...
+    probe: int
+    def __init__(self, partitions: _Optional[_Iterable[_Union[FollowedPartition, _Mapping]]] = ..., packed: _Optional[bytes] = ..., round: _Optional[bytes] = ..., probe: _Optional[int] = ...) -> None: ...
 
 class FollowedPartition(_message.Message):
     __slots__ = ("handle", "generation", "error", "diverging", "records", "high_watermark", "log_start_offset", "rest_bytes", "replicated_offset", "retained_from_offset", "producer_snapshot", "earlier_batches")

@@ -44,6 +44,7 @@ _RECORDS_OF: Final = attrgetter("records")
 _WITH_LENGTH: Final = 2
 _PACKED_TAG: Final = FollowResponse.PACKED_FIELD_NUMBER << 3 | _WITH_LENGTH
 _ROUND_TAG: Final = FollowResponse.ROUND_FIELD_NUMBER << 3 | _WITH_LENGTH
+_PROBE_TAG: Final = FollowResponse.PROBE_FIELD_NUMBER << 3
 
 RoundRow: TypeAlias = tuple[int, int, Offset]
 
@@ -105,6 +106,21 @@ def decode_round(message: bytes) -> tuple[int, Iterator[RoundRow], memoryview]:
     if crc32c(content) != checksum or body_at > len(content):
         raise CorruptMessageError("the leader's round does not match its checksum")
     return number, ROUND_ROW.iter_unpack(content[_ROUND.size : body_at]), content[body_at:]
+
+
+def encode_probe(ticket: int) -> bytes:
+    """Return the ``FollowResponse`` of a probe."""
+    return FollowResponse(probe=ticket).SerializeToString()
+
+
+def probe_of(message: bytes) -> int:
+    """Return a probe's ticket, or 0 for another response; raises as :func:`decode`."""
+    if not message or message[0] != _PROBE_TAG:
+        return 0
+    try:
+        return FollowResponse.FromString(message).probe
+    except DecodeError as error:
+        raise CorruptMessageError(f"the leader's probe cannot be parsed: {error}") from None
 
 
 def is_packed(message: bytes) -> bool:

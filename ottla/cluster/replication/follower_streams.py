@@ -18,6 +18,7 @@ from typing import Final
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.outgoing_rounds import OutgoingRounds
 from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.replication.confirmations import Confirmations
 from ottla.cluster.replication.follower_stream import FollowerStream, Write
 from ottla.cluster.replication.throttle import ByteRate
 from ottla.model.errors import (
@@ -73,6 +74,7 @@ class FollowerStreams:
         self._wanted_rate = catch_up_rate
         self._catch_up_rate = ByteRate()
         self._streams: dict[BrokerId, FollowerStream] = {}
+        self.confirmations: Final = Confirmations(self._streams)
         self._closed = False
         metadata.subscribe(self._image_published)
 
@@ -101,6 +103,7 @@ class FollowerStreams:
                 )
             else:
                 stream.image_published()
+        self.confirmations.review()
 
     # --- Serving ---
 
@@ -143,6 +146,7 @@ class FollowerStreams:
             readers=self._readers,
             catch_up_rate=self._catch_up_rate,
             rounds=self._rounds,
+            confirmed=self.confirmations.review,
         )
         self._streams[follower.broker_id] = stream
         try:
