@@ -41,6 +41,8 @@ from ottla.security.certificate_files import CertificateFiles, Current
 if TYPE_CHECKING:
     import sqlite3
 
+    from ottla.cluster.keys.leader import LocalKeys
+
 READER_THREADS: Final = 4
 """Reads that wait for the disk at the same time: enough for a disk to sort them."""
 
@@ -59,6 +61,12 @@ def _schema_checker() -> SchemaChecker:
     from ottla.cluster.schemas.checker import ProcessSchemaChecker  # noqa: PLC0415
 
     return ProcessSchemaChecker()
+
+
+def _key_leader() -> type[LocalKeys]:
+    from ottla.cluster.keys.leader import LocalKeys  # noqa: PLC0415 -- only for indexed topics
+
+    return LocalKeys
 
 
 class BrokerEnvironment(Struct, frozen=True, kw_only=True):
@@ -93,6 +101,7 @@ class BrokerEnvironment(Struct, frozen=True, kw_only=True):
     """Opens the file of a key index."""
     key_index_sizes: KeyIndexSizes = KeyIndexSizes()
     schema_checker: Callable[[], SchemaChecker] = _schema_checker
+    key_leader: Callable[[], type[LocalKeys]] = _key_leader
     engine: Callable[..., RaftEngine] = RaftEngine
     partition: type[Partition] = Partition
     catch_up: type[MetadataCatchUp] = MetadataCatchUp

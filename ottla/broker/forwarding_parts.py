@@ -11,7 +11,6 @@ from msgspec import Struct
 from ottla.broker.control_wiring import ControlParts
 from ottla.cluster.forwarding.forwarder import BrokerForwarder
 from ottla.cluster.forwarding.leader import LocalLeader
-from ottla.cluster.partitions.commit_waiters import CommitWaiters
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.rpc.forwarding import ForwardingServicer, RemoteLeaders
 from ottla.cluster.services.produce import BrokerProduceService
@@ -39,7 +38,7 @@ def wire_forwarding(
     control: ControlParts,
     replicas: ReplicaManager,
     *,
-    commits: CommitWaiters,
+    produce: BrokerProduceService,
     readers: Executor,
     address_of: Callable[[BrokerImage], Address],
 ) -> ForwardingParts:
@@ -48,13 +47,6 @@ def wire_forwarding(
     def address_by_id(wanted: BrokerId) -> Address:
         return address_of(control.metadata.broker(wanted))
 
-    produce = BrokerProduceService(
-        replicas,
-        commits=commits,
-        clock=control.surroundings.clock,
-        accepts_publishers=True,
-        catch_up=control.catch_up,
-    )
     local = LocalLeader(replicas, produce, readers)
     remote = RemoteLeaders(control.channels, address_by_id, broker_id=control.broker_id)
     forwarder = BrokerForwarder(

@@ -14,11 +14,12 @@ iteration with one of two errors, so a damaged batch cannot crash or stall its r
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator, Sequence
 from typing import Final, NamedTuple, NoReturn
 
 from ottla.model.errors import InvalidRecordError, UnsupportedCompressionError
 from ottla.model.limits import DECOMPRESSED_BYTES_MAX, RECORDS_PER_BATCH_MAX
+from ottla.model.replacing import replace
 from ottla.record.batch import BatchHeader, RecordBatch, TimestampType
 from ottla.record.compression import decompress
 from ottla.record.varint import ONE_BYTE_DECODED, read_varint, read_varlong
@@ -26,6 +27,8 @@ from ottla.record.varint import ONE_BYTE_DECODED, read_varint, read_varlong
 HEADERS_PER_RECORD_MAX: Final = 10_000
 """Headers per record. The count is a varint and could claim any number."""
 
+_SKIPPED_PER_STEP: Final = 512
+_PICKED_PER_STEP: Final = 64
 _NULL: Final = 0x01
 """A length of -1."""
 _TIMESTAMP_MIN_MS: Final = -(2**63)
@@ -83,6 +86,40 @@ def record_bytes(
         # Compaction leaves empty batches behind, and an empty string is no codec's output.
         return b""
     return decompress(codec, content, size_bytes_max=decompressed_bytes_max)
+
+
+def picking_records(
+    header: BatchHeader, offsets: Sequence[int], payload: bytes
+) -> Generator[None, None, dict[int, Record]]:
+    """Find those of the rising ``offsets`` that :func:`record_bytes` has, in short steps.
+
+    Other records are skipped by their lengths. Raises :exc:`InvalidRecordError` for malformed ones.
+    """
+    picked: dict[int, Record] = {}
+    wanted, single = frozenset(offsets), replace(header, record_count=1)
+    is_dense = header.last_offset_delta == header.record_count - 1
+    end = 0
+    for number in range(header.record_count):
+        start, delta = end, number
+        try:
+            length, position = read_varint(payload, start)
+            if not is_dense:
+                delta, _ = read_varint(payload, read_varlong(payload, position + 1)[1])
+        except IndexError:
+            raise InvalidRecordError(
+                f"the batch at offset {header.base_offset} claims {header.record_count} records, "
+                f"but has only {number}"
+            ) from None
+        end, offset = position + length, header.base_offset + delta
+        if offset in wanted:
+            (picked[offset],) = _iterate(single, payload[start:end])
+            if len(picked) % _PICKED_PER_STEP == 0:
+                yield
+        if not offsets or offset >= offsets[-1]:
+            break
+        if (number + 1) % _SKIPPED_PER_STEP == 0:
+            yield
+    return picked
 
 
 def _iterate(header: BatchHeader, payload: bytes) -> Iterator[Record]:

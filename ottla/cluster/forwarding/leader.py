@@ -20,6 +20,7 @@ from ottla.cluster.api.services import (
 )
 from ottla.cluster.forwarding.repeats import confirm_repeat
 from ottla.cluster.forwarding.wave_barrier import WaveBarrier
+from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.model.errors import CorruptMessageError, OttlaError, Result, UnknownTopicIdError
 from ottla.model.ids import NO_BROKER, BrokerId, LeaderEpoch, TopicId, TopicPartition
@@ -55,6 +56,19 @@ class Leader(Protocol):
 def is_transient(error: OttlaError) -> bool:
     """Whether the same bytes may be accepted later."""
     return error.retriable and not isinstance(error, CorruptMessageError)
+
+
+def addressed_partition(
+    partitions: ReplicaManager, name: TopicPartition, topic_id: TopicId, leader_epoch: LeaderEpoch
+) -> Partition:
+    """Return a partition; raise a retriable error unless this broker has that leadership."""
+    partition = partitions.led(name)
+    if partition.topic_id != topic_id:
+        raise UnknownTopicIdError(
+            f"topic {name.topic!r} was deleted and created again; refresh the metadata"
+        )
+    partition.check_leader_epoch(leader_epoch)
+    return partition
 
 
 class LocalLeader:
@@ -93,19 +107,14 @@ class LocalLeader:
         if isinstance(result, PartitionAppended) and result.is_repeat:
             try:
                 partition = self._partitions.led(run.topic_partition)
-                await confirm_repeat(partition, RecordBatch.at(batch), result, self._readers)
+                first = range(result.base_offset, result.end_offset)
+                await confirm_repeat(partition, RecordBatch.at(batch), first, self._readers)
             except OttlaError as error:
                 return error.with_traceback(None)
         return result
 
     async def _begin(self, run: Run, batch: bytes) -> PendingProduce:
-        partition = self._partitions.led(run.topic_partition)
-        if partition.topic_id != run.topic_id:
-            raise UnknownTopicIdError(
-                f"topic {run.topic_partition.topic!r} was deleted and created again; refresh the "
-                "metadata"
-            )
-        partition.check_leader_epoch(run.leader_epoch)
+        addressed_partition(self._partitions, run.topic_partition, run.topic_id, run.leader_epoch)
         pending = await self._produce.prepare_and_begin(
             [PartitionToAppend(run.topic_partition, (RecordBatch.at(batch),))],
             acks=ACKS_ALL,

@@ -10,13 +10,13 @@ from __future__ import annotations
 import asyncio
 from concurrent.futures import Executor
 
-from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.partitions.partition import Partition
 from ottla.model.errors import (
     OffsetNotAvailableError,
     OffsetOutOfRangeError,
     OutOfOrderSequenceError,
 )
+from ottla.model.ids import Offset
 from ottla.model.publishers import number_of
 from ottla.record.batch import RecordBatch
 from ottla.record.records import iterate_records
@@ -26,15 +26,15 @@ from ottla.storage.segment.reader import LogRead
 
 
 async def confirm_repeat(
-    partition: Partition, sent: RecordBatch, first: PartitionAppended, readers: Executor
+    partition: Partition, sent: RecordBatch, first: range, readers: Executor
 ) -> None:
-    """Return if the committed batch ``first`` has the records of ``sent``.
+    """Return if the committed batch at the offsets ``first`` has the records of ``sent``.
 
     Raises:
         OutOfOrderSequenceError: it has others, or they are no longer in the log.
         StorageError, OffsetNotAvailableError: it could not be read.
     """
-    loop, offset = asyncio.get_running_loop(), first.base_offset
+    loop, offset = asyncio.get_running_loop(), Offset(first.start)
     if offset >= partition.start_offset:
         comparing = loop.run_in_executor(readers, _is_in_log, partition.log, sent, first)
         try:
@@ -45,7 +45,7 @@ async def confirm_repeat(
             raise
     if partition.start_offset <= offset < partition.local_start_offset:
         read = await partition.archive_reader.read(
-            partition, offset, max_bytes=1, end_offset=first.end_offset, minimum_one=True
+            partition, offset, max_bytes=1, end_offset=Offset(first.stop), minimum_one=True
         )
         if read.is_downloading:
             raise OffsetNotAvailableError(
@@ -62,9 +62,9 @@ async def confirm_repeat(
     )
 
 
-def _is_in_log(log: PartitionLog, sent: RecordBatch, first: PartitionAppended) -> bool:
+def _is_in_log(log: PartitionLog, sent: RecordBatch, first: range) -> bool:
     try:
-        read = log.read(first.base_offset, max_bytes=1, end_offset=first.end_offset)
+        read = log.read(Offset(first.start), max_bytes=1, end_offset=Offset(first.stop))
     except OffsetOutOfRangeError:
         return False
     return read is not None and _is_same(read, sent)

@@ -26,6 +26,7 @@ from ottla.model.limits import KIB, PRODUCE_TIMEOUT_MAX_MS
 from ottla.model.publishers import NUMBER_MAX, epoch_and_sequence
 from ottla.record.batch import HEADER_BYTES, RecordBatch
 from ottla.record.builder import BatchBuilder, size_upper_bound
+from ottla.record.key_placement import key_rejection
 from ottla.record.validation import RecordCheck, check_batch_size, checked_records
 
 PUBLISHER_NAME_BYTES_MAX: Final = 255
@@ -93,6 +94,10 @@ class Plan:
             raise InvalidRecordError(
                 f"record {index} has more than {PUBLISH_HEADERS_MAX} headers; send fewer"
             )
+        if self.settings.has_key_index:  # before any partition of the request is written
+            count = len(self.topic.partitions)
+            if rejection := key_rejection(record.key, partition, count):
+                raise InvalidRecordError(f"record {index}: {rejection}")
         size_bytes = size_upper_bound(record.key, record.value, record.headers) - HEADER_BYTES
         units = 1 + len(record.headers) + size_bytes // KIB
         if size_bytes > self._topic_bytes_max:

@@ -62,6 +62,7 @@ class Targets:
                 min(rules.max_message_bytes, rules.copied_bytes_max, rules.segment_bytes),
                 settings.is_compacted,
                 settings.schema_check(name, image),
+                settings.has_key_index,
             )
         return self._known[name]
 

@@ -23,6 +23,7 @@ from ottla.model.errors import InvalidRecordError, MessageTooLargeError, OttlaEr
 from ottla.model.ids import TopicId
 from ottla.record import schedule_headers
 from ottla.record.builder import Headers, size_upper_bound
+from ottla.record.key_placement import key_rejection
 from ottla.record.validation import RecordCheck
 
 BARRIER_KEY: Final = b"/"
@@ -56,6 +57,7 @@ class Target(Struct, frozen=True):
     batch_bytes_max: int
     is_compacted: bool
     schema_check: RecordCheck | None = None
+    has_key_index: bool = False
 
     def rejection(self, stored_key: bytes, payload: Payload) -> OttlaError | None:
         """Return why the topic would not accept the record."""
@@ -69,6 +71,9 @@ class Target(Struct, frozen=True):
                 f"topic {self.name!r} is compacted; specify the record's key in the header "
                 f"{schedule_headers.KEY}"
             )
+        count = len(self.has_leader)
+        if self.has_key_index and (error := key_rejection(payload.key, payload.partition, count)):
+            return error
         headers = payload.delivered_headers(stored_key)
         if self.schema_check and (error := self.schema_check(payload.key, payload.value, headers)):
             return error

@@ -370,6 +370,10 @@ class ProducerStates:
         oldest = [view.peekitem(0)[0] for view in (self._open, self._completed) if view]
         return min(oldest, default=None)
 
+    def oldest_open_transaction(self) -> tuple[Offset, ProducerId] | None:
+        """Return the first offset and the producer of the oldest transaction without a marker."""
+        return self._open.peekitem(0) if self._open else None
+
     def last_stable_offset_after(self, completed: CompletedTransaction) -> Offset:
         """Return what the transaction index says of ``completed``: how far it made the log stable.
 

@@ -11,7 +11,6 @@ from ottla.cluster.api.services import (
     FetchFailed,
     FetchLimits,
     FirstFrom,
-    PartitionAppended,
     PartitionToFetch,
     SpecialPosition,
 )
@@ -466,7 +465,7 @@ async def test_a_repeated_request_is_compared_with_its_archived_batch(world):
     sent = batch(b"first", producer_id=7, producer_epoch=0, sequence=0)
     await world.write(sent)
     await world.archive()
-    first = PartitionAppended(0, 1, -1, 0)
+    first = range(1)
     other = RecordBatch.at(batch(b"other", producer_id=7, producer_epoch=0, sequence=0))
 
     with pytest.raises(OffsetNotAvailableError):

@@ -1,0 +1,87 @@
+"""Wires the leader's side of topics with a key index. It is imported and built at its first use."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from concurrent.futures import Executor
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from ottla.broker.control_wiring import ControlParts
+from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.cluster.partitions.shared import Waiters
+from ottla.cluster.replication.follower_streams import FollowerStreams
+from ottla.cluster.services.produce import BrokerProduceService
+from ottla.record.validation import RecordCheck
+from ottla.runtime.tasks import TaskSupervisor
+
+if TYPE_CHECKING:
+    from ottla.cluster.keys.admission import KeyAdmission
+    from ottla.cluster.keys.indexes import KeyIndexes
+    from ottla.cluster.keys.leader import LocalKeys
+
+
+class KeyLeaderParts:
+    """Reads by key, conditional appends, and the admission of all writes to such topics."""
+
+    def __init__(
+        self,
+        control: ControlParts,
+        replicas: ReplicaManager,
+        indexes: Callable[[], KeyIndexes],
+        streams: FollowerStreams,
+        waiters: Waiters,
+        *,
+        readers: Executor,
+    ) -> None:
+        self._control = control
+        self._replicas = replicas
+        self._indexes = indexes
+        self._confirmations = streams.confirmations
+        self._waiters = waiters
+        self._readers = readers
+        self._failures: asyncio.Queue[BaseException] = asyncio.Queue()
+        self._tasks = TaskSupervisor(lambda _name, error: self._failures.put_nowait(error))
+        self.produce = BrokerProduceService(
+            replicas,
+            commits=waiters.commits,
+            clock=control.surroundings.clock,
+            accepts_publishers=True,
+            catch_up=control.catch_up,
+            admit_keys=self.admit,
+        )
+        """Appends the batches that brokers have built, to any topic."""
+
+    @cached_property
+    def local(self) -> LocalKeys:
+        """The :class:`~ottla.cluster.api.keys.KeyLeader` of this broker."""
+        surroundings = self._control.surroundings
+        return surroundings.key_leader()(
+            self._replicas,
+            self._indexes(),
+            produce=self.produce,
+            confirmations=self._confirmations,
+            waiters=self._waiters,
+            clock=surroundings.clock,
+            readers=self._readers,
+            tasks=self._tasks,
+        )
+
+    @cached_property
+    def _admission(self) -> KeyAdmission:
+        from ottla.cluster.keys.admission import KeyAdmission  # noqa: PLC0415 -- see the module
+
+        return KeyAdmission(self._indexes(), self._control.metadata)
+
+    async def admit(self, partition: Partition, other: RecordCheck | None) -> RecordCheck:
+        """See :data:`~ottla.cluster.services.produce.AdmitKeys`."""
+        return await self._admission.admit(partition, other)
+
+    async def run(self) -> None:
+        """Own the partitions' tasks until cancelled; raise the error of one that fails."""
+        try:
+            raise await self._failures.get()
+        finally:
+            self._tasks.cancel_all()

@@ -1,0 +1,355 @@
+"""Linearizable reads by key and conditional appends, at the leaders of their partitions.
+
+**A read** finds the key's last record in the log, committed or not. It responds when that record is
+committed and the followers have confirmed the leadership (:mod:`ottla.replication.confirmation`).
+A new leader needs no other rule, because its log has everything that was ever committed.
+
+**An append** first gathers the state of its keys. Then, without waiting in between, it checks for a
+repeat, compares and appends. It needs no confirmation, because its commit is one. A conflict is a
+read. **A wait** is a read that is repeated whenever one of its keys has a new record.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from collections.abc import (
+    AsyncIterator,
+    Collection,
+    Iterable,
+    Mapping,
+    Sequence,
+)
+from concurrent.futures import Executor
+from contextlib import asynccontextmanager, suppress
+from typing import Final
+
+from msgspec import Struct
+
+from ottla.cluster.api.keys import HistoryRange, KeyPartition
+from ottla.cluster.api.services import PartitionToAppend
+from ottla.cluster.forwarding.leader import addressed_partition
+from ottla.cluster.forwarding.repeats import confirm_repeat
+from ottla.cluster.keys.conditions import Observation
+from ottla.cluster.keys.indexes import KeyIndexes
+from ottla.cluster.keys.leader_call import Awaited, LeaderCall
+from ottla.cluster.keys.leader_partition import LeaderContext, LedKeys
+from ottla.cluster.keys.records import RecordReader
+from ottla.cluster.keys.tail import KeyTail, TailLookup
+from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.cluster.partitions.settings import incomplete_restore
+from ottla.cluster.partitions.shared import Waiters
+from ottla.cluster.replication.confirmations import Confirmations
+from ottla.cluster.services.produce import BrokerProduceService
+from ottla.model.errors import (
+    OffsetNotAvailableError,
+    OttlaError,
+    OutOfOrderSequenceError,
+    PolicyViolationError,
+    RequestTimedOutError,
+    StorageError,
+    ThrottlingQuotaExceededError,
+)
+from ottla.model.keys import ABSENT, has_changed
+from ottla.model.limits import PRODUCE_TIMEOUT_MAX_MS
+from ottla.record.batch import RecordBatch
+from ottla.record.records import Record
+from ottla.replication.leader import ACKS_ALL, PartitionLeader
+from ottla.runtime.clock import Clock
+from ottla.runtime.scheduler import paced
+from ottla.runtime.tasks import TaskSupervisor
+from ottla.storage.keys.entries import digest
+from ottla.storage.log.producer_state import Duplicate
+
+READ_ATTEMPTS_MAX: Final = 5
+"""How often a read looks for a record that compaction or retention removes meanwhile."""
+
+KEYS_PER_CALL: Final = 10
+"""A call takes as much memory as this many keys, besides its own."""
+
+
+class LeaderLimits(Struct, frozen=True, kw_only=True):
+    """The bounds of one broker."""
+
+    keys_max: int = 200_000
+    """Keys of the calls in progress: about 100 MB. Waits may begin while less than 3/4 is used."""
+    tails_records_max: int = 100_000
+    """Records in all tails, which share them equally: about 25 MB."""
+    tail_records_max: int = 5_000
+    """Records in one tail, which a request may have to scan."""
+
+
+class LocalKeys:
+    """The :class:`~ottla.cluster.api.keys.KeyLeader` of this broker."""
+
+    def __init__(
+        self,
+        partitions: ReplicaManager,
+        indexes: KeyIndexes,
+        *,
+        produce: BrokerProduceService,
+        confirmations: Confirmations,
+        waiters: Waiters,
+        clock: Clock,
+        readers: Executor,
+        tasks: TaskSupervisor,
+        limits: LeaderLimits | None = None,
+    ) -> None:
+        """``produce`` must accept publishers; ``readers`` are the threads for reads from disk."""
+        self._partitions = partitions
+        self._indexes = indexes
+        self._produce = produce
+        self._confirmations = confirmations
+        self._readers = readers
+        self._limits = limits or LeaderLimits()
+        self._led: dict[PartitionLeader, LedKeys] = {}
+        self._keys_in_use = 0
+        self._context = LeaderContext(
+            waiters=waiters,
+            clock=clock,
+            reader=RecordReader(readers),
+            tasks=tasks,
+            tail_records_max=self._tail_records_max,
+            look_in_tail=self.look_in_tail,
+        )
+
+    # --- The three safeguards ---
+
+    def confirm_leadership(self, partition: Partition) -> asyncio.Future[None]:
+        """Begin to confirm that ``partition`` has no later leader."""
+        return self._confirmations.confirm(partition)
+
+    def look_in_tail(
+        self, _partition: Partition, tail: KeyTail, digests: Iterable[bytes]
+    ) -> TailLookup:
+        """Find the keys that have records beyond the index, including uncommitted ones."""
+        return tail.look_up(digests)
+
+    def find_repeat(self, partition: Partition, batch: RecordBatch) -> Duplicate | None:
+        """Return the batch in the log that has this one's number; raise if that is too old."""
+        return partition.log.producer_states.check(batch.header)
+
+    # --- Reads ---
+
+    async def get(
+        self, at: KeyPartition, keys: Sequence[bytes], *, max_bytes: int
+    ) -> Mapping[bytes, Record | None]:
+        async with self._call(at, keys) as (led, call, digests):
+            return await self._read(led, call, digests, None, max_bytes)
+
+    async def wait(
+        self, at: KeyPartition, after: Mapping[bytes, int], *, wait_ms: int, max_bytes: int
+    ) -> Mapping[bytes, Record | None]:
+        end_s = asyncio.get_running_loop().time() + wait_ms / 1000
+        self._check_capacity(self._limits.keys_max * 3 // 4)
+        async with self._call(at, after) as (led, call, digests):
+            with led.waiters.watching(digests.values()) as changed:
+                found = await self._read(led, call, digests, after, max_bytes)
+                call.lift_deadline()
+                with suppress(TimeoutError):
+                    async with asyncio.timeout_at(end_s):
+                        while not found:
+                            await changed.wait()
+                            changed.clear()
+                            found = await self._read(led, call, digests, after, max_bytes)
+                return found
+
+    async def _read(
+        self,
+        led: LedKeys,
+        call: LeaderCall,
+        digests: Mapping[bytes, bytes],
+        after: Mapping[bytes, int] | None,
+        max_bytes: int,
+    ) -> dict[bytes, Record | None]:
+        """Return the last records of the keys; with ``after``, of those that have changed."""
+        unreadable = None
+        for _ in range(READ_ATTEMPTS_MAX):
+            offsets = (await self._confirmed(led, call, digests)).offsets
+            if after is not None:
+                offsets = {k: at for k, at in offsets.items() if has_changed(at, after=after[k])}
+            keys = {at: key for key, at in offsets.items() if at != ABSENT}
+            records = await self._records(led, call, sorted(keys), max_bytes)
+            if records is not None and all(keys[each.offset] == each.key for each in records):
+                absent = dict.fromkeys(key for key, at in offsets.items() if at == ABSENT)
+                return absent | {keys[each.offset]: each for each in records}
+            if keys == unreadable:  # Neither a later record nor the log start explains it.
+                led.index.rebuild("it has a record that is not in the log")
+                break
+            unreadable = keys
+        raise _vanished(led.partition)
+
+    async def history(
+        self, at: KeyPartition, wanted: HistoryRange, *, max_bytes: int
+    ) -> tuple[Sequence[Record], bool]:
+        async with self._call(at, [wanted.key]) as (led, call, digests):
+            for _ in range(READ_ATTEMPTS_MAX):
+                end = (await self._confirmed(led, call, digests)).high_watermark
+                end = end if wanted.before is None else min(end, wanted.before)
+                start = led.partition.start_offset
+                first = start if wanted.after is None else max(start, wanted.after + 1)
+                await led.wait_deleted(call, start)
+                if first >= end:
+                    return [], False
+                await led.wait_indexed(call, end)
+                offsets = await led.index.history(
+                    digests[wanted.key],
+                    range(first, end),
+                    limit=wanted.limit + 1,
+                    backwards=wanted.newest_first,
+                )
+                if start != led.partition.start_offset:  # The index may have swept some.
+                    continue
+                records = await self._records(led, call, offsets[: wanted.limit], max_bytes)
+                if records is not None and all(each.key == wanted.key for each in records):
+                    return records, len(records) < len(offsets)
+            raise _vanished(led.partition)
+
+    async def _confirmed(
+        self,
+        led: LedKeys,
+        call: LeaderCall,
+        digests: Mapping[bytes, bytes],
+        seen: Observation | None = None,
+    ) -> Observation:
+        """Return the keys' state, or the one just ``seen``, once it is current and permanent."""
+        led.check_leads()
+        confirmed = self.confirm_leadership(led.partition)
+        try:
+            seen = seen or await led.observe(call, digests)
+            await led.wait_committed(call, seen.high_watermark)
+            await led.wait_deleted(call, seen.low_watermark)
+            call.awaited = Awaited.CONFIRMATION
+            await confirmed
+        finally:
+            confirmed.cancel()
+        return seen
+
+    async def _records(
+        self, led: LedKeys, call: LeaderCall, offsets: Sequence[int], max_bytes: int
+    ) -> list[Record] | None:
+        call.awaited = Awaited.LOG
+        records = await self._context.reader.records_at(led.partition, offsets, max_bytes=max_bytes)
+        led.check_leads()
+        return records
+
+    # --- Appends ---
+
+    async def append(
+        self, at: KeyPartition, batch: bytes, conditions: Mapping[bytes, int]
+    ) -> tuple[int, bool]:
+        sent = RecordBatch.at(batch)
+        async with self._call(at, conditions) as (led, call, digests):
+            partition = led.partition
+            part = await self._produce.prepared(
+                PartitionToAppend(at.topic_partition, (sent,)), partition
+            )
+            led.check_leads()
+            seen = Observation({})
+            if conditions and self.find_repeat(partition, sent) is None:
+                seen = await led.observe_at_end(call, digests)
+            # From here to the append, nothing waits. Another attempt may have come first.
+            if (first := self.find_repeat(partition, sent)) is not None:
+                call.is_in_log = True
+                await led.wait_committed(call, first.last_offset + 1)
+                await self._confirm_repeat(led, call, sent, first)
+                return first.base_offset, True
+            if part.refusal is None and (conflict := seen.conflict(conditions)):
+                await self._confirmed(led, call, digests, seen)
+                raise conflict
+            base_offset = await self._commit(partition, call, part, at.timeout_ms)
+            if seen.low_watermark > led.leader.low_watermark:
+                await led.wait_deleted(call, seen.low_watermark)
+            return base_offset, False
+
+    async def _commit(
+        self, partition: Partition, call: LeaderCall, part: PartitionToAppend, timeout_ms: int
+    ) -> int:
+        partition.check_can_append(ACKS_ALL)
+        timeout_ms = min(timeout_ms, PRODUCE_TIMEOUT_MAX_MS)
+        pending = self._produce.begin_produce([part], acks=ACKS_ALL, timeout_ms=timeout_ms)
+        assert pending is not None, "it is prepared"
+        call.awaited, call.is_in_log = Awaited.COMMIT, pending.results() is None
+        (result,) = await pending.wait()
+        if isinstance(result, OttlaError):
+            call.is_in_log |= isinstance(result, StorageError)  # Recovery may find a failed write.
+            raise result
+        call.is_in_log = True
+        return result.base_offset
+
+    async def _confirm_repeat(
+        self, led: LedKeys, call: LeaderCall, sent: RecordBatch, first: Duplicate
+    ) -> None:
+        """Raise :exc:`OutOfOrderSequenceError` unless ``first`` was an attempt to append ``sent``.
+
+        If its records are no longer there to compare, their number and timestamp must match.
+        """
+        call.awaited, header = Awaited.LOG, sent.header
+        offsets = range(first.base_offset, first.last_offset + 1)
+        try:
+            await confirm_repeat(led.partition, sent, offsets, self._readers)
+        except OutOfOrderSequenceError:
+            is_alike = (len(offsets), first.timestamp_ms) == (
+                header.record_count,
+                header.max_timestamp,
+            )
+            if not is_alike or await self._records(led, call, offsets, sys.maxsize) is not None:
+                raise
+
+    # --- Calls ---
+
+    @asynccontextmanager
+    async def _call(
+        self, at: KeyPartition, keys: Collection[bytes]
+    ) -> AsyncIterator[tuple[LedKeys, LeaderCall, dict[bytes, bytes]]]:
+        """Run a call within its deadline and the broker's limit; provide its keys' digests."""
+        self._check_capacity(self._limits.keys_max)
+        led, call = self._led_keys(at), LeaderCall(at.timeout_ms)
+        self._keys_in_use += KEYS_PER_CALL + len(keys)
+        led.calls[call] = None
+        try:
+            async with call.timeout:
+                yield led, call, {key: digest(key) async for key in paced(keys)}
+        except (TimeoutError, OttlaError) as raised:
+            error = raised if isinstance(raised, OttlaError) else call.failure(led.partition)
+            if call.is_in_log and error.retriable and not isinstance(error, RequestTimedOutError):
+                error = RequestTimedOutError(f"the records may still be committed, but {error}")
+            raise error from None
+        finally:
+            del led.calls[call]
+            led.used_at_ms = self._context.clock.now_ms()
+            self._keys_in_use -= KEYS_PER_CALL + len(keys)
+
+    def _check_capacity(self, keys_max: int) -> None:
+        if self._keys_in_use >= keys_max:
+            raise ThrottlingQuotaExceededError(
+                f"the requests in progress at this leader have reached the limit of {keys_max} "
+                "keys; retry shortly, or wait for fewer keys"
+            )
+
+    def _led_keys(self, at: KeyPartition) -> LedKeys:
+        partition = addressed_partition(
+            self._partitions, at.topic_partition, at.topic_id, at.leader_epoch
+        )
+        if partition.settings.is_being_restored:
+            raise PolicyViolationError(incomplete_restore(at.topic_partition.topic))
+        if (led := self._led.get(partition.leader)) is None:
+            led = LedKeys(partition, self._indexes.of(partition), self._context)
+            self._led[led.leader] = led
+            self._context.tasks.run(f"keys of {at.topic_partition}", self._serve(led))
+        return led
+
+    async def _serve(self, led: LedKeys) -> None:
+        await led.run()
+        del self._led[led.leader]
+
+    def _tail_records_max(self) -> int:
+        limits = self._limits
+        return min(limits.tail_records_max, limits.tails_records_max // max(1, len(self._led)))
+
+
+def _vanished(partition: Partition) -> OttlaError:
+    return OffsetNotAvailableError(
+        f"a record of {partition.topic_partition} was removed while it was being read; retry"
+    )

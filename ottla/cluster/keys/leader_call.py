@@ -1,0 +1,66 @@
+"""One call at a partition's leader: its deadline, and the error that names what it waited for."""
+
+from __future__ import annotations
+
+import asyncio
+from enum import Enum
+
+from ottla.cluster.partitions.partition import Partition
+from ottla.model.errors import (
+    ConcurrentTransactionsError,
+    OffsetNotAvailableError,
+    OttlaError,
+)
+from ottla.replication.leader import ACKS_ALL
+
+
+class Awaited(Enum):
+    """What a call waits for, as the object of a sentence."""
+
+    INDEX = "its key index to catch up with the log"
+    LOG = "a read of its log"
+    COMMIT = "its in-sync replicas to commit the key's last record"
+    EXPIRY = "its in-sync replicas to delete expired records"
+    CONFIRMATION = "its in-sync replicas to confirm the leader"
+
+
+class LeaderCall:
+    """The progress of one call. Its task runs inside :attr:`timeout`."""
+
+    def __init__(self, timeout_ms: int) -> None:
+        self._timeout_ms = timeout_ms
+        self.timeout = asyncio.timeout(timeout_ms / 1000)
+        self.awaited = Awaited.INDEX
+        self.index_end_offset = 0
+        """The offset that it last needed the index to reach."""
+        self.is_in_log = False
+        """Whether its batch has been appended, by this call or an earlier one."""
+        self.interruption: OttlaError | None = None
+
+    def interrupt(self, reason: OttlaError) -> None:
+        """Make the call fail now."""
+        self.interruption = reason
+        if not self.timeout.expired():
+            self.timeout.reschedule(0)
+
+    def lift_deadline(self) -> None:
+        """Let the call continue until it is interrupted."""
+        if self.interruption is None and not self.timeout.expired():
+            self.timeout.reschedule(None)
+
+    def failure(self, partition: Partition) -> OttlaError:
+        """Return the retriable error for a call whose timeout has expired."""
+        if self.interruption is not None:
+            return self.interruption
+        try:
+            partition.leader.check_can_append(ACKS_ALL)
+        except OttlaError as error:
+            return error
+        waited = f"{partition.topic_partition} has waited {self._timeout_ms} ms for"
+        oldest = partition.log.producer_states.oldest_open_transaction()
+        if self.awaited is Awaited.INDEX and oldest and oldest[0] < self.index_end_offset:
+            return ConcurrentTransactionsError(
+                f"{waited} the transaction of producer {oldest[1]}, which has been open since "
+                f"offset {oldest[0]}; retry when it has been committed or aborted"
+            )
+        return OffsetNotAvailableError(f"{waited} {self.awaited.value}; retry")

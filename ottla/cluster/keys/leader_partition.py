@@ -1,0 +1,157 @@
+"""Finds the state of keys in one partition, in one leader epoch.
+
+It combines the tail (:mod:`ottla.cluster.keys.tail`) with the index, and waits for the watermarks
+that make a state permanent. It exists only while the partition has calls, and briefly afterwards.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable, Mapping
+from typing import Final
+
+from msgspec import Struct
+
+from ottla.cluster.keys.conditions import Observation
+from ottla.cluster.keys.index import KeyIndex
+from ottla.cluster.keys.leader_call import Awaited, LeaderCall
+from ottla.cluster.keys.records import RecordReader
+from ottla.cluster.keys.shared_lookups import SharedLookups
+from ottla.cluster.keys.tail import IndexLookup, KeyTail, TailLookup
+from ottla.cluster.keys.tail_scan import TailScan
+from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.partitions.readers import Watch, Watchlist
+from ottla.cluster.partitions.shared import Waiters
+from ottla.cluster.replication.confirmations import leadership_ended
+from ottla.model.errors import OttlaError
+from ottla.runtime.clock import Clock
+from ottla.runtime.tasks import TaskSupervisor
+
+IDLE_MS: Final = 1_000
+"""How long a tail outlasts the last call, and how late a waiting request sees its key expire."""
+
+WATERMARK_WAIT_MS: Final = 5_000
+"""A call renews its wait for a watermark after this long, so that a cancelled one leaves none."""
+
+_NOT_ASKED: Final = IndexLookup({}, 0)
+
+
+class LeaderContext(Struct, frozen=True, kw_only=True):
+    """What the partitions of one broker share."""
+
+    waiters: Waiters
+    clock: Clock
+    reader: RecordReader
+    tasks: TaskSupervisor
+    tail_records_max: Callable[[], int]
+    look_in_tail: Callable[[Partition, KeyTail, Iterable[bytes]], TailLookup]
+
+
+class LedKeys:
+    """The keys of one partition. Methods raise if the leadership has ended when they return."""
+
+    def __init__(self, partition: Partition, index: KeyIndex, context: LeaderContext) -> None:
+        self.partition: Final = partition
+        self.leader: Final = partition.leader
+        self.index: Final = index
+        self.calls: Final[dict[LeaderCall, None]] = {}
+        self.used_at_ms = context.clock.now_ms()
+        self._context = context
+        self._scan = TailScan(partition, index, context.reader, context.tail_records_max)
+        self.waiters: Final = self._scan.waiters
+        self._lookups = SharedLookups(index, context.tasks)
+        self._committed = asyncio.Event()
+        """Pulsed when the high watermark may have advanced."""
+
+    def check_leads(self) -> None:
+        """Raise :exc:`NotLeaderOrFollowerError` if the leadership has ended."""
+        if self.partition.leadership is not self.leader:
+            raise leadership_ended(self.partition)
+
+    async def run(self) -> None:
+        """Wake waiting calls. Return when idle, or after interrupting the calls that must fail."""
+        partition, clock = self.partition, self._context.clock
+        watchlist, watch = Watchlist[Watch](self._context.waiters.reads), Watch()
+        watch.watchlist, watch.topic_partition = watchlist, partition.topic_partition
+        watch.read_committed = False
+        watchlist.due[watch] = None
+        start_offset = partition.start_offset
+        try:
+            while self.calls or clock.now_ms() < self.used_at_ms + IDLE_MS:
+                self.check_leads()
+                watchlist.take()
+                self._committed.set()
+                self._committed.clear()
+                if start_offset != partition.start_offset:
+                    start_offset = partition.start_offset
+                    self.waiters.wake_all()
+                if self.waiters:
+                    await self._scan.catch_up()
+                await watchlist.wait(deadline_ms=clock.now_ms() + IDLE_MS)
+        except OttlaError as error:
+            for call in self.calls:
+                call.interrupt(error)
+        finally:
+            watchlist.remove([watch])
+
+    async def observe(self, call: LeaderCall, digests: Mapping[bytes, bytes]) -> Observation:
+        """Return a state that each key had in the log during this call; ``digests`` is by key."""
+        lookup, stored = await self._look_in_tail(call, digests), _NOT_ASKED
+        while (entries := stored.completed(lookup)) is None:
+            stored = await self._look_in_index(call, lookup)
+        return Observation.of(digests, entries, self.partition.start_offset)
+
+    async def observe_at_end(self, call: LeaderCall, digests: Mapping[bytes, bytes]) -> Observation:
+        """Return the state at the log's end, which holds until the caller next waits."""
+        stored = _NOT_ASKED
+        while True:
+            lookup = await self._look_in_tail(call, digests)
+            if (entries := stored.completed(lookup)) is None:
+                stored = await self._look_in_index(call, lookup)
+            elif self._scan.tail.end_offset == self.partition.log.log_end_offset:
+                return Observation.of(digests, entries, self.partition.start_offset)
+
+    async def _look_in_tail(self, call: LeaderCall, digests: Mapping[bytes, bytes]) -> TailLookup:
+        call.awaited = Awaited.LOG
+        await self._scan.catch_up()
+        return self._context.look_in_tail(self.partition, self._scan.tail, digests.values())
+
+    async def _look_in_index(self, call: LeaderCall, lookup: TailLookup) -> IndexLookup:
+        await self.wait_indexed(call, lookup.index_end_offset)
+        stored = await self._lookups.look_up(lookup.missing)
+        self.check_leads()
+        return stored
+
+    async def wait_indexed(self, call: LeaderCall, end_offset: int) -> None:
+        """Wait until the index has the records below ``end_offset``."""
+        call.awaited, call.index_end_offset = Awaited.INDEX, end_offset
+        self.check_leads()
+        while self.partition.log.last_stable_offset(self.leader.high_watermark) < end_offset:
+            await self._committed.wait()  # The index would see it only at its next interval.
+            self.check_leads()
+        await self.index.reach(end_offset)
+        self.check_leads()
+
+    async def wait_committed(self, call: LeaderCall, end_offset: int) -> None:
+        """Wait until the records below ``end_offset`` are committed."""
+        name, commits = self.partition.topic_partition, self._context.waiters.commits
+        call.awaited = Awaited.COMMIT
+        self.check_leads()
+        while self.leader.high_watermark < end_offset:
+            deadline_ms = self._context.clock.now_ms() + WATERMARK_WAIT_MS
+            outcome = await commits.outcome(name, end_offset, deadline_ms)
+            if isinstance(outcome, OttlaError):
+                raise outcome
+            self.check_leads()
+
+    async def wait_deleted(self, call: LeaderCall, end_offset: int) -> None:
+        """Wait until no possible leader has the expired records below ``end_offset``."""
+        partition, deletions = self.partition, self._context.waiters.deletions
+        call.awaited = Awaited.EXPIRY
+        self.check_leads()
+        while self.leader.low_watermark < end_offset:
+            partition.keep_log_start()  # Retention neither stores nor announces the log start.
+            partition.notify_readers()
+            deadline_ms = self._context.clock.now_ms() + WATERMARK_WAIT_MS
+            await deletions.wait([(partition.topic_partition, end_offset)], deadline_ms=deadline_ms)
+            self.check_leads()

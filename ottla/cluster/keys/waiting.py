@@ -1,0 +1,45 @@
+"""The requests that wait for keys of one partition to change."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterable, Iterator
+from contextlib import contextmanager
+
+
+class KeyWaiters:
+    """Wakes a request when one of its keys may have changed; it then reads them again."""
+
+    def __init__(self) -> None:
+        self._all: dict[asyncio.Event, None] = {}
+        self._by_digest: dict[bytes, dict[asyncio.Event, None]] = {}
+
+    def __len__(self) -> int:
+        return len(self._all)
+
+    @contextmanager
+    def watching(self, digests: Collection[bytes]) -> Iterator[asyncio.Event]:
+        """Provide an event that is set for changes of these distinct keys."""
+        changed = asyncio.Event()
+        self._all[changed] = None
+        for digest in digests:
+            self._by_digest.setdefault(digest, {})[changed] = None
+        try:
+            yield changed
+        finally:
+            del self._all[changed]
+            for digest in digests:
+                del self._by_digest[digest][changed]
+                if not self._by_digest[digest]:
+                    del self._by_digest[digest]
+
+    def wake(self, digests: Iterable[bytes]) -> None:
+        """Report new records of these keys."""
+        for digest in filter(self._by_digest.__contains__, digests):
+            for changed in self._by_digest[digest]:
+                changed.set()
+
+    def wake_all(self) -> None:
+        """Report that any key may have changed."""
+        for changed in self._all:
+            changed.set()
