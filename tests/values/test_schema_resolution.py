@@ -197,3 +197,10 @@ def test_field_with_an_alias_path_is_read_by_its_name_or_its_path(schema, value)
     cls = model(int, pydantic.Field(validation_alias=pydantic.AliasPath("at", 0)))
 
     assert read(schema, value, cls).x == 1
+
+
+@pytest.mark.parametrize("old", ["int32", "int64", "uint32", "uint64"])
+def test_varint_is_read_as_the_boolean_that_a_later_version_has(old):
+    codec = protobuf(f"{old} x")
+
+    assert codec.reader(of(bool), [protobuf("bool x")])(codec.encode({"x": 2})).x is True

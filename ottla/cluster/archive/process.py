@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, Protocol
 
 import msgspec
@@ -39,11 +39,17 @@ class UploadProcess:
     """See :class:`UploadRunner`. Used on the event loop."""
 
     def __init__(
-        self, location: str, *, stall_ms: int = UPLOAD_STALL_MS, gives_way: bool = True
+        self,
+        location: str,
+        *,
+        stall_ms: int = UPLOAD_STALL_MS,
+        gives_way: bool = True,
+        start: Callable[[Sequence[str]], Awaitable[ChildProcess]] = ChildProcess.start,
     ) -> None:
         """``gives_way``: whether the first process enters the idle scheduling class."""
         self._location = location
         self._stall_ms = stall_ms
+        self._start = start
         self._process: ChildProcess | None = None
         self._gives_way = gives_way
         """False from the time that a job was starved, until the process is idle."""
@@ -88,7 +94,7 @@ class UploadProcess:
             await self._kill()
         if self._process is None:
             command = [sys.executable, "-P", "-m", Report.__module__, self._location]
-            self._process = await ChildProcess.start(command + [GIVE_WAY] * self._gives_way)
+            self._process = await self._start(command + [GIVE_WAY] * self._gives_way)
         return self._process
 
     async def _kill(self) -> None:

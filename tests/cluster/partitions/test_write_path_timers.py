@@ -1,6 +1,7 @@
 """Passes over the tails, ``flush.ms``, sweeps of waiting writers, and waits of readers."""
 
 import asyncio
+import weakref
 from types import SimpleNamespace
 
 import pytest
@@ -130,3 +131,40 @@ async def test_commit_disarms_a_reader_that_is_already_woken_and_still_wakes_the
     readers.committed(Log(), 5)
 
     assert (woken.has_news, sleeping.watchlist.is_woken, readers.armed) == (True, True, {})
+
+
+@in_virtual_time
+async def test_each_wait_ends_when_the_millisecond_of_its_deadline_is_over():
+    readers, ended_at_ms = Readers(CLOCK), []
+    for deadline_ms in (30, 10, 11, 20):
+        readers.begin_wait(deadline_ms, 1).add_done_callback(lambda _: ended_at_ms.append(now_ms()))
+
+    await let_pass(100)
+
+    assert (ended_at_ms, len(readers)) == ([11, 11, 21, 31], 0)
+
+
+@in_virtual_time
+async def test_ended_waits_are_released_early_and_the_others_keep_their_deadlines():
+    readers, ended = Readers(CLOCK), weakref.WeakSet()
+    first, late, early = (readers.begin_wait(deadline_ms, 1) for deadline_ms in (10, 90, 20))
+    readers.end_wait(first)
+
+    for _ in range(500):
+        ended.add(wait := readers.begin_wait(60_000, 1))
+        readers.end_wait(wait)
+    await let_pass(50)
+
+    assert len(ended) < 100
+    assert (early.done(), late.done(), len(readers)) == (True, False, 1)
+
+
+@pytest.mark.parametrize("count", [1, 2])
+@in_virtual_time
+async def test_commit_tells_a_reader_whether_others_will_read_it_too(count):
+    readers = Readers(CLOCK)
+    watches = [watching(readers, read_committed=False) for _ in range(count)]
+
+    readers.committed(Log(), 5)
+
+    assert {each.has_company for each in watches} == {count == 2}

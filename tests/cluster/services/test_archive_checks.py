@@ -2,14 +2,26 @@
 
 import asyncio
 from types import SimpleNamespace
+from uuid import UUID
 
 import pytest
 
-from ottla.cluster.services.archives import ABANDONED_MS, CHECKS_MAX, BrokerArchivesService
-from ottla.model.archive_repair import ArchiveCheck
-from ottla.model.errors import ThrottlingQuotaExceededError
+from ottla.cluster.services.archives import (
+    ABANDONED_MS,
+    CHECKS_MAX,
+    PROGRESS_INTERVAL_MS,
+    BrokerArchivesService,
+)
+from ottla.model.archive_repair import ArchiveCheck, Piece
+from ottla.model.errors import (
+    InvalidUpdateVersionError,
+    StorageError,
+    ThrottlingQuotaExceededError,
+    UnknownTopicIdError,
+)
 from ottla.model.ids import TopicPartition
-from ottla.simulation.loop import let_pass
+from ottla.runtime.objects import StoreUnavailableError
+from ottla.simulation.loop import let_pass, now_ms
 from tests.virtual_time import in_virtual_time
 
 OBJECTS = 30
@@ -62,3 +74,80 @@ async def test_concurrent_checks_are_bounded():
 
     with pytest.raises(ThrottlingQuotaExceededError):
         await repairer.poll(CHECKS_MAX)
+
+
+@in_virtual_time
+async def test_unfinished_check_responds_after_the_progress_interval():
+    assert ((await SlowRepairer().poll()).is_done, now_ms()) == (False, PROGRESS_INTERVAL_MS)
+
+
+class Web:
+    """A partition without an archive, and a service that records the permissions it requires."""
+
+    topic_partition, topic_id, log, archive = TopicPartition("web", 0), UUID(int=1), None, None
+
+    def __init__(self, *failures):
+        self.required, self._failures = set(), list(failures)
+        hosted = SimpleNamespace(led=lambda _: self, hosted=lambda _: self)
+        self.service = BrokerArchivesService(hosted, self, SimpleNamespace(check=self._allow), None)
+
+    def _allow(self, operation, resource):
+        self.required.add(f"{operation.name} {resource.type.name}".lower())
+
+    async def check(self, partition, _check, report):
+        assert partition is self
+        if self._failures:
+            raise self._failures.pop()
+        report.is_done = True
+        return report
+
+    def poll(self, **options):
+        return self.service.check(
+            self.topic_partition, Web.topic_id.bytes, 0, ArchiveCheck(**options)
+        )
+
+    def read(self):
+        return self.service.read_replica(self.topic_partition, Web.topic_id.bytes, range(1), 1)
+
+
+@pytest.mark.parametrize(
+    ("options", "required"),
+    [
+        ({}, {"describe cluster"}),
+        ({"repairs": True}, {"alter cluster"}),
+        ({"supplied": Piece(range(1), b"")}, {"alter cluster", "write topic"}),
+        ({"repairs": True, "give_up": range(1)}, {"alter cluster", "delete topic"}),
+    ],
+)
+@in_virtual_time
+async def test_check_requires_the_permissions_for_what_it_may_change(options, required):
+    await (web := Web()).poll(**options)
+
+    assert web.required == {"describe topic", *required}
+
+
+@in_virtual_time
+async def test_replica_is_read_only_by_an_administrator_who_may_read_the_topic():
+    web = Web()
+
+    assert (await web.read(), web.required) == (None, {"alter cluster", "read topic"})
+
+
+@pytest.mark.parametrize("call", [Web.poll, Web.read])
+@in_virtual_time
+async def test_request_for_an_earlier_topic_of_the_same_name_is_rejected(call):
+    web = Web()
+    web.topic_id = UUID(int=2)
+
+    with pytest.raises(UnknownTopicIdError, match="'web' was deleted and created again"):
+        await call(web)
+
+
+@pytest.mark.parametrize("failure", [StoreUnavailableError, InvalidUpdateVersionError])
+@in_virtual_time
+async def test_retry_after_a_transient_failure_starts_a_new_check(failure):
+    web = Web(failure("not now"))
+    with pytest.raises(StorageError, match="not now"):
+        await web.poll()
+
+    assert (await web.poll()).is_done

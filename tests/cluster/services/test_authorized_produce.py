@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import weakref
 from collections.abc import Iterator, Sequence
 from typing import Any
 
@@ -15,6 +16,7 @@ from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceTy
 from ottla.model.errors import TopicAuthorizationError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
+from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX
 from ottla.model.replacing import replace
 
 
@@ -69,3 +71,19 @@ def test_rules_of_the_moment_decide() -> None:
     assert produced(service, inner, "orders") == [True]
     CALLER.set(Caller("User:bob", "127.0.0.1"))
     assert produced(service, inner, "orders") == [False]
+
+
+@pytest.mark.slow
+def test_permissions_to_write_are_cached_up_to_a_limit() -> None:
+    class Name(str):
+        __slots__ = ("__weakref__",)
+
+    authorizer = Authorizer(Metadata(), super_users=("User:ann",), allow_without_rule=False)
+    first = weakref.ref(name := Name("first"))
+    assert authorizer.may_write(name)
+    del name
+
+    assert all(authorizer.may_write(str(n)) for n in range(ACCESS_DECISIONS_REMEMBERED_MAX - 1))
+    assert first() is not None
+    assert authorizer.may_write("last")
+    assert first() is None
