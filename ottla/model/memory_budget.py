@@ -67,8 +67,8 @@ class MemoryBudget(Struct, frozen=True):
 
     @property
     def key_request_bytes(self) -> int:
-        """For reads by key, waits and conditional appends, until they end."""
-        return self.limit_bytes // 16
+        """For reads by key and conditional appends in progress, and as much for waits."""
+        return self.limit_bytes // 32
 
     @property
     def publish_bytes(self) -> int:

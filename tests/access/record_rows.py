@@ -193,6 +193,8 @@ async def responses(broker, name, request):
 async def rejection(broker, name, request):
     async with aclosing(responses(broker, name, request)) as all_responses:
         response = await anext(all_responses)
+        if name == "Keys.KeyStream" and not isinstance(response, str):  # it confirms the stream
+            response = await anext(all_responses)
     return response if isinstance(response, str) else "".join(reasons(response))
 
 
@@ -429,34 +431,30 @@ async def redirects_by_kafka(broker, changes):
 # --- The rows ---
 
 
-def record_of(size_bytes, write, reason="larger than the topic's max.message.bytes"):
+def record_of(size_bytes, write, reason="larger than the topic's max.message.bytes", configs=None):
     async def send(broker):
-        return await write(broker, TOPIC, broker.built(send, lambda: b"x" * size_bytes))
+        topic = await broker.topic_like(TOPIC, configs) if configs else TOPIC
+        return await write(broker, topic, broker.built(send, lambda: b"x" * size_bytes))
 
     return Oversized(f"record of {size_bytes} bytes", send, reason)
 
 
-def too_large(write):
+def too_large(write, configs=None):
     """A record just above the limit, and one that takes the path of large requests."""
-    return record_of(MIB, write), record_of(10 * MIB, write)
+    return [record_of(size_bytes, write, configs=configs) for size_bytes in (MIB, 10 * MIB)]
 
 
 def writer(request, write, *oversized, variant="", requires="write topic", **entrance):
     """Return the rows for writing a record, and for writing a dead letter that names a topic."""
     configs = entrance.get("topic_configs", {})
 
-    async def prepared(broker, name):
-        name = f"{name}-restored" if configs else name
-        if name not in await broker.admin.list_topics():
-            await broker.create_topic(name, configs)
-        return name
-
     async def writes(broker):
-        return not await write(broker, await prepared(broker, TOPIC), b"1")
+        return not await write(broker, await broker.topic_like(TOPIC, configs), b"1")
 
     async def writes_letter(broker):
         async with broker.also(rule("all topic", LETTERS)):
-            return not await write(broker, await prepared(broker, LETTERS), b"1", letter_for(TOPIC))
+            topic = await broker.topic_like(LETTERS, configs)
+            return not await write(broker, topic, b"1", letter_for(TOPIC))
 
     return [
         row(request, requires, writes, f"writes {variant}",
@@ -465,11 +463,13 @@ def writer(request, write, *oversized, variant="", requires="write topic", **ent
     ]  # fmt: skip
 
 
-def reader(request, read, *oversized, requires="read topic"):
+def reader(request, read, *oversized, requires="read topic", topic_configs=None):
     async def reads(broker):
-        return SECRET in await read(broker, TOPIC)
+        topic = await broker.topic_like(TOPIC, topic_configs) if topic_configs else TOPIC
+        return SECRET in await read(broker, topic)
 
-    return row(request, requires, reads, "reads", entrance=Entrance(oversized, read=read))
+    entrance = Entrance(oversized, read=read, topic_configs=topic_configs or {})
+    return row(request, requires, reads, "reads", entrance=entrance)
 
 
 def publisher(name):

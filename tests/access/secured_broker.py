@@ -41,6 +41,7 @@ DOOMED_TOPIC = f"{TOPIC}-doomed"
 ACTIVE_GROUP = f"{GROUP}-active"
 SHARE_GROUP, ACTIVE_SHARE_GROUP = f"{GROUP}-share", f"{GROUP}-share-active"
 SECRET = "the content of a record"
+KEY, INDEXED = b"key", {"key.index": "true"}
 CONNECTOR = "inventory"
 
 NAMES = {"topic": TOPIC, "group": GROUP, "transactional_id": TRANSACTIONAL_ID}
@@ -175,10 +176,10 @@ class SecuredBroker:
             self._built = key, build()
         return self._built[1]
 
-    async def store(self, topic: str, value: bytes, headers: Any = ()) -> None:
+    async def store(self, topic: str, value: bytes, headers: Any = (), key: Any = None) -> None:
         """Write a record as a super user."""
         async with Producer(self.address) as producer:
-            await producer.send_and_wait(topic, value, headers=headers)
+            await producer.send_and_wait(topic, value, key=key, headers=headers)
 
     def unused_topic_name(self) -> str:
         return f"{TOPIC}-{next(self._numbers)}"
@@ -186,6 +187,15 @@ class SecuredBroker:
     async def create_topic(self, name: str, configs: Mapping[str, str] | None = None) -> Any:
         await self.admin.create_topics([NewTopic(name, partitions=1, configs=configs or {})])
         return (await self.admin.describe_topics([name]))[0].topic_id
+
+    async def topic_like(self, name: str, configs: Mapping[str, str]) -> str:
+        """Return a topic with the rights of ``name``. If it is indexed, ``KEY`` has the secret."""
+        name = "-".join([name, *configs])
+        if name not in await self.admin.list_topics():
+            await self.create_topic(name, configs)
+            if configs == INDEXED:
+                await self.store(name, SECRET.encode(), key=KEY)
+        return name
 
     async def create_doomed_topic(self) -> None:
         """Create ``DOOMED_TOPIC`` unless it exists."""

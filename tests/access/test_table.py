@@ -31,23 +31,26 @@ from tests.access.console_rows import CONSOLE_ROWS
 from tests.access.grpc_rows import BETWEEN_BROKERS, GRPC_ROWS, METHODS
 from tests.access.http_rows import HTTP_ROWS, served_routes
 from tests.access.kafka_rows import BEFORE_LOGIN, KAFKA_ROWS, served_versions
+from tests.access.key_rows import KEY_ROWS
 from tests.access.limited_broker import LimitedBroker
 from tests.access.record_rows import RECORD_ROWS, end_offset, kafka_produce
 from tests.access.rights import EVERYTHING, Holding
-from tests.access.secured_broker import SECRET, TOPIC, USER, rule
+from tests.access.secured_broker import KEY, SECRET, TOPIC, USER, rule
 from tests.console.browser import routes_of
 from tests.http.clients import until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
+ENTRANCE_ROWS = [*RECORD_ROWS, *KEY_ROWS]
+
 ROWS = defaultdict(dict)
-for _row in (*KAFKA_ROWS, *GRPC_ROWS, *CONSOLE_ROWS, *HTTP_ROWS, *RECORD_ROWS):
+for _row in (*KAFKA_ROWS, *GRPC_ROWS, *CONSOLE_ROWS, *HTTP_ROWS, *ENTRANCE_ROWS):
     for _held in _row.holdings():
         assert ROWS[_held].setdefault(_row.name, _row) is _row, f"two rows are named {_row.name}"
 
 HOLDINGS = sorted(ROWS, key=lambda held: (len(held.allowed), str(held)))
 
-ENTRANCES = {row.name: row.entrance for row in RECORD_ROWS if row.entrance}
+ENTRANCES = {row.name: row.entrance for row in ENTRANCE_ROWS if row.entrance}
 WRITERS = [name for name, entrance in ENTRANCES.items() if entrance.write]
 READERS = [name for name, entrance in ENTRANCES.items() if entrance.read]
 
@@ -66,7 +69,7 @@ async def test_every_kafka_request_has_a_row(broker):
 
 
 async def test_every_grpc_method_has_a_row():
-    assert {row.request for row in GRPC_ROWS} == set(METHODS) - BETWEEN_BROKERS
+    assert {row.request for row in (*GRPC_ROWS, *KEY_ROWS)} == set(METHODS) - BETWEEN_BROKERS
 
 
 async def test_every_console_route_has_a_row(broker):
@@ -108,7 +111,7 @@ def carries_records(request):
 
 async def test_every_request_that_carries_records_has_an_entrance_with_a_limit():
     requests = {row.request for rows in ROWS.values() for row in rows.values()}
-    limited = {row.request for row in RECORD_ROWS if row.entrance and row.entrance.oversized}
+    limited = {row.request for row in ENTRANCE_ROWS if row.entrance and row.entrance.oversized}
     # These move one chunk for a user who may alter the cluster, so no quota applies.
     repairs = {"Archives.CheckArchive", "Archives.ReadReplica"}
 
@@ -170,7 +173,7 @@ async def throttled(broker, name, owner):
     if entrance.write:
         assert not await entrance.write(broker, topic, RECORD)
     else:
-        await broker.store(topic, RECORD)
+        await broker.store(topic, RECORD, key=KEY)
         assert SECRET in await entrance.read(broker, topic)
     entity = QuotaEntity(**{owner: USER if owner == "user" else topic})
     keys = ("producer_byte_rate", "consumer_byte_rate")

@@ -10,7 +10,7 @@
 
 The asyncio clients do the work, on an event loop in a thread that all blocking clients of the
 process share. A client starts at first use, or at once with ``start``, and must be stopped. Ctrl-C
-interrupts any wait and leaves the client usable.
+interrupts any wait and leaves the client usable. ``Keys`` needs neither that thread nor gRPC.
 
 On Linux, the first client of a process starts gRPC as if ``GRPC_ENABLE_FORK_SUPPORT=0`` were set.
 gRPC's fork handlers stay on if that variable is ``1`` or gRPC is already running. They also stay on

@@ -1,7 +1,7 @@
 """Serves requests by key at any broker, for every protocol: rights, limits, memory and quotas.
 
-A request counts towards the memory while it runs, and is rejected when that is full. Reads, waits
-and appends of a topic each have their own share, so waiting readers never block their writer. The
+A request counts towards the memory while it runs, and is rejected if that is full. A topic's reads
+and appends each get a share. Waits have memory of their own, so they never block their writer. The
 size of a response is known only after the read. If it does not fit the memory for responses, it is
 dropped, and read again when it does.
 """
@@ -46,6 +46,7 @@ from ottla.model.acls import Operation, Resource, ResourceType
 from ottla.model.errors import (
     BrokerNotAvailableError,
     ConflictError,
+    InvalidTopicError,
     OttlaError,
     PolicyViolationError,
     RetriableError,
@@ -63,7 +64,7 @@ from ottla.model.keys import (
 )
 from ottla.model.limits import KIB, PRODUCE_TIMEOUT_MAX_MS
 from ottla.model.publishers import publisher_id
-from ottla.model.topic_names import check_topic_name
+from ottla.model.topic_names import INTERNAL_TOPICS, check_topic_name
 from ottla.record.builder import size_upper_bound
 from ottla.record.records import Record
 from ottla.runtime.busy_time import measured
@@ -108,7 +109,8 @@ class BrokerKeysService:
         self._host = host
         self._router = router
         self._names = PublisherNames(host.incarnation_id.hex())
-        self.memory: Final = PublishMemory(bytes_max)
+        self._memory = PublishMemory(bytes_max)
+        self._memory_of_waits = PublishMemory(bytes_max)
 
     async def get(self, topic: KeyTopic, keys: Sequence[bytes]) -> KeyStates:
         return await self._admitted("reads", topic, keys, partial(self._get, topic, keys))
@@ -148,16 +150,17 @@ class BrokerKeysService:
         if append is not None:  # as a message, as objects, and in a batch
             size_bytes += 3 * _size_bytes(append.records)
         share = f"{kind} of topic {asked.name!r}"
-        if not self.memory.has_space(share):
+        memory = self._memory_of_waits if kind == "waits" else self._memory
+        if not memory.has_space(share):
             raise ThrottlingQuotaExceededError(
                 f"this broker has no memory for more concurrent {share}; retry later, or raise "
                 "its memory limit"
             )
-        self.memory.add(share, size_bytes)
+        memory.add(share, size_bytes)
         try:
             return await self._measured(work(await self._target(asked)))
         finally:
-            self.memory.release(share, size_bytes)
+            memory.release(share, size_bytes)
 
     def _authorize(self, name: str, append: KeyAppend | None = None) -> None:
         access, resource = self._host.access, Resource(ResourceType.TOPIC, name)
@@ -192,6 +195,8 @@ class BrokerKeysService:
                 f"topic {name!r} does not exist; check the name, or create it with key.index=true"
             )
         settings = self._host.settings_of(topic)
+        if name in INTERNAL_TOPICS:
+            raise InvalidTopicError(f"{name} is an internal topic, and has no key index")
         if not settings.has_key_index:
             raise PolicyViolationError(
                 f"topic {name!r} has no key index; use a topic that was created with key.index=true"
