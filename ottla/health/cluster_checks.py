@@ -43,9 +43,10 @@ def check_brokers(facts: Facts) -> Iterator[Finding]:
         elif broker.broker_id in facts.loads:
             remedy = "It is running: check its log, and its connection to the controller."
         elif broker.is_fenced:
+            first = "make another broker a voter in its place, then " * (broker.broker_id in voters)
             remedy = (
                 "Start it if it has stopped; otherwise check its log and its machine's load. If it "
-                "is permanently lost, remove it."
+                f"is permanently lost, {first}drain and remove it."
             )
         if broker.broker_id in voters:
             remedy += " It is a voter, and the controller needs a majority of them."

@@ -35,6 +35,15 @@ def test_nothing_scrolls_sideways_at_400_pixels(page, cluster):
     assert too_wide == []
 
 
+def test_long_group_name_takes_one_line_of_the_overview(page, ottla_broker):
+    name = "billing-invoice-exporter-production"
+    with Admin(ottla_broker.grpc) as admin:
+        admin.alter_group_offsets(name, {(ottla_broker.topic("invoices"), 0): 0})
+    page.goto(ottla_broker.http)
+
+    assert page.locator("td.name a", has_text=name).evaluate("a => a.getClientRects().length") == 1
+
+
 def test_keyboard_skips_the_navigation(page):
     page.goto("/topics")
     for key in ("Tab", "Enter", "Tab"):

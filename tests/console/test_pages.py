@@ -40,10 +40,13 @@ async def test_overview_leads_with_a_group_that_is_behind_and_a_failed_connector
         await anext(consumer)
         findings = (await site.text("/")).partition("produced")[0]
         groups = await site.text("/groups")
+        group = await site.text("/groups/late")
 
     assert f"Connector {CONNECTOR} has failed" in findings
     assert "Group late is" in findings
     assert "topics late behind 2 " in groups
+    assert " 127.0.0.1" in group
+    assert "/127.0.0.1" not in group
 
 
 async def test_same_topic_means_the_same_partition_and_a_key_can_be_deleted(site):

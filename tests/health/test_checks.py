@@ -117,6 +117,7 @@ def test_dead_voter_is_one_finding_that_names_the_users_topics_first() -> None:
     )
 
     assert only(facts).problem.endswith("under-replicated: web-0, __consumer_offsets-0.")
+    assert "a voter in its place, then drain and remove it" in only(facts).remedy
     assert [(each.check, each.caused_by) for each in examine(facts, with_consequences=True)] == [
         ("brokers", ""),
         ("metadata quorum", "brokers"),

@@ -50,6 +50,11 @@ class GroupMemberDescription:
     target: frozenset[TopicPartition]
     """The member's target assignment; empty in classic groups."""
 
+    @property
+    def address(self) -> str:
+        """``client_host`` without the slash that Kafka's protocol puts before it."""
+        return self.client_host.removeprefix("/")
+
 
 @dataclass(frozen=True, slots=True)
 class GroupDescription:

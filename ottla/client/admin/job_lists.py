@@ -274,7 +274,7 @@ def _workers(members: Sequence[GroupMemberDescription]) -> dict[str, str]:
     """The member id of Ottla's workers ends with ``@HOST:PID``."""
     workers = {}
     for each in members:
-        address, process = each.client_host.lstrip("/"), each.member_id.partition("@")[2]
+        address, process = each.address, each.member_id.partition("@")[2]
         place = f"{process} ({address})" if process else f"{address} ({each.member_id[:8]})"
         workers[each.member_id] = f"{each.client_id} at {place}"
     return workers

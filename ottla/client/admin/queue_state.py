@@ -232,7 +232,7 @@ async def letters_of(admin: ShareGroupAdmin, name: str) -> LetterTopic:
 def check_no_members(name: str, members: Sequence[GroupMemberDescription], action: str) -> None:
     """Raise :exc:`NonEmptyGroupError` if there are members."""
     if members:
-        listed = named([f"{each.client_id} at {each.client_host}" for each in members])
+        listed = named([f"{each.client_id} at {each.address}" for each in members])
         raise NonEmptyGroupError(
             f"queue {name} has {counted(len(members), 'active member')} ({listed}); stop "
             f"{plural(len(members), 'it', 'them')} before {action} the queue"

@@ -76,7 +76,7 @@ async def check_no_members(admin: Admin, group: str) -> None:
             "'ottla queue reset'"
         )
     if members := described.members:
-        names = named([f"{m.instance_id or m.client_id} at {m.client_host}" for m in members])
+        names = named([f"{m.instance_id or m.client_id} at {m.address}" for m in members])
         raise NonEmptyGroupError(
             f"group {group} has {counted(len(members), 'active member')} ({names}); stop "
             f"{plural(len(members), 'it', 'them')} before resetting offsets"
