@@ -75,16 +75,18 @@ class HttpApis:
     def pubsub(self) -> Api:
         """Create the API that writes and reads records."""
         from ottla.http.api import Api  # noqa: PLC0415
+        from ottla.http_api.keys.handlers import KeyHandlers  # noqa: PLC0415
         from ottla.http_api.publishing import Publishing  # noqa: PLC0415
         from ottla.http_api.routes import routes_of  # noqa: PLC0415
         from ottla.http_api.subscribing import Subscribing  # noqa: PLC0415
 
         memory, limits = self._calls.memory, self._config.connections
+        body_bytes_max = min(limits.request_bytes_max, memory.budget.grpc_message_bytes)
         publishing = Publishing(
             lambda: _wired(self._served()[0].publish),
             access=lambda: _wired(self._served()[0].access),
             converting=_wired(self.converting),
-            body_bytes_max=min(limits.request_bytes_max, memory.budget.grpc_message_bytes),
+            body_bytes_max=body_bytes_max,
             memory=memory,
         )
         subscribing = Subscribing(
@@ -93,9 +95,16 @@ class HttpApis:
             guard=self._guard,
             memory=memory.responses,
         )
+        keys = KeyHandlers(
+            lambda: _wired(self._served()[0].keys),
+            access=lambda: _wired(self._served()[0].access),
+            converting=_wired(self.converting),
+            body_bytes_max=body_bytes_max,
+            memory=memory.responses,
+        )
         config = self._config
         login = self._login(config.listeners.http, is_enabled=config.http_api.is_enabled)
-        routes = routes_of(publishing, subscribing)
+        routes = routes_of(publishing, subscribing, keys)
         return Api(routes, guard=self._guard, login=login, memory=memory.requests)
 
     def registry(self, service: Callable[[], SchemaService], listen: Address) -> Api:

@@ -57,7 +57,7 @@ class Route(Struct, frozen=True):
 
     method: str
     path: str
-    """As in OpenAPI: ``/v1/topics/{topic}/records``."""
+    """As in OpenAPI: ``/v1/topics/{topic}/records``. Only ``{key}`` is passed as bytes."""
     name: str
     handler: Callable[..., Awaitable[None]]
     stays_open: bool = False
@@ -79,7 +79,7 @@ class Api:
         self._memory = memory
         self._paths = [
             (
-                re.compile(re.sub(r"\\{\w+\\}", "([^/]+)", re.escape(path)).encode()),
+                re.compile(re.sub(r"\\{(\w+)\\}", r"(?P<\1>[^/]+)", re.escape(path)).encode()),
                 _by_method([route for route in routes if route.path == path]),
             )
             for path in dict.fromkeys(route.path for route in routes)
@@ -137,15 +137,19 @@ class Api:
         ) as session:
             await scheduled(route.handler(request, session, *parameters), route.work)
 
-    def _match(self, path: bytes) -> tuple[dict[str, Route], list[str]]:
+    def _match(self, path: bytes) -> tuple[dict[str, Route], list[str | bytes]]:
         for pattern, routes in self._paths:
             if match := pattern.fullmatch(path):
+                parts = [(name, unquote_to_bytes(part)) for name, part in match.groupdict().items()]
                 try:
-                    return routes, [unquote_to_bytes(part).decode() for part in match.groups()]
+                    return routes, [x if name == "key" else x.decode() for name, x in parts]
                 except UnicodeDecodeError:
                     raise HttpRequestError(400, "the path is not valid UTF-8") from None
         known = ", ".join(dict.fromkeys(route.path for route in self.routes))
-        raise HttpRequestError(404, f"there is no such path; use one of {known}")
+        raise HttpRequestError(
+            404,
+            f"there is no such path; write a slash in a name or key as %2F, and use one of {known}",
+        )
 
 
 def _by_method(routes: Sequence[Route]) -> dict[str, Route]:

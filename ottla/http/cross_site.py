@@ -86,7 +86,7 @@ class CrossSiteGuard:
             *_ALWAYS,
             ("Access-Control-Allow-Origin", origin),
             ("Access-Control-Allow-Credentials", "true"),
-            ("Access-Control-Expose-Headers", "Retry-After"),
+            ("Access-Control-Expose-Headers", "Retry-After, ETag, Ottla-Offset"),
         )
 
     def preflight_headers(self, headers: Mapping[str, str], methods: Collection[str]) -> Headers:

@@ -12,9 +12,11 @@ import msgspec
 
 from ottla.model.errors import (
     AuthenticationError,
+    ConflictError,
     InvalidRequestError,
     MessageTooLargeError,
     OttlaError,
+    OutcomeUnknownError,
     RecordListTooLargeError,
 )
 
@@ -60,6 +62,8 @@ def status_of(error: OttlaError) -> int:
         return error.http_status
     if isinstance(error, MessageTooLargeError | RecordListTooLargeError):
         return 413
+    if isinstance(error, ConflictError):
+        return 412
     return _STATUSES.get(error.status, 500)
 
 
@@ -73,8 +77,8 @@ def headers_of(error: OttlaError) -> Headers:
 
 
 def is_transient(error: OttlaError) -> bool:
-    """Return whether the status tells a client to repeat its request."""
-    return status_of(error) in {429, 503, 504}
+    """Return whether a client should repeat its request."""
+    return status_of(error) in {429, 503, 504} and not isinstance(error, OutcomeUnknownError)
 
 
 def body_of(error: OttlaError) -> bytes:

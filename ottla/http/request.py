@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from http import HTTPStatus
 from typing import Final
 
 from ottla.http.asgi import CONNECTION, Message, Receive, Send
@@ -111,7 +112,7 @@ class Request:
         self, status: int, body: bytes = b"", headers: Headers = (), *, content_type: str = JSON
     ) -> None:
         """Send a whole response."""
-        if body:
+        if body or status == HTTPStatus.OK:
             headers = (("Content-Type", content_type), ("Content-Length", str(len(body))), *headers)
         await self._start(status, headers)
         await self._send({"type": "http.response.body", "body": body})

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from ottla.cluster.api.publish import RecordToPublish
 from ottla.cluster.api.schemas import RegisteredSchema, SchemaService
 from ottla.cluster.api.subscribe import Delivery
-from ottla.http_api.messages import PublishQuery
+from ottla.http_api.messages import WriteQuery
 from ottla.http_api.schema_worker import CONVERTED_BYTES_MAX, SchemaWorker
 from ottla.model.errors import (
     InvalidRequestError,
@@ -70,7 +70,7 @@ class Converting:
         self._turns = asyncio.Semaphore(CONVERSIONS_MAX)
 
     async def encode(
-        self, topic: str, records: Iterable[RecordToPublish], query: PublishQuery
+        self, topic: str, records: Iterable[RecordToPublish], query: WriteQuery
     ) -> list[RecordToPublish]:
         """Return the records with the keys and values that the query names encoded."""
         async with self._turn():

@@ -8,7 +8,7 @@ from typing import Final, TypeVar
 from urllib.parse import parse_qsl
 
 import msgspec
-from msgspec import UNSET, Raw, Struct
+from msgspec import UNSET, Raw, Struct, UnsetType
 
 from ottla.cluster.api.publish import PUBLISH_RECORDS_MAX, RecordToPublish
 from ottla.config.points_in_time import plausible_field_ms
@@ -23,31 +23,30 @@ from ottla.record.filters import is_same_json
 T = TypeVar("T", bound=Struct)
 
 QUERY_PARAMETERS_MAX: Final = 256
-"""Nearly all of them may be record headers."""
+"""Nearly all of them may be record headers, or keys."""
 
 REPEATED_BYTES_MAX: Final = 4 * MIB
 """The query's key and headers, times the lines of NDJSON: a small request must stay small."""
 
 _BYTES_PARAMETERS: Final = ("key", "header")
 _FIELDS_OF_COPIES: Final = (
-    "topic", "partition", "ack_id", "delivery_count",
+    "topic", "partition", "ack_id", "etag", "incarnation", "delivery_count",
     "key_schema_id", "key_decoded", "value_schema_id", "value_decoded", "schema_error",
 )  # fmt: skip
 _ANY_JSON: Final = msgspec.json.Decoder(Raw)
 
 
-def decode_query(query: bytes, kind: type[T]) -> T:
-    """Return the parameters of a query. An unknown or repeated one is a mistake."""
+def decode_query(query: bytes, kind: type[T], *, repeatable: str = "header") -> T:
+    """Return the parameters of a query. None may be unknown, and only one repeated."""
     fields: dict[str, object] = {}
-    try:
-        pairs = parse_qsl(
-            query.decode("latin-1"),
-            keep_blank_values=True,
-            encoding="latin-1",
-            max_num_fields=QUERY_PARAMETERS_MAX,
+    if query.count(b"&") >= QUERY_PARAMETERS_MAX:
+        raise InvalidRequestError(
+            f"the query is not valid: it has over {QUERY_PARAMETERS_MAX} parameters; send fewer"
         )
+    try:
+        pairs = parse_qsl(query.decode("latin-1"), keep_blank_values=True, encoding="latin-1")
         for name, value in pairs:
-            if name == "header":
+            if name == repeatable:
                 fields[name] = [each for key, each in pairs if key == name]
             elif name in fields:
                 raise InvalidRequestError(f"the query has {name!r} twice; specify it once")
@@ -87,13 +86,19 @@ def why_not_json(data: bytes) -> str | None:
     return None
 
 
-def single_record(body: bytes, query: RecordQuery, *, is_json: bool) -> Iterator[RecordToPublish]:
-    """Yield the record whose value is the body."""
-    if is_json and (problem := why_not_json(body)):
+def check_json(body: bytes) -> None:
+    """Reject a body that is wrongly labelled as JSON."""
+    if problem := why_not_json(body):
         raise InvalidRequestError(
             f"the body is not valid JSON: {problem}; correct it, or send it as text/plain or "
             "application/octet-stream"
         )
+
+
+def single_record(body: bytes, query: RecordQuery, *, is_json: bool) -> Iterator[RecordToPublish]:
+    """Yield the record whose value is the body."""
+    if is_json:
+        check_json(body)
     key, headers, timestamp_ms = _shared_fields(query)
     yield RecordToPublish(key, body, headers, timestamp_ms)
 
@@ -205,15 +210,19 @@ def _one_form(index: int, field: str, *forms: str | bytes | None) -> bytes | Non
 
 
 def _shared_fields(query: RecordQuery) -> tuple[bytes | None, Headers, int | None]:
+    key = None if query.key is UNSET else query.key.encode("latin-1")
+    return key, *headers_and_timestamp(query.header, query.timestamp_ms)
+
+
+def headers_and_timestamp(
+    texts: Collection[str], timestamp_ms: int | UnsetType
+) -> tuple[Headers, int | None]:
+    """Return these fields of a record from the parameters ``header`` and ``timestamp_ms``."""
     headers = []
-    for header in query.header:
+    for header in texts:
         name, colon, value = header.encode("latin-1").partition(b":")
         try:
             headers.append((name.decode(), value if colon else None))
         except UnicodeDecodeError:
             raise InvalidRequestError(f"the header name {name!r} is not valid UTF-8") from None
-    return (
-        None if query.key is UNSET else query.key.encode("latin-1"),
-        headers,
-        None if query.timestamp_ms is UNSET else checked_timestamp(query.timestamp_ms),
-    )
+    return headers, None if timestamp_ms is UNSET else checked_timestamp(timestamp_ms)

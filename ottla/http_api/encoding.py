@@ -16,9 +16,11 @@ import msgspec
 from msgspec import UNSET, Raw, UnsetType
 
 from ottla.cluster.api.subscribe import Delivery
+from ottla.http.errors import JSON
 from ottla.http.events import event
 from ottla.http_api.decoding import why_not_json
 from ottla.http_api.messages import Format, Header, PollResponse, ReceivedRecord
+from ottla.model.limits import MIB
 
 if TYPE_CHECKING:
     from ottla.http_api.converting import DecodedParts
@@ -27,6 +29,9 @@ EVENT_ID_CHARACTERS_MAX: Final = 1_024
 """A position grows with the partitions of its topic. If it is longer than this, only the last event
 of a delivery has an id, or the ids would cost more than the records.
 """
+
+INSPECTED_BYTES_MAX: Final = 1 * MIB
+"""Finding the type of a larger value would hold the event loop too long."""
 
 _NULL: Final = Raw(b"null")
 _CONTROL_CHARACTER: Final = re.compile(rb"[\x00-\x08\x0b\x0c\x0e-\x1a\x1c-\x1f]")
@@ -43,7 +48,7 @@ def poll_response(
     empty = _encode(PollResponse([], delivery.position, delivery.ack_id or UNSET))
     records_at = empty.index(b"[]") + 1
     yield empty[:records_at]
-    for index, record in enumerate(_records(delivery, form, decoded)):
+    for index, record in enumerate(received_records(delivery, form, decoded)):
         yield b"," + _encode(record) if index else _encode(record)
     yield empty[records_at:] + b"\n"
 
@@ -64,13 +69,14 @@ def record_events(
     is_short = len(delivery.position) <= EVENT_ID_CHARACTERS_MAX
     earlier_ids = islice(delivery.positions() if is_short else repeat(""), record_count - 1)
     ids = chain(earlier_ids, [delivery.position])
-    for record, event_id in zip(_records(delivery, form, decoded), ids, strict=True):
+    for record, event_id in zip(received_records(delivery, form, decoded), ids, strict=True):
         yield event(_encode(record), event_id=event_id)
 
 
-def _records(
+def received_records(
     delivery: Delivery, form: Format, decoded: DecodedParts | None
 ) -> Iterator[ReceivedRecord]:
+    """Yield the records of a delivery in their JSON form."""
     ack_ids, indexes = iter(delivery.ack_ids()), count()
     for part in delivery.parts:
         for record in part.records:
@@ -91,6 +97,13 @@ def _records(
             if decoded:
                 _set_decoded(received, decoded, next(indexes))
             yield received
+
+
+def media_type_of(value: bytes) -> str:
+    """Return the content type of a value that is a whole body. Browsers run none of these."""
+    if len(value) > INSPECTED_BYTES_MAX or _text_or_bytes(value, "text")[0] is UNSET:
+        return "application/octet-stream"
+    return "text/plain; charset=utf-8" if why_not_json(value) else JSON
 
 
 def _set_decoded(received: ReceivedRecord, decoded: DecodedParts, index: int) -> None:

@@ -29,71 +29,85 @@ Format = Literal["auto", "text", "base64"]
 AckIds = Annotated[tuple[str, ...], Meta(max_length=ACK_IDS_MAX)]
 
 
-def _described(description: str) -> Meta:
+def described(description: str) -> Meta:
+    """Return a description for the OpenAPI document."""
     return Meta(description=description)
 
 
-def _parts(*, has_key: bool, has_value: bool) -> list[Part]:
+def chosen_parts(*, has_key: bool, has_value: bool) -> list[Part]:
+    """Return which of key and value are chosen."""
     parts: dict[Part, bool] = {"key": has_key, "value": has_value}
     return [part for part, is_chosen in parts.items() if is_chosen]
 
 
-_DECODED: Final = _described("Only in a copy. With a schema, it is encoded in place of the bytes.")
-_IGNORED: Final = _described("Only in a copy, which has an `offset`; it is ignored.")
+Timeout = Annotated[Int32, described("How long the broker retries; 0 means 30,000.")]
+Timestamp = Annotated[Int64 | UnsetType, described("Default: the broker's time.")]
+HeaderTexts = Annotated[
+    tuple[str, ...], described("`name:value`, or `name` for a null value. May be repeated.")
+]
+FormatChoice = Annotated[
+    Format, described("`text`: never embed a value as JSON. `base64`: encode all bytes.")
+]
+
+_DECODED: Final = described("Only in a copy. With a schema, it is encoded in place of the bytes.")
+_IGNORED: Final = described("Only in a copy, which has an `offset`; it is ignored.")
 
 
-class PublishQuery(Struct, kw_only=True, forbid_unknown_fields=True):
+class WriteQuery(Struct, kw_only=True, forbid_unknown_fields=True):
     """Applies to all records of a request."""
 
-    partition: Annotated[Int32 | UnsetType, _described("Overrides the choice by key.")] = UNSET
     publisher: Annotated[
-        str, _described("A unique name of this client. With `sequence`, a repeat is stored once.")
+        str, described("A unique name of this client. With `sequence`, a repeat is stored once.")
     ] = ""
     sequence: Annotated[
-        Int64, _described("With `publisher`: from 1, and higher for each new request to the topic.")
+        Int64, described("With `publisher`: from 1, and higher for each new request to the topic.")
     ] = 0
-    partition_count: Annotated[
-        Int32, _described("From the last response, so that a repeat chooses the same partitions.")
-    ] = 0
-    timeout_ms: Annotated[Int32, _described("How long the broker retries; 0 means 30,000.")] = 0
+    timeout_ms: Timeout = 0
     schema: Annotated[
-        bool, _described("Encode JSON values by the latest version of the subject `TOPIC-value`.")
+        bool, described("Encode JSON values by the latest version of the subject `TOPIC-value`.")
     ] = False
-    key_schema: Annotated[bool, _described("Encode keys by the subject `TOPIC-key`.")] = False
-    subject: Annotated[str, _described("Like `schema`, with this subject.")] = ""
-    schema_version: Annotated[Int32, _described("Like `schema`, with this version.")] = 0
+    key_schema: Annotated[bool, described("Encode keys by the subject `TOPIC-key`.")] = False
+    subject: Annotated[str, described("Like `schema`, with this subject.")] = ""
+    schema_version: Annotated[Int32, described("Like `schema`, with this version.")] = 0
     message: Annotated[
-        str, _described("Like `schema`, with this Protobuf message instead of the first.")
+        str, described("Like `schema`, with this Protobuf message instead of the first.")
     ] = ""
 
     @property
     def parts_with_schema(self) -> list[Part]:
         """What is to be encoded."""
         has_schema = bool(self.schema or self.subject or self.schema_version or self.message)
-        return _parts(has_key=self.key_schema, has_value=has_schema)
+        return chosen_parts(has_key=self.key_schema, has_value=has_schema)
+
+
+class PublishQuery(WriteQuery, kw_only=True, forbid_unknown_fields=True):
+    """Also chooses their partitions."""
+
+    partition: Annotated[Int32 | UnsetType, described("Overrides the choice by key.")] = UNSET
+    partition_count: Annotated[
+        Int32, described("From the last response, so that a repeat chooses the same partitions.")
+    ] = 0
 
 
 class RecordQuery(PublishQuery, kw_only=True, forbid_unknown_fields=True):
     """``key`` and ``header`` hold bytes, one per character."""
 
-    key: Annotated[str | UnsetType, _described("Any bytes, percent-encoded.")] = UNSET
-    header: Annotated[
-        tuple[str, ...], _described("`name:value`, or `name` for a null value. May be repeated.")
-    ] = ()
-    timestamp_ms: Annotated[Int64 | UnsetType, _described("Default: the broker's time.")] = UNSET
+    key: Annotated[str | UnsetType, described("Any bytes, percent-encoded.")] = UNSET
+    header: HeaderTexts = ()
+    timestamp_ms: Timestamp = UNSET
 
 
 class SubscribeQuery(Struct, kw_only=True, forbid_unknown_fields=True):
     """What to read."""
 
-    group: Annotated[str, _described("Share the partitions with this consumer group.")] = ""
+    group: Annotated[str, described("Share the partitions with this consumer group.")] = ""
     queue: Annotated[
-        bool, _described("Share single records. `group` defaults to the topic's name.")
+        bool, described("Share single records. `group` defaults to the topic's name.")
     ] = False
-    start: Annotated[
-        Literal["earliest", "latest"] | UnsetType, _described("Default: earliest.")
-    ] = UNSET
-    timestamp_ms: Annotated[Int64 | UnsetType, _described("Start at this time.")] = UNSET
+    start: Annotated[Literal["earliest", "latest"] | UnsetType, described("Default: earliest.")] = (
+        UNSET
+    )
+    timestamp_ms: Annotated[Int64 | UnsetType, described("Start at this time.")] = UNSET
     offsets: Annotated[
         str,
         Meta(
@@ -101,26 +115,24 @@ class SubscribeQuery(Struct, kw_only=True, forbid_unknown_fields=True):
             description="Start at these offsets, by partition: `0:15,1:7`.",
         ),
     ] = ""
-    position: Annotated[str, _described("Continue after the response that had it.")] = ""
-    format: Annotated[
-        Format, _described("`text`: never embed a value as JSON. `base64`: encode all bytes.")
-    ] = "auto"
+    position: Annotated[str, described("Continue after the response that had it.")] = ""
+    format: FormatChoice = "auto"
     read_uncommitted: Annotated[
-        bool, _described("Include the records of open and aborted transactions.")
+        bool, described("Include the records of open and aborted transactions.")
     ] = False
     max_unacknowledged: Annotated[
-        Int32, _described("With a group: pause at this many; 0 means 1,000, or 10 for a queue.")
+        Int32, described("With a group: pause at this many; 0 means 1,000, or 10 for a queue.")
     ] = 0
     ack_timeout_ms: Annotated[
-        Int32, _described("With a group: the time to acknowledge a record; 0 means 300,000.")
+        Int32, described("With a group: the time to acknowledge a record; 0 means 300,000.")
     ] = 0
-    schema: Annotated[bool, _described("Add `value_decoded` to values that have a schema.")] = False
-    key_schema: Annotated[bool, _described("Add `key_decoded` to keys that have one.")] = False
+    schema: Annotated[bool, described("Add `value_decoded` to values that have a schema.")] = False
+    key_schema: Annotated[bool, described("Add `key_decoded` to keys that have one.")] = False
 
     @property
     def parts_with_schema(self) -> list[Part]:
         """What is to be decoded."""
-        return _parts(has_key=self.key_schema, has_value=self.schema)
+        return chosen_parts(has_key=self.key_schema, has_value=self.schema)
 
 
 class PollQuery(SubscribeQuery, kw_only=True, forbid_unknown_fields=True):
@@ -134,7 +146,7 @@ class PollQuery(SubscribeQuery, kw_only=True, forbid_unknown_fields=True):
     ] = DELIVERY_RECORDS_MAX
     idle_timeout_ms: Annotated[
         Int32,
-        _described(
+        described(
             "With a group: leave it after this time without a request; 0: 30,000. Unacknowledged "
             "records prevent that if ack_timeout_ms is given, or in a queue if this is not."
         ),
@@ -153,7 +165,7 @@ class NewHeader(_Counted):
     """A header. It has at most one form of the value; none means null."""
 
     name: str | None = None
-    key: Annotated[str | None, _described("Instead of `name`, as on the command line.")] = None
+    key: Annotated[str | None, described("Instead of `name`, as on the command line.")] = None
     value: str | None = None
     value_base64: bytes | None = None
 
@@ -163,17 +175,19 @@ class NewRecord(_Counted):
 
     key: str | None = None
     key_base64: bytes | None = None
-    value: Annotated[Raw, _described("Any JSON, stored as written. null is a null value.")] = UNSET  # type: ignore[assignment]
+    value: Annotated[Raw, described("Any JSON, stored as written. null is a null value.")] = UNSET  # type: ignore[assignment]
     value_text: str | None = None
     value_base64: bytes | None = None
     headers: tuple[NewHeader, ...] = ()
     timestamp_ms: Annotated[int, Meta(ge=-1, le=2**63 - 1)] | None = None
     topic: Annotated[
-        str | None, _described("In a copy from the command line, whose `value` is text.")
+        str | None, described("In a copy from the command line, whose `value` is text.")
     ] = None
-    offset: Annotated[Int64 | None, _described("Marks a copy of a record that was read.")] = None
+    offset: Annotated[Int64 | None, described("Marks a copy of a record that was read.")] = None
     partition: Annotated[Int32 | None, _IGNORED] = None
     ack_id: Annotated[str | None, _IGNORED] = None
+    incarnation: Annotated[str | None, _IGNORED] = None
+    etag: Annotated[str | None, _IGNORED] = None
     delivery_count: Annotated[int | None, _IGNORED] = None
     key_schema_id: Annotated[int | str | None, _IGNORED] = None
     key_decoded: Annotated[Raw, _DECODED] = UNSET  # type: ignore[assignment]
@@ -218,27 +232,28 @@ class ReceivedRecord(Struct, kw_only=True, gc=False):
     timestamp_ms: int
     key: str | UnsetType | None = UNSET
     key_base64: bytes | UnsetType = UNSET
-    value: Annotated[Raw, _described("The value if it is JSON; null for a null value.")] = UNSET  # type: ignore[assignment]
+    value: Annotated[Raw, described("The value if it is JSON; null for a null value.")] = UNSET  # type: ignore[assignment]
     value_text: str | UnsetType = UNSET
     value_base64: bytes | UnsetType = UNSET
     key_schema_id: int | str | UnsetType = UNSET
-    key_decoded: Annotated[Raw, _described("With `key_schema`.")] = UNSET  # type: ignore[assignment]
+    key_decoded: Annotated[Raw, described("With `key_schema`.")] = UNSET  # type: ignore[assignment]
     value_schema_id: int | str | UnsetType = UNSET
-    value_decoded: Annotated[Raw, _described("With `schema`.")] = UNSET  # type: ignore[assignment]
+    value_decoded: Annotated[Raw, described("With `schema`.")] = UNSET  # type: ignore[assignment]
     schema_error: Annotated[
-        str | UnsetType, _described("Why a key or value that names a schema is not decoded.")
+        str | UnsetType, described("Why a key or value that names a schema is not decoded.")
     ] = UNSET
     headers: list[Header]
-    ack_id: Annotated[str | UnsetType, _described("With a group.")] = UNSET
-    delivery_count: Annotated[int | UnsetType, _described("In a queue: 1 at first.")] = UNSET
+    ack_id: Annotated[str | UnsetType, described("With a group.")] = UNSET
+    etag: Annotated[str | UnsetType, described("When read by key: for `If-Match`.")] = UNSET
+    delivery_count: Annotated[int | UnsetType, described("In a queue: 1 at first.")] = UNSET
 
 
 class PollResponse(Struct):
     """Has no records if none arrived in time."""
 
     records: list[ReceivedRecord]
-    position: Annotated[str, _described("Pass it to the next poll, at any broker.")]
-    ack_id: Annotated[str | UnsetType, _described("Acknowledges all of `records`.")] = UNSET
+    position: Annotated[str, described("Pass it to the next poll, at any broker.")]
+    ack_id: Annotated[str | UnsetType, described("Acknowledges all of `records`.")] = UNSET
 
 
 class AcknowledgeRequest(Struct, forbid_unknown_fields=True):
@@ -247,8 +262,8 @@ class AcknowledgeRequest(Struct, forbid_unknown_fields=True):
     ack: AckIds = ()
     retry: AckIds = ()
     reject: AckIds = ()
-    retry_after_ms: Annotated[Int64 | None, _described("Replaces the group's back-off.")] = None
-    reason: Annotated[str, _described("The cause that a dead letter states.")] = ""
+    retry_after_ms: Annotated[Int64 | None, described("Replaces the group's back-off.")] = None
+    reason: Annotated[str, described("The cause that a dead letter states.")] = ""
 
 
 class AcknowledgeResponse(Struct):

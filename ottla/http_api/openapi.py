@@ -7,6 +7,7 @@ from typing import Any, Final
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from ottla import __version__
 from ottla.http.api import Route
@@ -14,6 +15,7 @@ from ottla.http.cross_site import CLIENT_ID_HEADER
 from ottla.http.errors import JSON
 from ottla.http.events import EVENT_STREAM
 from ottla.http_api import messages
+from ottla.http_api.keys import messages as keys
 from ottla.http_api.publishing import NDJSON
 
 Json = dict[str, Any]
@@ -27,20 +29,37 @@ _BODIES: Final = (
     messages.AcknowledgeRequest,
     messages.AcknowledgeResponse,
     messages.ErrorResponse,
+    keys.KeyWritten,
+    keys.KeyRecords,
+    keys.HistoryPage,
 )
 _ERRORS: Final = {
     "400": "The request is not valid.",
     "401": "The credentials are missing or wrong.",
     "403": "The user, origin, host name or connection is not allowed, or the API is disabled.",
-    "404": "The topic or partition does not exist.",
+    "404": "The topic or partition does not exist, or with `KEY_NOT_FOUND` the key.",
+    "406": "The value of a key cannot be decoded by its schema.",
     "408": "The body arrived too slowly.",
-    "409": "The request conflicts with an earlier one, or with the group.",
+    "409": "The request conflicts with an earlier one, the group, or the topic's settings.",
+    "412": "`If-Match` or `If-None-Match` failed, and nothing was written.",
     "413": "The body or a record is too large.",
     "415": "The content type or encoding is not accepted.",
     "416": "The offset is not in the partition, for example after retention removed it.",
     "429": "A limit is reached. Retry after `Retry-After` seconds.",
     "503": "The broker or the partition is unavailable. Retry, also at another broker.",
-    "504": "The request timed out. Its records may still be committed.",
+    "504": "The request timed out. Its records may still be committed; those of a key only with "
+    "`OUTCOME_UNKNOWN`.",
+}
+_SUCCESSES: Final = {
+    "200": "Done.",
+    "201": "The key was created, with `If-None-Match: *`.",
+    "204": "Done.",
+    "304": "The key still matches `If-None-Match`.",
+}
+_VALUE: Final[Mapping[str, Json]] = {
+    JSON: {},
+    "text/plain": _TEXT,
+    "application/octet-stream": {**_TEXT, "format": "binary"},
 }
 _EVENTS: Final = (
     "First an event `subscribed`. Then each unnamed event is a `ReceivedRecord`, and its id is the "
@@ -55,6 +74,8 @@ class _Operation(Struct, frozen=True, kw_only=True):
     body: Mapping[str, Json] | None = None
     """The schema of each content type."""
     response: Mapping[str, Json] | None = None
+    statuses: Sequence[str] = ("200",)
+    has_etag: bool = False
 
 
 def _json(kind: type[Struct]) -> dict[str, Json]:
@@ -69,17 +90,25 @@ _CLIENT_ID: Final = _header(
     CLIENT_ID_HEADER,
     "The client id for quotas. Programs other than browsers must send it to read with a group.",
 )
+_CONDITIONAL: Final = (
+    _CLIENT_ID,
+    _header("If-Match", "ETags, one of which the key must have; `*`: the key must exist."),
+    _header("If-None-Match", "ETags that the key must not have; `*`: the key must be absent."),
+)
+_GET_KEY: Final = _Operation(
+    summary="Read the value of a key, or wait for it to change",
+    query=keys.ValueQuery,
+    headers=_CONDITIONAL,
+    response=_VALUE,
+    statuses=("200", "304"),
+    has_etag=True,
+)
 _OPERATIONS: Final = {
     "http.Publish": _Operation(
         summary="Append the body as one record, or each line of NDJSON as one",
         query=messages.RecordQuery,
         headers=[_CLIENT_ID],
-        body={
-            JSON: {},
-            NDJSON: _TEXT,
-            "text/plain": _TEXT,
-            "application/octet-stream": {**_TEXT, "format": "binary"},
-        },
+        body={**_VALUE, NDJSON: _TEXT},
         response=_json(messages.PublishResponse),
     ),
     "http.PublishBatch": _Operation(
@@ -106,7 +135,38 @@ _OPERATIONS: Final = {
         body=_json(messages.AcknowledgeRequest),
         response=_json(messages.AcknowledgeResponse),
     ),
-    "http.Unsubscribe": _Operation(summary="Leave a group, given any position of the subscription"),
+    "http.Unsubscribe": _Operation(
+        summary="Leave a group, given any position of the subscription", statuses=("204",)
+    ),
+    "http.GetKey": _GET_KEY,
+    "http.HeadKey": replace(_GET_KEY, summary="Read the ETag of a key", response=None),
+    "http.PutKey": _Operation(
+        summary="Append the body as the value of a key",
+        query=keys.KeyWriteQuery,
+        headers=_CONDITIONAL,
+        body=_VALUE,
+        response=_json(keys.KeyWritten),
+        statuses=("200", "201"),
+        has_etag=True,
+    ),
+    "http.DeleteKey": _Operation(
+        summary="Append a tombstone for a key",
+        query=keys.KeyWriteQuery,
+        headers=_CONDITIONAL,
+        response=_json(keys.KeyWritten),
+    ),
+    "http.GetKeyHistory": _Operation(
+        summary="Read a page of a key's records, unless the topic is compacted",
+        query=keys.HistoryQuery,
+        headers=[_CLIENT_ID],
+        response=_json(keys.HistoryPage),
+    ),
+    "http.GetKeys": _Operation(
+        summary="Read the last record of several keys",
+        query=keys.ManyKeysQuery,
+        headers=[_CLIENT_ID],
+        response=_json(keys.KeyRecords),
+    ),
 }
 
 
@@ -143,28 +203,41 @@ def _describe(route: Route) -> Json:
         for part in route.path.split("/")
         if part.startswith("{")
     ]
-    success: Json = {"204": {"description": "Done."}}
-    if operation.response is not None:
-        success = {"200": {"description": "Done.", "content": _content(operation.response)}}
+    errors = {
+        status: {"description": text}
+        if route.method == "HEAD"
+        else {"$ref": f"#/components/responses/{status}"}
+        for status, text in _ERRORS.items()
+    }
     described = {
         "operationId": route.name.removeprefix("http."),
         "summary": operation.summary,
         "parameters": [*in_path, *_in_query(operation.query), *operation.headers],
-        "responses": success
-        | {status: {"$ref": f"#/components/responses/{status}"} for status in _ERRORS},
+        "responses": {status: _success(operation, status) for status in operation.statuses}
+        | errors,
     }
     if operation.body is not None:
         described["requestBody"] = {"required": True, "content": _content(operation.body)}
     return described
 
 
+def _success(operation: _Operation, status: str) -> Json:
+    success: Json = {"description": _SUCCESSES[status]}
+    if operation.response is not None and status != "304":
+        success["content"] = _content(operation.response)
+    if operation.has_etag:
+        success["headers"] = {"ETag": {"schema": _TEXT}}
+    return success
+
+
 def _in_query(kind: type[Struct] | None) -> list[Json]:
     if kind is None:
         return []
-    properties = msgspec.json.schema(kind)["$defs"][kind.__name__]["properties"]
+    query = msgspec.json.schema(kind)["$defs"][kind.__name__]
     return [
         {"name": name, "in": "query", "description": schema.pop("description"), "schema": schema}
-        for name, schema in properties.items()
+        | {"required": name in query["required"]}
+        for name, schema in query["properties"].items()
     ]
 
 

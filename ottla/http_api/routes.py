@@ -6,15 +6,17 @@ from functools import cache
 
 from ottla.http.api import Route
 from ottla.http.request import Request
+from ottla.http_api.keys.handlers import KeyHandlers
 from ottla.http_api.openapi import document
 from ottla.http_api.publishing import Publishing
 from ottla.http_api.subscribing import Subscribing
 from ottla.runtime.scheduler import Work
 
 
-def routes_of(publishing: Publishing, subscribing: Subscribing) -> list[Route]:
+def routes_of(publishing: Publishing, subscribing: Subscribing, keys: KeyHandlers) -> list[Route]:
     """Return all routes, the last of which describes the others."""
     topic = "/v1/topics/{topic}"
+    key = f"{topic}/keys/{{key}}"
     routes = [
         Route("POST", f"{topic}/records", "http.Publish", publishing.publish, work=Work.WRITE),
         Route(
@@ -46,6 +48,12 @@ def routes_of(publishing: Publishing, subscribing: Subscribing) -> list[Route]:
         Route(
             "DELETE", "/v1/subscriptions/{position}", "http.Unsubscribe", subscribing.unsubscribe
         ),
+        Route("GET", key, "http.GetKey", keys.get, stays_open=True),
+        Route("HEAD", key, "http.HeadKey", keys.get, stays_open=True),
+        Route("PUT", key, "http.PutKey", keys.put, work=Work.WRITE),
+        Route("DELETE", key, "http.DeleteKey", keys.delete, work=Work.WRITE),
+        Route("GET", f"{key}/history", "http.GetKeyHistory", keys.history, work=Work.READ),
+        Route("GET", f"{topic}/keys", "http.GetKeys", keys.get_many, work=Work.READ),
     ]
     openapi = cache(lambda: document(routes))
 

@@ -8,7 +8,7 @@ towards the broker's memory for responses until then.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing
 from typing import TYPE_CHECKING, Final
 
@@ -38,11 +38,11 @@ from ottla.http_api.messages import (
     PollQuery,
     SubscribeQuery,
 )
+from ottla.http_api.responding import RESPONSE_COPIES, charged, while_open
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.limits import KIB
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.response_memory import Reservation, ResponseMemory
-from ottla.runtime.scheduler import Work, start_scheduled
 from ottla.runtime.sharing import joined_once
 
 if TYPE_CHECKING:
@@ -55,9 +55,6 @@ client that has vanished.
 
 ACKNOWLEDGEMENT_BYTES_MAX: Final = 768 * KIB
 """Enough for ``ACK_IDS_MAX`` ids."""
-
-_RESPONSE_COPIES: Final = 3
-"""Records are held as JSON, which is often twice their size, and once as decoded."""
 
 
 class Subscribing:
@@ -81,7 +78,7 @@ class Subscribing:
         """Respond with the next records, or with none after a wait."""
         query = decode_query(request.raw_query, PollQuery)
         wanted = await self._wanted(request, topic, query)
-        await _while_open(request, session, self._poll(request, wanted, query))
+        await while_open(request, session, self._poll(request, wanted, query))
 
     async def stream(self, request: Request, session: Session, topic: str) -> None:
         """Send records as events. A reconnecting ``EventSource`` repeats its first URL."""
@@ -89,7 +86,7 @@ class Subscribing:
         query.position = request.headers.get("last-event-id") or query.position
         wanted = await self._wanted(request, topic, query)
         try:
-            await _while_open(request, session, self._stream(request, wanted, query))
+            await while_open(request, session, self._stream(request, wanted, query))
         except OttlaError as error:
             if request.has_responded and not request.is_writing:
                 await request.write(events.failure_event(error), is_last=True)
@@ -133,7 +130,7 @@ class Subscribing:
         )
 
     async def _poll(self, request: Request, wanted: SubscribeRequest, query: PollQuery) -> None:
-        reservation = self._memory.reservation(copies=_RESPONSE_COPIES)
+        reservation = self._memory.reservation(copies=RESPONSE_COPIES)
         try:
             delivery = await self._service().poll(
                 wanted,
@@ -144,14 +141,14 @@ class Subscribing:
             )
             body = await self._encoded(poll_response, delivery, query, reservation)
             del delivery  # a slow reader holds only the JSON
-            await request.respond(200, _charged(body, reservation, request))
+            await request.respond(200, charged(body, reservation, request))
         finally:
             reservation.release()
 
     async def _stream(
         self, request: Request, wanted: SubscribeRequest, query: SubscribeQuery
     ) -> None:
-        reservation = self._memory.reservation(copies=_RESPONSE_COPIES)
+        reservation = self._memory.reservation(copies=RESPONSE_COPIES)
         with closing(await self._service().subscribe(wanted)) as subscription:
             first = subscribed_event(await subscription.receive())
             await request.start_stream(events.HEADERS)
@@ -164,7 +161,7 @@ class Subscribing:
                     body = await self._encoded(record_events, delivery, query, reservation)
                     del delivery  # a slow reader holds only the JSON
                     async with writing:
-                        await request.write(_charged(body, reservation, request))
+                        await request.write(charged(body, reservation, request))
                     del body  # and an idle one nothing
                     reservation.release()
             finally:
@@ -193,13 +190,6 @@ async def _keep_alive(request: Request, writing: asyncio.Lock) -> None:
             await request.write(events.KEEP_ALIVE)
 
 
-def _charged(body: bytes, reservation: Reservation, request: Request) -> bytes:
-    """Count a response at its real size, and start the client's time to read it."""
-    reservation.keep(len(body) // _RESPONSE_COPIES)
-    reservation.sending(request.abort)
-    return body
-
-
 def _start_of(query: SubscribeQuery) -> Start | FromTime | FromOffsets:
     starts: list[Start | FromTime | FromOffsets] = []
     if query.start is not UNSET:
@@ -212,25 +202,3 @@ def _start_of(query: SubscribeQuery) -> Start | FromTime | FromOffsets:
     if len(starts) > 1:
         raise InvalidRequestError("specify only one of start, timestamp_ms and offsets")
     return starts[0] if starts else Start.EARLIEST
-
-
-async def _while_open(
-    request: Request, session: Session, work: Coroutine[object, object, None]
-) -> None:
-    """Run ``work``, and cancel it when the client or its session is gone."""
-    working = may_go_unretrieved(start_scheduled(work, Work.READ))
-    disconnected = asyncio.ensure_future(request.wait_disconnected())
-    tasks = (working, disconnected, asyncio.ensure_future(session.wait_closing()))
-    try:
-        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-    finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.wait(tasks)
-    if not working.cancelled():
-        working.result()
-    elif disconnected.cancelled():
-        raise session.refusal()
-    else:
-        disconnected.result()
-        raise ConnectionResetError("the client has disconnected")

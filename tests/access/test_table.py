@@ -29,6 +29,7 @@ from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.catalogue import APIS
 from tests.access.console_rows import CONSOLE_ROWS
 from tests.access.grpc_rows import BETWEEN_BROKERS, GRPC_ROWS, METHODS
+from tests.access.http_key_rows import HTTP_KEY_ROWS
 from tests.access.http_rows import HTTP_ROWS, served_routes
 from tests.access.kafka_rows import BEFORE_LOGIN, KAFKA_ROWS, served_versions
 from tests.access.key_rows import KEY_ROWS
@@ -41,7 +42,7 @@ from tests.http.clients import until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
-ENTRANCE_ROWS = [*RECORD_ROWS, *KEY_ROWS]
+ENTRANCE_ROWS = [*RECORD_ROWS, *KEY_ROWS, *HTTP_KEY_ROWS]
 
 ROWS = defaultdict(dict)
 for _row in (*KAFKA_ROWS, *GRPC_ROWS, *CONSOLE_ROWS, *HTTP_ROWS, *ENTRANCE_ROWS):
@@ -77,7 +78,7 @@ async def test_every_console_route_has_a_row(broker):
 
 
 async def test_every_route_of_the_http_api_has_a_row(broker):
-    assert {row.request for row in HTTP_ROWS} == await served_routes(broker)
+    assert {row.request for row in (*HTTP_ROWS, *HTTP_KEY_ROWS)} == await served_routes(broker)
 
 
 def kafka_has_records(kind):

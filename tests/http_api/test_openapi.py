@@ -48,4 +48,4 @@ async def test_schemathesis_finds_no_deviation(tmp_path):
             text=True,
         )
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "Tested: 5" in done.stdout
+    assert "Tested: 11" in done.stdout

@@ -1,0 +1,99 @@
+"""The queries and bodies of the routes for keys, as in :mod:`ottla.http_api.messages`."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import UNSET, Meta, Struct, UnsetType
+
+from ottla.http_api.messages import (
+    FormatChoice,
+    HeaderTexts,
+    Int64,
+    Part,
+    ReceivedRecord,
+    Timeout,
+    Timestamp,
+    WriteQuery,
+    chosen_parts,
+    described,
+)
+from ottla.model.keys import HISTORY_RECORDS_DEFAULT, HISTORY_RECORDS_MAX, KEY_WAIT_MAX_MS
+
+_Base64 = Annotated[
+    bool, described("Keys are in base64 or base64url: for `.`, `..`, and the empty key, `=`.")
+]
+
+
+class KeyWriteQuery(WriteQuery, kw_only=True, forbid_unknown_fields=True):
+    """Applies to a value or a deletion."""
+
+    key_base64: _Base64 = False
+    header: HeaderTexts = ()
+    timestamp_ms: Timestamp = UNSET
+
+
+class KeyReadQuery(Struct, kw_only=True, forbid_unknown_fields=True):
+    """Applies to all reads."""
+
+    key_base64: _Base64 = False
+    key_schema: Annotated[bool, described("Encode keys by the subject `TOPIC-key`.")] = False
+    schema: Annotated[bool, described("Decode values that have a schema.")] = False
+    timeout_ms: Timeout = 0
+
+    @property
+    def parts_with_schema(self) -> list[Part]:
+        """What is to be decoded."""
+        return chosen_parts(has_key=self.key_schema, has_value=self.schema)
+
+
+class ValueQuery(KeyReadQuery, kw_only=True, forbid_unknown_fields=True):
+    """Reads one value."""
+
+    wait_ms: Annotated[
+        int,
+        Meta(ge=0, le=KEY_WAIT_MAX_MS),
+        described("Wait until the key exists; with `If-None-Match`, until it has changed."),
+    ] = 0
+
+
+class ManyKeysQuery(KeyReadQuery, kw_only=True, forbid_unknown_fields=True):
+    """Reads the last record of several keys."""
+
+    key: Annotated[tuple[str, ...], described("Any bytes, percent-encoded. May be repeated.")]
+    format: FormatChoice = "auto"
+
+
+class HistoryQuery(KeyReadQuery, kw_only=True, forbid_unknown_fields=True):
+    """Reads a page of one key's records."""
+
+    after: Annotated[Int64 | UnsetType, described("Only records after this offset.")] = UNSET
+    before: Annotated[Int64 | UnsetType, described("Only records before this offset.")] = UNSET
+    newest_first: Annotated[bool, described("Begin with the newest record.")] = False
+    max_records: Annotated[
+        int, Meta(ge=1, le=HISTORY_RECORDS_MAX, description="The most records in the response.")
+    ] = HISTORY_RECORDS_DEFAULT
+    format: FormatChoice = "auto"
+
+
+class KeyWritten(Struct):
+    """Where the record is committed. A deletion has no `etag`."""
+
+    partition: int
+    offset: int
+    etag: str | UnsetType = UNSET
+
+
+class KeyRecords(Struct):
+    """One entry for each key of the request, in the same order; null if the key is absent."""
+
+    records: list[ReceivedRecord | None]
+
+
+class HistoryPage(Struct):
+    """Records of one key. A deletion has a null `value`."""
+
+    records: list[ReceivedRecord]
+    has_more: Annotated[
+        bool, described("Pass the last offset as `after`, or with `newest_first` as `before`.")
+    ]
