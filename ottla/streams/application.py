@@ -32,7 +32,7 @@ from ottla.streams.schemas import (
     SchemaSerializer,
     StrictJSONSerializer,
 )
-from ottla.streams.topics import ClusterTopics
+from ottla.streams.topics import ClusterTopics, with_key_index
 from ottla.streams.windows import WindowCloser, times_of
 
 DEFAULTS: Final[dict[str, Any]] = {
@@ -119,11 +119,14 @@ class Application(QuixApplication):
         key_serializer: Any = "bytes",
         config: TopicConfig | None = None,
         timestamp_extractor: Any = None,
+        *,
+        key_index: bool = False,
     ) -> Topic:
         """Define a topic. Serializers and deserializers may also be ``"schema"``.
 
         That deserializer decodes records with a schema, and reads others as JSON. That serializer
-        encodes by the latest schema of the topic's subject.
+        encodes by the latest schema of the topic's subject. With ``key_index``, a new topic is
+        compacted, and can be read by key.
         """
         reader = SchemaDeserializer(self._schemas)
         writers = {"schema": SchemaSerializer(self._schemas), "json": self._json}
@@ -137,7 +140,7 @@ class Application(QuixApplication):
                 writers.get(each, each) if isinstance(each, str) else each
                 for each in (value_serializer, key_serializer)
             ),
-            config,
+            with_key_index(config) if key_index else config,
             timestamp_extractor,
         )
 

@@ -43,6 +43,13 @@ class ClusterTopics(TopicManager):
                 time.sleep(_LOOK_EVERY_S)
 
 
+def with_key_index(config: TopicConfig | None) -> TopicConfig:
+    """Return the settings of a topic with a key index; it is compacted unless they differ."""
+    config = config or TopicConfig(_AS_THE_CLUSTER_DOES, _AS_THE_CLUSTER_DOES)
+    settings = {"cleanup.policy": "compact", **config.extra_config, "key.index": "true"}
+    return replace(config, extra_config=settings)
+
+
 def _copied(config: TopicConfig) -> TopicConfig:
     """Return the settings of an internal topic, which must take whatever passes through it."""
     settings = {"max.message.bytes": str(BATCH_BYTES_MAX), **config.extra_config}

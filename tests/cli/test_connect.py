@@ -54,6 +54,12 @@ def test_existing_connector_is_changed_only_with_replace(worker, capsys):
     assert worker.configs["shop"]["table.include.list"] == "public.users"
 
 
+def test_key_index_applies_to_the_topics_of_a_database_only(worker):
+    assert connect("add", "shop", "--from", ADDRESS, "--key-index") == 0
+    assert worker.configs["shop"]["topic.creation.default.key.index"] == "true"
+    assert connect("add", "b", "--from", "kafka://127.0.0.1:1", "--topic", "t", "--key-index") == 2
+
+
 def secrets_in(folder):
     return [file.read_text() for file in folder.glob("ottla/connect/secrets/*/*")]
 

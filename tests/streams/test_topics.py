@@ -7,7 +7,7 @@ pytest.importorskip("quixstreams")
 
 from quixstreams.models import TopicConfig  # noqa: E402
 
-from ottla.streams.topics import ClusterTopics  # noqa: E402
+from ottla.streams.topics import ClusterTopics, with_key_index  # noqa: E402
 
 
 class Admin:
@@ -42,3 +42,11 @@ def test_internal_topics_have_as_many_copies_as_the_cluster_gives_others():
     topics.repartition_topic(operation="url", stream_id="views", config=config)
     assert [each.replication_factor for each in admin.created.values()] == [-1, -1]
     assert [each.num_partitions for each in admin.created.values()] == [2, 2]
+
+
+def test_topic_with_a_key_index_is_compacted_unless_its_settings_differ():
+    events = {"cleanup.policy": "delete"}
+    assert with_key_index(None).extra_config == {"cleanup.policy": "compact", "key.index": "true"}
+    assert with_key_index(TopicConfig(2, 1, events)) == TopicConfig(
+        2, 1, events | {"key.index": "true"}
+    )

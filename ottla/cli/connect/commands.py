@@ -184,6 +184,12 @@ def up(
     help="Do not copy this table, or those that match a regular expression; can be repeated.",
 )
 @click.option(
+    "--key-index",
+    is_flag=True,
+    help="Create the topics of tables with key.index=true, so that rows can be read by primary "
+    "key. Existing topics get no index.",
+)
+@click.option(
     "--topic",
     "topics",
     metavar="PATTERN",
@@ -225,6 +231,7 @@ def add(
     source: str | None,
     tables: Sequence[str],
     excluded_tables: Sequence[str],
+    key_index: bool,
     topics: Sequence[str],
     groups: Sequence[str],
     config_file: TextIO | None,
@@ -264,6 +271,10 @@ def add(
             excluded_tables=excluded_tables,
         )
     )
+    if key_index:
+        if not postgres.reads_postgres(config):
+            raise click.UsageError("--key-index needs --from postgres://USER@HOST/DATABASE")
+        config["topic.creation.default.key.index"] = "true"
     config |= parse_configs(settings)
     if wait and config.get("connector.class") != postgres.CLASS:
         raise click.UsageError("--wait needs --from postgres://USER@HOST/DATABASE")
