@@ -67,6 +67,20 @@ def time_option(
         raise click.BadParameter(str(error)) from None
 
 
+def headers_option(
+    context: click.Context, parameter: click.Parameter, texts: Sequence[str]
+) -> tuple[tuple[str, bytes], ...]:
+    """Read record headers, each as ``NAME=VALUE``; for ``callback=``."""
+    del context, parameter
+    headers = []
+    for text in texts:
+        name, equals, value = text.partition("=")
+        if not equals or not name:
+            raise click.BadParameter(f"{text!r} is not NAME=VALUE")
+        headers.append((name, value.encode(errors="surrogateescape")))
+    return tuple(headers)
+
+
 def _now_ms() -> int:
     return time.time_ns() // 1_000_000
 

@@ -36,6 +36,7 @@ NAMES = [
     "topic",
     "produce",
     "consume",
+    "key",
     "sql",
     "group",
     "queue",

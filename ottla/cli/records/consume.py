@@ -11,19 +11,9 @@ import click
 
 from ottla.cli.arguments import AtOffset, AtTime, Beginning, End, StartingPoint, time_option
 from ottla.cli.connection import Connection, connection_options
-from ottla.cli.records.format import Template, format_writer, json_writer, values_writer
+from ottla.cli.records.format import Template, format_option, json_writer, values_writer
 from ottla.cli.schema_registry import schema_registry_option
 from ottla.record.filters import RecordFilter
-
-
-def _parse_format(
-    context: click.Context, parameter: click.Parameter, text: str | None
-) -> Template | None:
-    del context, parameter
-    try:
-        return None if text is None else format_writer(text)
-    except ValueError as error:
-        raise click.BadParameter(str(error)) from None
 
 
 @click.command
@@ -59,14 +49,7 @@ def _parse_format(
 @click.option(
     "--follow", is_flag=True, help="Keep waiting for new records at the end of the topic."
 )
-@click.option(
-    "--format",
-    "template",
-    metavar="TEXT",
-    callback=_parse_format,
-    help=r"Output format for each record: %v value, %k key, %o offset, %p partition, %t topic, %T "
-    r"timestamp, %h headers, %% percent; \n, \t. %V and %K decode by a schema.  [default: '%V']",
-)
+@format_option("%V")
 @click.option(
     "--raw",
     "is_raw",

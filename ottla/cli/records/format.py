@@ -20,6 +20,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Final
 
+import click
+
 from ottla.cli.arguments import unescape
 from ottla.cli.records.record_json import encode_record
 from ottla.client.consumer.record import ConsumerRecord
@@ -132,3 +134,26 @@ def format_writer(template: str) -> Template:
     pieces.append(content[position:])
 
     return Template(pieces)
+
+
+def format_option(default: str) -> Callable[[Callable[..., int]], Callable[..., int]]:
+    """Give a command ``--format``, and its function ``template``, which is ``None`` without it."""
+    return click.option(
+        "--format",
+        "template",
+        metavar="TEXT",
+        callback=_parse_format,
+        help="Output format for each record: %v value, %k key, %o offset, %p partition, %t topic, "
+        r"%T timestamp, %h headers, %% percent; \n, \t. %V and %K decode by a schema.  "
+        f"[default: '{default}']",
+    )
+
+
+def _parse_format(
+    context: click.Context, parameter: click.Parameter, text: str | None
+) -> Template | None:
+    del context, parameter
+    try:
+        return None if text is None else format_writer(text)
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None

@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import click
 
-from ottla.cli.arguments import unescape
+from ottla.cli.arguments import headers_option, unescape
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.records.cell_times import UNITS_PER_SECOND, TimeFormat
 from ottla.cli.records.cells import CellFormat
@@ -72,19 +72,6 @@ Files are checked completely before anything is sent. A missing topic is created
 allows it (auto.create.topics.enable). At the end of the input or on Ctrl-C, the command waits until
 every record that it has read is acknowledged.
 """
-
-
-def _parse_header(
-    context: click.Context, parameter: click.Parameter, texts: Sequence[str]
-) -> Headers:
-    del context, parameter
-    headers = []
-    for text in texts:
-        name, equals, value = text.partition("=")
-        if not equals or not name:
-            raise click.BadParameter(f"{text!r} is not NAME=VALUE")
-        headers.append((name, value.encode(errors="surrogateescape")))
-    return tuple(headers)
 
 
 def _parse_separator(
@@ -234,7 +221,7 @@ def _parse_time_zone(
     "headers",
     metavar="NAME=VALUE",
     multiple=True,
-    callback=_parse_header,
+    callback=headers_option,
     help="Add this header to every record; can be repeated.",
 )
 @click.option(

@@ -46,7 +46,7 @@ PARTITION_MAX: Final = 2**31 - 1
 _FIELDS: Final = frozenset({
     "topic", "partition", "offset", "timestamp_ms", "key", "key_base64", "value", "value_base64",
     "headers", "key_schema_id", "key_decoded", "value_schema_id", "value_decoded",
-    "value_text", "ack_id", "delivery_count", "schema_error",
+    "value_text", "ack_id", "etag", "delivery_count", "schema_error", "incarnation",
 })  # fmt: skip
 _HEADER_FIELDS: Final = frozenset({"key", "name", "value", "value_base64"})
 _TEXTS: Final = dict[str, msgspec.Raw]
@@ -113,7 +113,7 @@ def decode_record(line: bytes, with_schemas: Collection[str] = ()) -> InputRecor
         return None
     line = line.removeprefix(codecs.BOM_UTF8)  # concatenated files each have a mark
     document = _document(line)
-    if "records" in document and document.keys() <= {"records", "position", "ack_id"}:
+    if "records" in document and document.keys() <= {"records", "position", "ack_id", "has_more"}:
         raise ValueError("is a whole response; pass its records through jq -c '.records[]'")
     _check_fields(document, _FIELDS)
     _convert_http_value(line, document)

@@ -20,9 +20,9 @@ class SchemaChoice:
     """The subjects by which keys and values are encoded; ``None``: they are sent unchanged."""
 
     key_subject: str | None
-    value_subject: str | None
-    version: int | None
-    message: str | None
+    value_subject: str | None = None
+    version: int | None = None
+    message: str | None = None
     registry_url: str | None
     is_strict: bool = False
 
@@ -31,6 +31,14 @@ class SchemaChoice:
         """Which of key and value are encoded."""
         subjects = {"key": self.key_subject, "value": self.value_subject}
         return tuple(part for part, subject in subjects.items() if subject is not None)
+
+
+key_schema_option = click.option(
+    "--key-schema",
+    "has_key_schema",
+    is_flag=True,
+    help="Encode each key by the latest schema of the subject TOPIC-key.",
+)
 
 
 def schema_options(function: Callable[..., R]) -> Callable[..., R]:
@@ -54,12 +62,7 @@ def schema_options(function: Callable[..., R]) -> Callable[..., R]:
         metavar="NAME",
         help="Like --schema, with this Protobuf message.  [default: the schema's first]",
     )
-    @click.option(
-        "--key-schema",
-        "has_key_schema",
-        is_flag=True,
-        help="Encode each key by the latest schema of the subject TOPIC-key.",
-    )
+    @key_schema_option
     @click.option(
         "--strict-values",
         is_flag=True,
