@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
+from ottla.client import Keys
 from ottla.client.producer.producer import Producer
 from ottla.client.schemas.decoder import RecordDecoder
 from ottla.client.schemas.registry import SchemaRegistry
@@ -136,6 +137,10 @@ class Clients:
     def producer(self, user: Credentials) -> Producer:
         """Return an unstarted producer that accepts any record that a topic can hold."""
         return Producer(self._bootstrap(), buffer_memory=REQUEST_BYTES_MAX, **self._options(user))
+
+    def keys(self, user: Credentials, topic: str) -> Keys:
+        """Return an unstarted client of a topic's key index."""
+        return Keys(topic, bootstrap_servers=self._bootstrap(), **self._options(user))
 
     async def other_registry_url(self) -> str:
         """Return the URL of the registry that is used instead of the cluster's, if there is one."""

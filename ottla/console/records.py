@@ -21,6 +21,7 @@ from ottla.console.browsing import (
 from ottla.console.columns import ListedColumns
 from ottla.console.commands import consume_selection, program_for
 from ottla.console.key_partition import partition_of
+from ottla.console.key_search import search_index
 from ottla.console.markup import Matches, matches_of
 from ottla.console.page import Page, number_in, places_in, places_text
 from ottla.console.queries import export_command
@@ -41,7 +42,8 @@ async def records_page(page: Page) -> Response:
     asked = {name: page.asked(name) for name in ASKED}
     (described,) = await reader.describe_topics([topic])
     count, logs = len(described.partitions), Logs(reader, [described])
-    bounds = await logs.bounds(chosen_partitions(topic, count, asked["partition"]))
+    chosen = chosen_partitions(topic, count, asked["partition"])
+    bounds = await logs.bounds(chosen)
     wanted, columns = filter_of(asked), ListedColumns(asked["columns"])
     if wanted.until_ms is not None:
         later = await logs.offsets_at(bounds, min(wanted.until_ms + 1, (1 << 63) - 1))
@@ -52,7 +54,8 @@ async def records_page(page: Page) -> Response:
     decoding = await page.decoding()
     question = Question(wanted, bool(asked["committed"]), RECORDS_SHOWN, decoding)
     after = places_in(page.asked("after"), topic)
-    found = await _find(page, logs, bounds, question, after)
+    indexed = await search_index(page, chosen, RECORDS_SHOWN)
+    found = indexed.found if indexed else await _find(page, logs, bounds, question, after)
     tail = after | {each: offsets.stop for each, offsets in bounds.items()}
     program = program_for(reader.broker_addresses, page.user.username)
     registry_url = await page.clients.other_registry_url()
@@ -72,6 +75,7 @@ async def records_page(page: Page) -> Response:
         left=found.left,
         asked=asked,
         matches=matches_in(page),
+        indexed=indexed,
         is_search=bool(wanted),
         at=places_text(found.goes_on),
         tail=places_text({each.partition: end for each, end in tail.items()}),

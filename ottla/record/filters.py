@@ -82,7 +82,10 @@ class RecordFilter(Struct, frozen=True):
             return False
         pattern = _pattern(self.field)
         return (
-            (not self.key or any(encode(len(key)) + key in payload for key in _keys(self.key)))
+            (
+                not self.key
+                or any(encode(len(key)) + key in payload for key in key_spellings(self.key))
+            )
             and (not self.text or self._has_text(payload))
             and (pattern is None or pattern.search(payload) is not None)
         ) or (decoding and _may_name_schemas(payload))
@@ -97,7 +100,9 @@ class RecordFilter(Struct, frozen=True):
         """Return whether a record is selected, by its bytes or by their decoded form."""
         return (
             (self.until_ms is None or record.timestamp_ms <= self.until_ms)
-            and (not self.key or record.key in _keys(self.key) or _is_key(key_json, self.key))
+            and (
+                not self.key or record.key in key_spellings(self.key) or _is_key(key_json, self.key)
+            )
             and (not self.text or any(map(self._has_text, _parts(record, key_json, value_json))))
             and (not self.header or _has_header(record, self.header))
             and (
@@ -145,7 +150,8 @@ def _is_key(key_json: bytes | None, text: str) -> bool:
         return False
 
 
-def _keys(text: str) -> Spellings:
+def key_spellings(text: str) -> Spellings:
+    """Return the keys that a search for this text finds without decoding."""
     found = text.encode()
     if text.startswith(_BINARY):
         try:
