@@ -29,6 +29,7 @@ PAGES = (
     "docs/delivery.md",
     "docs/jobs.md",
     "docs/kafka.md",
+    "docs/keys.md",
     "docs/python-client.md",
     "docs/schemas.md",
 )
