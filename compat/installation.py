@@ -455,6 +455,7 @@ COMPONENTS: Final = {
             inputs=(REQUIREMENTS / "spark.xml",),
             on_request=True,
         ),
+        Component(name="etcd", version="1", recipe=unpacked_debian("etcd-server"), on_request=True),
         Component(name="nats", version=NATS_VERSION, recipe=_install_nats, on_request=True),
         Component(
             name="redis",

@@ -3,6 +3,7 @@
     python -m benchmarks.load.python_tasks --client ottla --brokers HOST:PORT --topic NAME
 
 The tasks of a process share one producer. The output is that of ``applications/main.go``.
+:func:`measure` also runs other operations in this way.
 """
 
 from __future__ import annotations
@@ -13,6 +14,8 @@ import json
 import multiprocessing
 import random
 import time
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from multiprocessing.connection import Connection
 from typing import NamedTuple
 
@@ -21,6 +24,10 @@ from aiokafka import AIOKafkaProducer
 
 from benchmarks.report import percentile
 from ottla.client import Producer
+
+Operation = Callable[[], Awaitable[object]]
+Connect = Callable[[argparse.Namespace], AbstractAsyncContextManager[list[Operation]]]
+"""Connects one process, and provides the operation that each of its tasks repeats."""
 
 
 class _Share(NamedTuple):
@@ -31,14 +38,13 @@ class _Share(NamedTuple):
     latencies_ms: list[float]
 
 
-def main() -> None:
+def measure(options: argparse.Namespace, connect: Connect) -> None:
     """Start the processes, announce the window once all are connected, and print the figures."""
-    options = _options()
     context = multiprocessing.get_context("fork")  # so that the libraries are imported once
     pipes = []
     for _ in range(options.processes):
         ours, theirs = context.Pipe()
-        context.Process(target=_process, args=(options, theirs), daemon=True).start()
+        context.Process(target=_process, args=(options, connect, theirs), daemon=True).start()
         theirs.close()
         pipes.append(ours)
     for pipe in pipes:
@@ -61,27 +67,25 @@ def main() -> None:
     print(json.dumps(figures))
 
 
-def _process(options: argparse.Namespace, pipe: Connection) -> None:
-    pipe.send(uvloop.run(_produce(options, pipe)))
+def _process(options: argparse.Namespace, connect: Connect, pipe: Connection) -> None:
+    pipe.send(uvloop.run(_repeat(options, connect, pipe)))
 
 
-async def _produce(options: argparse.Namespace, pipe: Connection) -> _Share:
-    value = bytes(options.bytes)
+async def _repeat(options: argparse.Namespace, connect: Connect, pipe: Connection) -> _Share:
     times_s: list[tuple[float, float]] = []
 
-    async def send_until(end_s: float) -> None:
+    async def repeat_until(operation: Operation, end_s: float) -> None:
         while (sent_s := time.monotonic()) < end_s:
-            await producer.send_and_wait(options.topic, value, key=random.randbytes(8))
+            await operation()
             times_s.append((sent_s, time.monotonic()))
 
-    async with _producer(options) as producer:
-        await producer.send_and_wait(options.topic, value)
+    async with connect(options) as operations:
         pipe.send("connected")
         begin_s = await asyncio.to_thread(pipe.recv)
         end_s = begin_s + options.seconds
         async with asyncio.TaskGroup() as tasks:
-            for _ in range(options.tasks):
-                tasks.create_task(send_until(end_s))
+            for operation in operations:
+                tasks.create_task(repeat_until(operation, end_s))
             cpu_s = -await _cpu_s_at(begin_s) + await _cpu_s_at(end_s)
     return _Share(
         in_window=sum(begin_s <= done_s < end_s for _, done_s in times_s),
@@ -95,6 +99,18 @@ async def _cpu_s_at(at_s: float) -> float:
     return time.process_time()
 
 
+@asynccontextmanager
+async def _senders(options: argparse.Namespace) -> AsyncIterator[list[Operation]]:
+    value = bytes(options.bytes)
+
+    def send() -> Awaitable[object]:
+        return producer.send_and_wait(options.topic, value, key=random.randbytes(8))
+
+    async with _producer(options) as producer:
+        await producer.send_and_wait(options.topic, value)
+        yield [send] * options.tasks
+
+
 def _producer(options: argparse.Namespace) -> Producer | AIOKafkaProducer:
     if options.client == "ottla":
         return Producer(options.brokers)
@@ -102,18 +118,25 @@ def _producer(options: argparse.Namespace) -> Producer | AIOKafkaProducer:
     return AIOKafkaProducer(bootstrap_servers=options.brokers, enable_idempotence=True)
 
 
-def _options() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(description=__doc__)
+def common_parser(description: str) -> argparse.ArgumentParser:
+    """Return a parser with the options of every load that uses :func:`measure`."""
+    parser = argparse.ArgumentParser(description=description)
     add = parser.add_argument
-    add("--client", choices=("ottla", "aiokafka"), required=True)
     add("--brokers", required=True, help="bootstrap addresses, separated by commas")
     add("--topic", required=True, help="an existing topic")
     add("--processes", type=int, default=1)
     add("--tasks", type=int, default=1, help="per process")
-    add("--bytes", type=int, default=500, help="size of a value")
     add("--lead-in", type=float, default=1.0, help="seconds before the window")
     add("--seconds", type=float, default=3.0, help="length of the window")
-    return parser.parse_args()
+    return parser
+
+
+def main() -> None:
+    """Measure producers."""
+    parser = common_parser(__doc__)
+    parser.add_argument("--client", choices=("ottla", "aiokafka"), required=True)
+    parser.add_argument("--bytes", type=int, default=500, help="size of a value")
+    measure(parser.parse_args(), _senders)
 
 
 if __name__ == "__main__":

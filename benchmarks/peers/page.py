@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 
+from benchmarks.keys import rows as key_rows
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers import ordinary_rows, queue_rows
 from benchmarks.peers.bench import DISTURBED_SHARE
@@ -135,6 +136,17 @@ brokers. Jobs have 100 bytes. The rate is that of draining a backlog, written in
 sent one second ahead. A figure is the median of its rounds, with the lowest and the highest.
 """,
 )
+KEYS: Final = Part(
+    heading="Keys",
+    command="make bench-keys",
+    own_table=key_rows.table,
+    own_works=key_rows.WORKS,
+    method="""\
+Three synced nodes, one partition, in turns; medians. Clients are `ottla.client`, aetcd and nats-py,
+each with its own connection. Reads are linearizable, except in NATS. Ottla's plain write is a
+producer's, without an index. Writes have 100 bytes; reads fetch 16, stored in batches of 100.
+""",
+)
 BULK: Final = Part(
     heading="Beside Apache Kafka and NATS JetStream",
     command="make bench-peers",
@@ -149,7 +161,7 @@ The machine's limit is a program that takes turns with them and does only what n
 out: it receives a batch, passes it on by plain TCP, writes and syncs it, and reads with `sendfile`.
 """,
 )
-PARTS: Final = (ORDINARY, SECURED, CURVE, WIDE, NEIGHBOURS, OVERLOAD, QUEUES, BULK)
+PARTS: Final = (ORDINARY, SECURED, CURVE, WIDE, NEIGHBOURS, OVERLOAD, QUEUES, KEYS, BULK)
 """In the order of the page."""
 
 _MARKS: Final = f"""\

@@ -15,6 +15,7 @@ from typing import Final
 OTTLA: Final = "Ottla"
 KAFKA: Final = "Apache Kafka"
 NATS: Final = "NATS JetStream"
+ETCD: Final = "etcd"
 SYSTEMS: Final = (OTTLA, KAFKA, NATS)
 LIMIT: Final = "the machine's limit"
 

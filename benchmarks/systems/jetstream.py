@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import json
+import subprocess
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import nats
 
 from benchmarks.load.tool import build_for_nats
-from benchmarks.systems.system import HOST, System, addresses_of
+from benchmarks.systems.system import HOST, PATIENCE_S, System, addresses_of
 from compat.installation import COMPONENTS, NATS_VERSION, ensure
 
 
@@ -27,7 +29,7 @@ class JetStream(System):
         return build_for_nats(directory)
 
     def leader(self, topic: str) -> int:
-        return int(self._insist(f"STREAM.INFO.{topic}-0")["cluster"]["leader"])
+        return int(self._insist(f"STREAM.INFO.{self._stream(topic)}")["cluster"]["leader"])
 
     def _prepare(self) -> None:
         """Flags say everything."""
@@ -57,16 +59,23 @@ class JetStream(System):
     ) -> None:
         assert not configs, "they are Kafka's"
         for number in range(partitions):
-            name = f"{topic}-{number}"
-            stream = {"name": name, "subjects": [f"{topic}.{number}"], "num_replicas": replicas}
-            self._insist(f"STREAM.CREATE.{name}", json.dumps({**stream, "storage": "file"}))
+            name = self._stream(topic, number)
+            stream = {"name": name, "num_replicas": replicas, "storage": "file"}
+            stream |= self._stream_settings(topic, number)
+            self._insist(f"STREAM.CREATE.{name}", json.dumps(stream))
+
+    def _stream(self, topic: str, partition: int = 0) -> str:
+        return f"{topic}-{partition}"
+
+    def _stream_settings(self, topic: str, partition: int) -> dict[str, object]:
+        return {"subjects": [f"{topic}.{partition}"]}
 
     def _delete(self, topic: str, partitions: int) -> None:
         for number in range(partitions):
-            self._ask(f"STREAM.DELETE.{topic}-{number}")
+            self._ask(f"STREAM.DELETE.{self._stream(topic, number)}")
 
     def _is_in_sync(self, topic: str) -> bool:
-        cluster = (self._ask(f"STREAM.INFO.{topic}-0") or {}).get("cluster", {})
+        cluster = (self._ask(f"STREAM.INFO.{self._stream(topic)}") or {}).get("cluster", {})
         return "leader" in cluster and all(each["current"] for each in cluster.get("replicas", ()))
 
     def _reach(self, topic: str) -> tuple[str, Mapping[str, str]]:
@@ -96,3 +105,39 @@ class JetStream(System):
         except (nats.errors.Error, OSError):
             return None
         return None if "error" in answer else answer
+
+
+class JetStreamBuckets(JetStream):
+    """Syncs every write. A topic is a key-value bucket, whose reads go to its leader."""
+
+    syncs = True
+
+    @classmethod
+    def install(cls, directory: Path) -> Path:
+        del directory
+        return ensure("nats")
+
+    def restart(self, *, syncs: bool) -> None:
+        """Stop all servers cleanly, and start them with or without a sync for every write."""
+        for broker, process in list(self._processes.items()):
+            process.terminate()
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(PATIENCE_S)
+            self.kill(broker)
+        self._prepare(syncs=syncs)
+        self.start()
+
+    def _prepare(self, *, syncs: bool = True) -> None:
+        interval = "always" if syncs else "2m"
+        (self.home / "nats.conf").write_text(f'jetstream {{ sync_interval: "{interval}" }}\n')
+
+    def _command(self, broker: int) -> Sequence[str]:
+        return [*super()._command(broker), f"--config={self.home / 'nats.conf'}"]
+
+    def _stream(self, topic: str, partition: int = 0) -> str:
+        assert partition == 0, "a bucket is one stream"
+        return f"KV_{topic}"
+
+    def _stream_settings(self, topic: str, partition: int) -> dict[str, object]:
+        del partition
+        return {"subjects": [f"$KV.{topic}.>"], "max_msgs_per_subject": 1, "discard": "new"}

@@ -70,6 +70,10 @@ class System(ABC):
         """Of the brokers that run."""
         return [process.pid for process in self._processes.values() if process.returncode is None]
 
+    def pid_of(self, broker: int) -> int:
+        """Return the process id of a running broker."""
+        return self._processes[broker].pid
+
     def start(self) -> None:
         """Start those that do not run, and wait until all serve."""
         began_s = time.monotonic()

@@ -1,0 +1,1 @@
+"""Reads by key and conditional appends, beside etcd and NATS JetStream."""
