@@ -8,6 +8,7 @@ SERVERS := .venv-django/.servers
 BENCH := .venv/.bench
 FRAMEWORKS := .venv/.frameworks
 COMPARISON := .venv/.comparison
+EVENTSOURCING := .venv/.eventsourcing
 MUTANTS := .venv/.mutants
 SITE := .venv/.site
 
@@ -16,7 +17,7 @@ PYTEST := $(PY) -m pytest -q --no-skips
 # If pytest found its plugins itself, it would rewrite the assertions in all of ottla, which is one.
 PLUGINS := --disable-plugin-autoload -p asyncio -p timeout -p xdist -p hypothesispytest -p ottla.testing.plugin
 # These have targets of their own.
-APART := browser buckets comparison containers deploy monitoring servers streams tidy
+APART := browser buckets comparison containers deploy eventsourcing monitoring servers streams tidy
 IN_TESTS := $(APART:%=--ignore=tests/%) tests
 
 # Tests start hundreds of processes. Where images set this, each would compile the package anew.
@@ -53,6 +54,10 @@ $(SITE): $(READY)
 $(FRAMEWORKS): $(READY)
 	@$(PY) -P compat/verdict.py $(PY) -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[frameworks]' && touch $@
 
+# The library's test cases import its cipher.
+$(EVENTSOURCING): $(READY)
+	@$(PY) -P compat/verdict.py $(PY) -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[eventsourcing]' 'eventsourcing[crypto]' && touch $@
+
 $(COMPARISON): $(READY) scripts/setup-celery
 	@scripts/setup-celery
 
@@ -70,7 +75,7 @@ demo-cdc: $(READY)   ## a table of PostgreSQL in a topic; the worker and a broke
 demo-logs: $(STREAMS) ## a web server's log in a search engine, alerts; a broker and the indexer are killed; QUICK=1
 	@.venv-streams/bin/python examples/logs/demo.py $(if $(QUICK),--quick)
 
-demo-orders: $(READY) ## an event-sourced shop; a broker and a read model are killed
+demo-orders: $(READY) ## an event-sourced shop that never oversells; writers, a broker and a read model are killed
 	@$(PY) examples/orders/demo.py
 
 demo-jobs: $(READY)  ## 10,000 jobs that fail, wait or kill their worker; workers and a broker are killed
@@ -181,6 +186,10 @@ streams: $(STREAMS)  ## ottla.streams, in an environment of its own
 django: $(DJANGO)    ## ottla.django with Django 6; `make slow` tests it with 5.2 and django-tasks
 	@.venv-django/bin/python -m pytest -q --no-skips tests/queues/test_django.py
 
+.PHONY: eventsourcing
+eventsourcing: $(EVENTSOURCING) ## ottla.eventsourcing, with the test cases of that library
+	@$(PYTEST) tests/eventsourcing
+
 .PHONY: servers
 servers: $(SERVERS)  ## sending under gunicorn, uWSGI, uvicorn and fork while brokers fail; ONLY='gevent and plain' BASE=DIRECTORY
 	@BASE="$(BASE)" .venv-django/bin/python -m pytest -q --no-skips tests/servers -k "$(ONLY)"
@@ -232,6 +241,11 @@ bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=ordinary,s
 bench-celery: $(BENCH) $(FRAMEWORKS) ## Celery's and Django's tasks beside Redis and 0.4.0; ONLY=sending|running BASE=COMMIT ROUNDS=3 SCALE=1
 	@$(PY) -m benchmarks.celery_brokers $(if $(ONLY),--only $(ONLY)) $(if $(BASE),--base "$(BASE)") \
 	  $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SCALE),--scale $(SCALE))
+
+.PHONY: bench-keys
+bench-keys: $(BENCH) ## reads by key and conditional appends beside etcd and NATS; ONLY=latency,rate,size,failover SYSTEMS=ottla,etcd,nats TENFOLD=ottla ROUNDS=3 SCALE=1 DOCS=1
+	@$(PY) -m benchmarks.keys $(if $(ONLY),--only $(ONLY)) $(if $(SYSTEMS),--systems $(SYSTEMS)) $(if $(TENFOLD),--tenfold $(TENFOLD)) \
+	  $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SCALE),--scale $(SCALE)) $(if $(DOCS),--docs)
 
 .PHONY: bench-tables
 bench-tables: $(READY) ## topics to Arrow, pandas and SQL, beside confluent-kafka; ONLY=rates,formats,memory ROUNDS=3 SCALE=1

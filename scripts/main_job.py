@@ -129,6 +129,17 @@ def with_celery(address: str) -> None:
         assert "mail" in admin.list_topics()
 
 
+def with_eventsourcing(address: str) -> None:
+    """Save an aggregate, and get it in another instance of the application."""
+    from eventsourcing.application import Application
+    from eventsourcing.domain import Aggregate
+
+    environment = {"PERSISTENCE_MODULE": "ottla.eventsourcing", "OTTLA_BOOTSTRAP": address}
+    with Application(environment) as writer, Application(environment) as reader:
+        writer.save(aggregate := Aggregate())
+        assert reader.repository.get(aggregate.id) == aggregate
+
+
 def with_streams(address: str) -> None:
     """Count the records of a topic through Kafka's protocol."""
     from ottla.streams import Application
@@ -179,6 +190,7 @@ EXTRAS: dict[str, Callable[[str], None]] = {
     "buckets": with_buckets,
     "celery": with_celery,
     "elasticsearch": with_elasticsearch,
+    "eventsourcing": with_eventsourcing,
     "opensearch": with_opensearch,
     "postgresql": with_postgresql,
     "schemas": with_schemas,

@@ -31,6 +31,7 @@ CLIENT_VARIABLES: Final = frozenset(
         *("OTTLA_USER", "OTTLA_PASSWORD", "OTTLA_NEW_PASSWORD", "OTTLA_TOKEN"),
         "OTTLA_TOKEN_LOCATION",
         "OTTLA_CONNECT_WORKER",
+        "OTTLA_TOPIC_PREFIX",
         "OTTLA_SCHEMA_REGISTRY",
         *(
             f"OTTLA_{registry}_REGISTRY_{each}"
