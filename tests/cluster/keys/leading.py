@@ -24,6 +24,7 @@ from tests.cluster.replication.copying import Pair
 from tests.cluster.world import until
 
 LONG_MS = 120_000
+LAG_OFFSETS = 50
 MAX_BYTES = 1 << 20
 _NAMES = count()
 
@@ -60,7 +61,7 @@ class Node:
         )
         self.indexes = KeyIndexes(
             IndexContext(
-                sizes=KeyIndexSizes(interval_ms=LONG_MS),
+                sizes=KeyIndexSizes(interval_ms=LONG_MS, lag_offsets=LAG_OFFSETS),
                 clock=world.clock,
                 random=Random(0),
                 thread=self.thread,

@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from ottla.cluster.keys.admission import KeyAdmission
 from ottla.cluster.keys.leader import LeaderLimits
 from ottla.cluster.keys.leader_partition import IDLE_MS
 from ottla.model.errors import (
@@ -21,7 +22,7 @@ from ottla.model.keys import ABSENT
 from ottla.record.compression import Codec
 from ottla.record.key_hash import partition_for_key
 from tests.batches import TIMESTAMP_MS, batch
-from tests.cluster.keys.leading import KeyPair, request, started
+from tests.cluster.keys.leading import LAG_OFFSETS, KeyPair, request, started
 from tests.cluster.world import ME, OTHER, BusyReaders, until
 
 
@@ -334,3 +335,16 @@ async def test_produce_rejects_null_and_misplaced_keys(pair):
         assert isinstance(error, InvalidRecordError)
         assert remedy in str(error)
     assert (await pair.one.appended(batch(key=b"a"), name="orders", number=right)).base_offset == 0
+
+
+async def test_a_writer_waits_for_an_index_that_lags_and_is_then_told_to_retry(pair, node):
+    await node.append(request(*[(b"a", b"")] * (LAG_OFFSETS + 1)), {})
+    busy = BusyReaders(node.thread)
+    node.indexes.of(node.partition).rebuild("a test")
+    writing = await started(pair.one.appended(batch(key=b"a"), name="orders"))
+    impatient = KeyAdmission(node.indexes, pair.one.metadata, wait_max_ms=1)
+    with pytest.raises(NotEnoughReplicasError, match="key index of orders-0"):
+        await impatient.admit(node.partition, None)
+    assert pair.one.log_end("orders") == LAG_OFFSETS + 1
+    busy.end()
+    await writing

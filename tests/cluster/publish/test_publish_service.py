@@ -90,6 +90,7 @@ TOPICS = [
     topic("three", [0, 0, 0]),
     topic("offline", [-1, -1, 0, -1]),
     topic("table", [0], cleanup_policy="compact"),
+    topic("indexed", [0, 0], key_index="true"),
     topic("small", [0], max_message_bytes="1000"),
 ]
 
@@ -267,6 +268,7 @@ GOOD = RecordToPublish(b"k", b"v")
         (of(b"a", bytes(1_000), to="small"), MessageTooLargeError, "max.message.bytes"),
         (of(*[bytes(400)] * 3, to="small", publisher="p", sequence=1), MessageTooLargeError, "max"),
         (Publication("table", [*[GOOD] * 20, RecordToPublish()]), InvalidRecordError, "record 20"),
+        (Publication("indexed", [GOOD, RecordToPublish()]), InvalidRecordError, "1: .* no key"),
         (Publication("one", [RecordToPublish(timestamp_ms=2**60)]), InvalidTimestampError, "allow"),
         (Publication("one", [RecordToPublish(timestamp_ms=-2)]), InvalidTimestampError, "-2"),
         (
