@@ -57,9 +57,9 @@ from ottla.record.batch import RecordBatch
 from ottla.record.records import Record
 from ottla.replication.leader import ACKS_ALL, PartitionLeader
 from ottla.runtime.clock import Clock
-from ottla.runtime.scheduler import paced
+from ottla.runtime.scheduler import give_way
 from ottla.runtime.tasks import TaskSupervisor
-from ottla.storage.keys.entries import digest
+from ottla.storage.keys.entries import STEP_RECORDS, digest
 from ottla.storage.log.producer_state import Duplicate
 
 READ_ATTEMPTS_MAX: Final = 5
@@ -310,7 +310,7 @@ class LocalKeys:
         led.calls[call] = None
         try:
             async with call.timeout:
-                yield led, call, {key: digest(key) async for key in paced(keys)}
+                yield led, call, await _digests(keys)
         except (TimeoutError, OttlaError) as raised:
             error = raised if isinstance(raised, OttlaError) else call.failure(led.partition)
             if call.is_in_log and error.retriable and not isinstance(error, RequestTimedOutError):
@@ -347,6 +347,15 @@ class LocalKeys:
     def _tail_records_max(self) -> int:
         limits = self._limits
         return min(limits.tail_records_max, limits.tails_records_max // max(1, len(self._led)))
+
+
+async def _digests(keys: Iterable[bytes]) -> dict[bytes, bytes]:
+    digests = {}
+    for count, key in enumerate(keys, start=1):
+        digests[key] = digest(key)
+        if count % STEP_RECORDS == 0:
+            await give_way()
+    return digests
 
 
 def _vanished(partition: Partition) -> OttlaError:

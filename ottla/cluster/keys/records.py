@@ -23,7 +23,7 @@ from ottla.record.records import Record, picking_records, record_bytes
 from ottla.runtime.decoding import INLINE_BYTES_MAX, decode_on_thread
 from ottla.runtime.files import Buffer
 from ottla.runtime.memory import memory_budget
-from ottla.runtime.scheduler import in_slices, paced
+from ottla.runtime.scheduler import give_way, in_slices
 from ottla.storage.segment.damage import DamagedLogError
 
 SMALL_BATCH_BYTES: Final = 1 * KIB
@@ -50,7 +50,9 @@ class RecordReader:
         pick = partial(self._pick, sorted(offsets))
         records: list[Record] = []
         picked: dict[int, Record] = {}
-        async for offset in paced(offsets):
+        for offset in offsets:
+            if records:
+                await give_way()
             if offset not in picked:
                 picked = await self.read(partition, offset, SMALL_BATCH_BYTES, pick) or {}
             if (record := picked.get(offset)) is None:

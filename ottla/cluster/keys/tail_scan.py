@@ -20,7 +20,7 @@ from ottla.cluster.replication.confirmations import leadership_ended
 from ottla.record.batch import BatchHeader, iterate_batches
 from ottla.runtime.decoding import INLINE_BYTES_MAX
 from ottla.runtime.files import Buffer
-from ottla.runtime.scheduler import paced
+from ottla.runtime.scheduler import Work, give_way
 from ottla.storage.keys.entries import scan_batch
 
 RESCANNED_RECORDS_MAX: Final = 100
@@ -89,7 +89,9 @@ class TailScan:
     async def _add(self, batches: Buffer) -> None:
         if self._partition.leadership is not self._leader or self._skip():  # The read may be slow.
             return
-        async for batch in paced(iterate_batches(batches)):
+        for number, batch in enumerate(iterate_batches(batches)):
+            if number:  # not as bulk work, because all requests of the partition wait for it
+                await give_way(Work.WRITE)
             header = batch.header
             if header.record_count > self._records_max():
                 self._drop_before(header.next_offset)
