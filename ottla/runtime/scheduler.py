@@ -261,8 +261,10 @@ class Scheduler:
 
         Beside a loop that never sleeps, a thread waits for a slice each time that it needs the GIL.
         """
+        if self._pause_end is not None or not self._closed:
+            return
         is_needed = any(lane.allowance.pauses and lane.waiting for lane in self._closed)
-        if is_needed and self._pause_end is None and self.stopwatch() >= self._may_pause_at_s:
+        if is_needed and self.stopwatch() >= self._may_pause_at_s:
             self._paused_at_s = self.stopwatch()
             self._pause_end = self._loop.call_later(PAUSE_MAX_S, self.resume, context=self._context)
 

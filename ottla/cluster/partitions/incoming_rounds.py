@@ -20,6 +20,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
+from operator import attrgetter
 from typing import Final, Protocol
 
 from msgspec import Struct, field
@@ -31,6 +32,9 @@ from ottla.storage.journal.entries import Part
 
 UNAPPLIED_BYTES_MAX: Final = 4 * WRITE_BEHIND_BYTES
 """Bytes that may collect during one pass over the logs. Beyond them, parts are appended at once."""
+
+_FLUSHES_OF: Final = attrgetter("flushes")
+_LOG_OF: Final = attrgetter("flushes.log")
 
 
 class Replica(Protocol):
@@ -111,7 +115,7 @@ class IncomingRounds:
             if room_bytes < 0 and buffers:
                 break
             self._writing += 1
-            logs += [replica.flushes for replica in received.accepted]
+            logs += map(_FLUSHES_OF, received.accepted)
             if received.excluded:
                 buffers += map(Part.encode, received.accepted.values())
             elif received.accepted:
@@ -125,8 +129,7 @@ class IncomingRounds:
             for replica, part in received.accepted.items():
                 replica.journaled(part)
             if received.accepted:
-                logs = [replica.flushes.log for replica in received.accepted]
-                self._behind.add_all(logs, received.body.nbytes)
+                self._behind.add_all(map(_LOG_OF, received.accepted), received.body.nbytes)
             received.acknowledge(received)
         if self._rounds:
             self._begin()

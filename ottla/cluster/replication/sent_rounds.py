@@ -11,7 +11,7 @@ leader is stepped once per round, when the last of its followers has responded.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from ottla.cluster.partitions.outgoing_rounds import OutgoingRounds
@@ -82,7 +82,7 @@ class SentRounds:
         self.measure_room()
         return True
 
-    def acknowledge(self, number: int, excluded: Iterable[ExcludedPart], now_ms: int) -> None:
+    def acknowledge(self, number: int, excluded: Sequence[ExcludedPart], now_ms: int) -> None:
         """Record that all rounds up to ``number`` are durable, apart from ``excluded``.
 
         Raises :exc:`InvalidRequestError` if that round is not in flight.
@@ -93,7 +93,7 @@ class SentRounds:
                 f"a follower acknowledged round {number}, but was sent {sent} rounds and has "
                 f"acknowledged {self._acknowledged}"
             )
-        exclusions = {(each.round, each.handle) for each in excluded}
+        exclusions = {(each.round, each.handle) for each in excluded} if excluded else ()
         while self._acknowledged < number:
             self._acknowledged += 1
             joined = self._in_flight.popleft()
