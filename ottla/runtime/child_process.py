@@ -12,6 +12,7 @@ import os
 import signal
 import socket
 import subprocess
+import threading
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final, Self
@@ -45,6 +46,7 @@ class ChildProcess:
         self._writer = writer
         self.pid: Final = process.pid
         self._watch = StarvationWatch(lambda: idle_cpu_use(process.pid))
+        self._reaper: threading.Thread | None = None
 
     @classmethod
     async def start(cls, command: Sequence[str], *, line_bytes_max: int = 65_536) -> Self:
@@ -91,7 +93,12 @@ class ChildProcess:
         """Kill the process, and wait at most so long for its exit."""
         self._process.kill()
         self._writer.close()
-        with suppress(TimeoutError):
-            async with asyncio.timeout(wait_s):
-                while self.returncode is None:  # noqa: ASYNC110 -- there is no portable event
-                    await asyncio.sleep(_EXIT_POLL_S)
+        try:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(wait_s):
+                    while self.returncode is None:  # noqa: ASYNC110 -- there is no portable event
+                        await asyncio.sleep(_EXIT_POLL_S)
+        finally:
+            if self.returncode is None and self._reaper is None:  # or it would become a zombie
+                self._reaper = threading.Thread(target=self._process.wait, daemon=True)
+                self._reaper.start()

@@ -1,7 +1,9 @@
 """A broker's child process, on the event loop that brokers use."""
 
+import asyncio
 import os
 import signal
+import socket
 import subprocess
 import sys
 
@@ -9,6 +11,7 @@ import pytest
 import uvloop
 
 from ottla.runtime.child_process import NICENESS, ChildProcess
+from tests import polling
 
 START_WITH_A_FORK_HANDLER = """
 import os, uvloop
@@ -67,3 +70,18 @@ def test_start_runs_no_fork_handlers():
     command = [sys.executable, "-c", START_WITH_A_FORK_HANDLER]
 
     assert subprocess.run(command, capture_output=True, check=True, timeout=50).stdout == b""
+
+
+class SlowToDie(subprocess.Popen):
+    """Like a process that waits for a disk, it exits only later: when its input ends."""
+
+    def kill(self):
+        pass
+
+
+async def test_child_that_exits_after_the_wait_leaves_no_zombie():
+    process, (ours, theirs) = SlowToDie(["cat"], stdin=subprocess.PIPE), socket.socketpair()
+    with theirs, process.stdin:
+        await ChildProcess(process, *await asyncio.open_unix_connection(sock=ours)).kill(wait_s=0)
+
+    await polling.until(lambda: process.returncode == 0)
