@@ -97,7 +97,7 @@ test: $(READY)       ## the test suite, real processes included; four to six min
 	  --slowest 20 -m "not (slow or smoke or faults or upgrade)"
 
 smoke: $(READY)      ## one test with real processes and faults per guarantee
-	@$(PYTEST) $(PLUGINS) -n 2 --dist loadscope --slowest 5 -m smoke $$(grep -rl --include='test_*.py' mark.smoke tests | sort)
+	@$(PYTEST) $(PLUGINS) -n 2 --dist worksteal --slowest 5 -m smoke $$(grep -rl --include='test_*.py' mark.smoke tests | sort)
 
 slow: $(FRAMEWORKS)  ## tests that take long, or need more than Python packages
 	@$(PY) -m compat.system_packages curl jq || [ $$? = 77 ]
