@@ -225,7 +225,7 @@ groups:
           severity: warning
         annotations:
           summary: "Anyone who reaches a broker can act as a broker and bypass access control."
-          description: "Give the brokers a secret and require it (docs/access-control.md#clusters-from-before-030)."
+          description: "Give the brokers a secret and require it (docs/upgrading.md#requiring-a-secret)."
       - alert: OttlaConnectWorkerDown
         expr: '1 - (ottla_connect_is_worker_up{job=~"connect-ottla.*"} or up{job=~"connect-ottla.*"}) > 0'
         for: 5m

@@ -524,8 +524,7 @@ ROWS: Final = {
                 "1m",
                 WARNING,
                 "anyone who reaches a broker can act as a broker and bypass access control",
-                "[give the brokers a secret and require it]"
-                "(access-control.md#clusters-from-before-030)",
+                "[give the brokers a secret and require it](upgrading.md#requiring-a-secret)",
             ),
         ),
     ),

@@ -321,9 +321,8 @@ class ProducerSettings(SchemaSettings):
     max_request_size: int | None = None
     """Maximum bytes of records in one request, and so in one batch or record. If it is not set,
     requests are filled to 1 MiB, and a larger record is sent alone, limited only by the topic's
-    ``max.message.bytes`` and by ``buffer_memory``; ``send`` raises for one that exceeds them
-    (with brokers before 0.4.0, its handle reports the topic's limit). A batch that a topic rejects
-    as too large is split in half and resent.
+    ``max.message.bytes`` and by ``buffer_memory``; ``send`` raises for one that exceeds them.
+    A batch that a topic rejects as too large is split in half and resent.
     """
 
     delivery_timeout_ms: int = 120_000
@@ -663,7 +662,7 @@ class WorkerSettings(SchemaSettings):
     blocked_timeout_ms: int = 3_600_000
     """How long the worker's locks outlast their duration while it is connected but cannot renew
     them, because a job holds the GIL or blocks the event loop. A shorter ``time_limit_ms``
-    replaces it. Brokers of 0.3.0 ignore it.
+    replaces it.
     """
 
     value_type: object = None

@@ -20,8 +20,7 @@ FILL_ROWS: Final = (
         kind=Flag(),
         default="true",
         documentation="Whether the controller moves replicas to a new broker until it has its "
-        "share of the bytes. Finishing an upgrade from a version before 0.3.0 sets it to false for "
-        "all brokers.",
+        "share of the bytes. An [upgrade](upgrading.md#from-020-or-earlier) can set it to false.",
         dynamic=True,
     ),
     BrokerSetting(

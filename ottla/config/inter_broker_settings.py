@@ -39,7 +39,7 @@ INTER_BROKER_ROWS: Final = (
         default="false",
         documentation="true: calls between brokers always need a broker's certificate or the "
         "secret. false: they need it if clients are restricted in any way, except in a cluster "
-        "that [ran without either before 0.3.0](access-control.md#clusters-from-before-030) and "
+        "that [was upgraded without either](upgrading.md#requiring-a-secret) and "
         "has never set this.",
     ),
 )
