@@ -220,6 +220,10 @@ simulate: $(READY)   ## whole clusters in simulated time; SEEDS=1-200 PROFILE=us
 chaos: $(READY)      ## hurt three brokers under plain and transactional load, in containers where an engine runs; ROUNDS=12
 	@$(PY) -m tests.chaos --rounds $(or $(ROUNDS),12) $(if $(SEED),--seed $(SEED)) $(if $(ON),--on $(ON))
 
+.PHONY: linearizability
+linearizability: $(READY) ## histories of keys on three brokers under faults, judged by Porcupine; needs Go; HISTORIES=10 SEED=1 FAULT=ignored-tail
+	@$(PY) -m tests.chaos.keys $(if $(HISTORIES),--histories $(HISTORIES)) $(if $(SEED),--seed $(SEED)) $(if $(FAULT),--fault $(FAULT))
+
 .PHONY: mutants
 mutants: $(MUTANTS)  ## do the tests notice small mistakes? SEED=1 COUNT=100 PACKAGES=access[,..] ONLY=MUTANT[,..]
 	@$(PY) -m pytest -q tests/mutants/checks.py

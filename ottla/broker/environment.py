@@ -101,7 +101,7 @@ class BrokerEnvironment(Struct, frozen=True, kw_only=True):
     """Opens the file of a key index."""
     key_index_sizes: KeyIndexSizes = KeyIndexSizes()
     schema_checker: Callable[[], SchemaChecker] = _schema_checker
-    key_leader: Callable[[], type[LocalKeys]] = _key_leader
+    key_leader: Callable[[], Callable[..., LocalKeys]] = _key_leader
     engine: Callable[..., RaftEngine] = RaftEngine
     partition: type[Partition] = Partition
     catch_up: type[MetadataCatchUp] = MetadataCatchUp

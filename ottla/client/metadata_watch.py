@@ -12,12 +12,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import random
 from collections.abc import Callable, Sequence
 from typing import Final
 
 from ottla.client.addresses import Address
-from ottla.client.backoff import Backoff
 from ottla.client.connections import Connections
 from ottla.client.errors import BrokerUnavailableError
 from ottla.client.settings import ConnectionSettings
@@ -70,8 +68,7 @@ class MetadataWatch:
         self._tasks: StreamTasks | None = None
         self._changed = asyncio.Event()
         self._first_answer = asyncio.Event()
-        # Clients spread over the brokers.
-        self._turn = random.SystemRandom().randrange(1_000_000)
+        self._turn = 0
 
     def topics_changed(self) -> None:
         """Watch what :attr:`topics` returns now."""
@@ -85,7 +82,8 @@ class MetadataWatch:
 
     async def run(self) -> None:
         """Watch until cancelled."""
-        backoff = Backoff(self._settings.retry_backoff_ms, self._settings.retry_backoff_max_ms)
+        backoff = self._connections.backoff()
+        self._turn = backoff.random_source.randrange(1_000_000)  # Clients spread over the brokers.
         failures = 0
         while True:
             self._changed.clear()

@@ -18,6 +18,7 @@ from ottla.grpc_api.backups import BackupsServicer
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.cluster import ClusterServicer
 from ottla.grpc_api.configs import ConfigsServicer
+from ottla.grpc_api.keys import KeysServicer
 from ottla.grpc_api.log import LogServicer
 from ottla.grpc_api.share_groups import ShareGroupsServicer
 from ottla.grpc_api.topics import TopicsServicer
@@ -41,11 +42,13 @@ def for_admin_clients(
 ) -> Sequence[Callable[[Any], None]]:
     """Return functions that add the services to a server."""
     assert services.backups is not None
+    assert services.keys is not None
     return (
         lambda server: add_LogServicer_to_server(LogServicer(services, clock, calls), server),
         lambda server: add_TopicsServicer_to_server(TopicsServicer(services, calls), server),
         lambda server: add_ConfigsServicer_to_server(ConfigsServicer(services, calls), server),
         lambda server: add_ClusterServicer_to_server(ClusterServicer(services, calls), server),
+        KeysServicer(services.keys, calls).add_to,
         BackupsServicer(services.backups, calls).add_to,
         lambda server: add_ShareGroupsServicer_to_server(
             ShareGroupsServicer(services, clock, calls), server

@@ -53,8 +53,6 @@ RUNNING_MS: Final = (1, 60)
 STALL_MAX_MS: Final = (0, 30, 150, 400)
 DELAY_MAX_MS: Final = (0, 10, 40, 80)
 """Of the messages between the operator and the brokers."""
-PAUSE_MAX_MS: Final = (200, 700, 2_000)
-"""Between two backups."""
 STORE_FAULTS: Final = StoreFaults(fails=0.03, loses_response=0.03, completes_late=0.03)
 """During a backup, in the half of the seeds that use a bucket."""
 HARM_PROBABILITY: Final = 1 / 3
@@ -83,6 +81,10 @@ def _unreported(_records: int, _size_bytes: int) -> None:
 class BackupOperator(CoroutineClient):
     """See the module."""
 
+    restored_cluster = RestoredCluster
+    pauses_max_ms: Sequence[int] = (200, 700, 2_000)
+    """Between two backups."""
+
     def __init__(self, site: Site, source: Source, capture: type[Capture]) -> None:
         super().__init__(site.world, site.network, next(site.numbers), site.brokers)
         self._admin = SimulatedAdmin(site.network, self, site.brokers)
@@ -99,10 +101,11 @@ class BackupOperator(CoroutineClient):
         self._stall_max_ms = self.world.random.choice(STALL_MAX_MS)
         site.network.slow_ms[self.number] = self.world.random.choice(DELAY_MAX_MS)
         self._restores_topic = self.world.chance(1 / 3)
+        self.restored_topic: str | None = None
         self.last_error: OttlaError | None = None
 
     async def live(self) -> None:
-        pause_max_ms, is_last = self.world.random.choice(PAUSE_MAX_MS), False
+        pause_max_ms, is_last = self.world.random.choice(self.pauses_max_ms), False
         changes, avoids_erasing = self._source.changes, self.world.chance(1 / 2)
         self._stall_soon()
         while not is_last:
@@ -134,7 +137,7 @@ class BackupOperator(CoroutineClient):
                 continue
             if not created.warnings and not is_last and self._loses_chunk(created.manifest):
                 continue
-            restored = RestoredCluster(
+            restored = self.restored_cluster(
                 self._source, beginning, Selection(self._store, configs=KEEP_RECORDS)
             )
             restored.check()
@@ -203,6 +206,7 @@ class BackupOperator(CoroutineClient):
             self._failed("failed restores", error)
             return
         self.world.counts["restored topics"] += 1
+        self.restored_topic = name
         for number in range(len(backup.partitions)):
             found = committed_values(ledger(TopicPartition(name, number)).committed_batches)
             if found != (wanted := values[TopicPartition(topic, number)]):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine, Mapping, Sequence
+from functools import partial
 from typing import Any, Final, cast
 from uuid import UUID
 
@@ -37,6 +38,7 @@ from ottla.security.session import Sasl
 from ottla.simulation.admin_client import for_admin_clients
 from ottla.simulation.compactions import SimulatedCompactions
 from ottla.simulation.disk import SimulatedCrash
+from ottla.simulation.key_indexes import open_database, small_limits
 from ottla.simulation.machine import Machine
 from ottla.simulation.process import Process
 from ottla.simulation.rpc import SimulatedChannels, SimulatedServer, address_of
@@ -100,6 +102,7 @@ class SimulatedBroker(Broker):
 
     def _surroundings(self) -> BrokerEnvironment:
         process, machine = self._process, self.machine
+        index_sizes, leader_limits = small_limits(machine.world.seed)
         surroundings = BrokerEnvironment(
             clock=process.clock,
             file_system=self._file_system,
@@ -121,6 +124,9 @@ class SimulatedBroker(Broker):
             delivery=machine.machinery.delivery,
             groups=machine.machinery.groups,
             transactions=machine.machinery.transactions,
+            open_database=partial(open_database, machine.disk, machine.world.counts),
+            key_index_sizes=index_sizes,
+            key_leader=lambda: partial(machine.machinery.key_leader, limits=leader_limits),
         )
         if (archives := machine.settings.archives) is None:
             return surroundings

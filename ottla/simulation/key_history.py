@@ -44,7 +44,7 @@ class Outcome(StrEnum):
 class Timed(Struct, kw_only=True, tag=str.lower):
     """An operation. It precedes those that were called strictly after it returned."""
 
-    called: int
+    called: int = 0
     returned: int = NEVER
     start_min: int = 0
     """The deletion of the records below this offset had been acknowledged at the call."""

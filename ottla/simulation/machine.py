@@ -12,6 +12,7 @@ from typing import Final
 from ottla.broker.wiring import BrokerParts
 from ottla.cluster.controller.catch_up import MetadataCatchUp
 from ottla.cluster.controller.log_reporter import DueReports
+from ottla.cluster.keys.leader import LocalKeys
 from ottla.cluster.partitions.disk_watch import DiskWatch
 from ottla.cluster.partitions.follower import Following
 from ottla.cluster.partitions.partition import Partition
@@ -73,6 +74,7 @@ class Machinery:
     groups: type[GroupShard] = GroupShard
     transactions: type[TransactionShard] = TransactionShard
     delivery: type[DeliveryMachine] = DeliveryMachine
+    key_leader: type[LocalKeys] = LocalKeys
     disk_watch: type[DiskWatch] = DiskWatch
     plant: Callable[[BrokerParts], None] | None = None
     """Changes a broker when it is wired, for parts that are not chosen by their type."""

@@ -46,7 +46,7 @@ from typing import Final
 
 from ottla.controller.raft.messages import Message, VoteResponse
 from ottla.controller.requests import ElectLeaders, ReadmitVoter, Reassign, Reassignment, Request
-from ottla.model.ids import NO_BROKER, BrokerId, Offset
+from ottla.model.ids import NO_BROKER, BrokerId, Offset, TopicPartition
 from ottla.simulation import wrong_files, wrong_journal
 from ottla.simulation.invariants import Invariants
 from ottla.simulation.late_calls import LateCalls
@@ -772,6 +772,9 @@ class Nemesis:
         if process is not None and process.started:
             process.submit(request)
 
+    def _may_delete_from(self, partition: TopicPartition) -> bool:
+        return partition.topic.startswith("topic")
+
     def _deleted_records(self) -> None:
         partition = self._world.random.choice(sorted(self._invariants.ledgers))
         image = self._invariants.image.partition(partition)
@@ -780,7 +783,7 @@ class Nemesis:
         if process is None or replica is None or not replica.is_leader:
             return
         high_watermark = replica.leader.served_high_watermark or 0
-        if high_watermark > replica.start_offset and partition.topic.startswith("topic"):
+        if high_watermark > replica.start_offset and self._may_delete_from(partition):
             offset = Offset(self._world.between(replica.start_offset, high_watermark))
             self._count("deletions", f"deletes {partition} before {offset}")
             self._invariants.ledger(partition).deleted(offset)

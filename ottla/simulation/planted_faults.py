@@ -62,6 +62,7 @@ from ottla.simulation.planted_in_replication import (
     WaitsForEver,
 )
 from ottla.simulation.planted_in_schedules import cancel_replacements, forget_cancellations
+from ottla.simulation.planted_key_faults import KEY_FAULTS
 from ottla.simulation.planted_queue_faults import QUEUE_FAULTS
 from ottla.simulation.publishers import PublishWorkload
 from ottla.simulation.scenario import BACKUPS, OVERLOAD, VOTERS
@@ -458,6 +459,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         seeds_max=30,
     ),
     **QUEUE_FAULTS,
+    **KEY_FAULTS,
     **ARCHIVE_FAULTS,
     **RECOVERY_FAULTS,
     "lost-replacement": PlantedFault(

@@ -1,4 +1,4 @@
-"""The subset of gRPC that brokers and the admin client use, on links of the simulated network.
+"""The subset of gRPC that brokers and production clients use, on links of the simulated network.
 
 All calls on a channel share its one connection: messages are encoded and arrive in order after a
 delay, and all calls end when the connection does. A channel connects on first use, and backs off
@@ -228,6 +228,12 @@ class SimulatedChannel:
         while (state := self.get_state(try_to_connect=True)) is not _READY:
             await self.wait_for_state_change(state)
 
+    async def close(self, _grace_s: float | None = None) -> None:
+        """End the connection and its calls."""
+        if self._end is not None:
+            self._end.close()
+            self._broke()
+
     def _be(self, state: grpc.ChannelConnectivity) -> None:
         self._state = state
         changed, self._changed = self._changed, asyncio.Event()
@@ -292,8 +298,18 @@ class SimulatedChannel:
 
         return begin
 
-    unary_stream = stream_stream
-    """Stubs ask for it, but no simulated client makes such a call."""
+    def unary_stream(
+        self, method: str, request_serializer: Encode, response_deserializer: Decode, **_: object
+    ) -> Callable[..., SimulatedCall]:
+        """Return what makes calls of a method with one request and many responses."""
+
+        def begin(request: object) -> SimulatedCall:
+            call = self._begin(method, request_serializer, response_deserializer, patient=False)
+            if not call.done():
+                self.send(Sent(call.number, request_serializer(request)))
+            return call
+
+        return begin
 
     def unary_unary(
         self,
@@ -514,6 +530,8 @@ async def _serve(
         if handler.unary_unary is not None:
             request = await context.read()
             await context.write(await handler.unary_unary(request, cast("Any", context)))
+        elif handler.unary_stream is not None:
+            await cast("Any", handler.unary_stream)(await context.read(), context)
         else:
             assert handler.stream_stream is not None
             requests = cast("Any", context.requests())

@@ -52,6 +52,8 @@ from ottla.simulation.invariants import (
     Invariants,
 )
 from ottla.simulation.job_operators import OperatedScheduleWorkload, queue_with_or_without_operator
+from ottla.simulation.key_nemesis import KEY_WEIGHTS, KeyNemesis
+from ottla.simulation.key_workload import KeyWorkload
 from ottla.simulation.lost_objects import LossWorkload
 from ottla.simulation.machine import ClusterSettings, Machinery
 from ottla.simulation.moves import MoveWorkload
@@ -135,6 +137,8 @@ class Profile:
     """How likely there are transactions, and a group that processes what they write."""
     compaction: float = 1 / 4
     """How likely there is a compacted topic, with transactions of its own."""
+    compacts_often: bool = False
+    """Whether compaction is as frequent without that topic."""
     compaction_lag: float = 1 / 2
     """How likely that topic has ``max.compaction.lag.ms``."""
     tombstones: float = 1 / 4
@@ -188,6 +192,7 @@ class Scenario:
         world = self.world
         brokers = 5 if world.chance(profile.five_brokers) else 3
         compacts = world.chance(profile.compaction)
+        is_often = compacts or profile.compacts_often
         settings = ClusterSettings(
             voters=frozenset(map(BrokerId, range(profile.founders[seed % len(profile.founders)]))),
             raft=_raft_settings(world),
@@ -198,7 +203,7 @@ class Scenario:
             journal_file_bytes=JOURNALS[seed % len(JOURNALS)],
             checkpoint_interval_ms=2_500 if seed % 2 else 60_000,
             disk_timeout_ms=DISK_TIMEOUT_MS,
-            compaction_backoff_ms=world.between(100, 500) if compacts else 3_000,
+            compaction_backoff_ms=world.between(100, 500) if is_often else 3_000,
             producer_expiration_ms=world.random.choice((None, 2_000)),
             archives=archives,
         )
@@ -712,6 +717,23 @@ CROWDS: Final = replace(
 )
 """Faults on saturated brokers, where a request may wait for its turn at every step."""
 
+KEYS: Final = replace(
+    SCHEMAS,
+    nemesis=KeyNemesis,
+    weights=KEY_WEIGHTS,
+    interval_ms=(300, 1_000),
+    duration_ms=(4_000, 8_000),
+    recovery_max_ms=40_000,  # The clients continue until the history proves enough.
+    five_brokers=1 / 6,
+    write_caching=0.0,
+    hanging_disk_drill=0.0,
+    topics_min=0,
+    topics_max=0,
+    compacts_often=True,
+    services=((1.0, KeyWorkload),),
+)
+"""Reads by key and conditional appends."""
+
 PROFILES: Final = {
     "usual": USUAL,
     "transactions": TRANSACTIONS,
@@ -727,6 +749,7 @@ PROFILES: Final = {
     "disasters": DISASTERS,
     "overload": OVERLOAD,
     "crowds": CROWDS,
+    "keys": KEYS,
 }
 """By their names in ``ottla simulate --profile``."""
 

@@ -116,7 +116,8 @@ class WatchedPartition(Partition):
             config = replace(config, segment_bytes=segment_bytes)
         elif config.compaction is not None:
             config = replace(config, segment_bytes=COMPACTED_SEGMENT_BYTES)
-            if settings.producer_expiration_ms is not None:
+            # A retry by key may take longer than that, and would be appended twice.
+            if settings.producer_expiration_ms is not None and not self.settings.has_key_index:
                 config = replace(config, producer_id_expiration_ms=settings.producer_expiration_ms)
         self.log.reconfigure(config)
 

@@ -12,7 +12,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 from typing import Final
 
-from ottla.testing.broker_process import BrokerProcess, free_port
+from ottla.testing.broker_process import BrokerProcess, Launcher, free_port, spawn
 from ottla.testing.link_proxy import LinkProxy
 from tests.chaos.cluster import FaultyCluster, log_tail
 from tests.chaos.rounds import FAULTS, Fault
@@ -108,7 +108,7 @@ PROCESS_FAULTS: Final = (
 
 @asynccontextmanager
 async def process_cluster(
-    directory: Path, *, settings: Sequence[str] = ()
+    directory: Path, *, settings: Sequence[str] = (), launcher: Launcher = spawn
 ) -> AsyncIterator[ProcessCluster]:
     """Run a cluster for the time of a ``with`` block; ``settings`` are KEY=VALUE."""
     ports = [free_port() for _ in range(BROKERS)]
@@ -131,6 +131,7 @@ async def process_cluster(
                     data_directory=directory,
                     grpc_port=port,
                     subcommand=("broker",),
+                    launcher=launcher,
                     arguments=[part for setting in given for part in ("--set", setting)],
                 )
             )

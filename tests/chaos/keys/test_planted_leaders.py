@@ -1,0 +1,22 @@
+"""Porcupine rejects the history of real brokers whose leaders lack one of their safeguards."""
+
+import pytest
+
+from ottla.simulation.planted_in_keys import FAULTY_LEADERS
+from tests.chaos.keys.recording import record
+from tests.chaos.porcupine import Verdict, judge, skip_without_porcupine
+
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(600)]
+
+HISTORIES_MAX = 3
+"""The first usually has the race that shows the bug."""
+
+
+@pytest.mark.parametrize("fault", FAULTY_LEADERS)
+async def test_history_of_a_faulty_leader_is_not_linearizable(fault, tmp_path_factory):
+    skip_without_porcupine()
+    for seed in range(HISTORIES_MAX):
+        recorder, _ = await record(tmp_path_factory.mktemp(fault), seed, fault)
+        if Verdict.NOT_LINEARIZABLE in judge(recorder.histories):
+            return
+    pytest.fail(f"{HISTORIES_MAX} histories do not show {fault}")

@@ -1,0 +1,63 @@
+"""Reads by key and conditional appends stay linearizable through the faults of a few seeds."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from ottla.model.replacing import replace
+from ottla.simulation.key_workload import KeyWorkload
+from ottla.simulation.scenario import KEYS, run_seed
+
+pytestmark = pytest.mark.timeout(300)
+
+
+def test_history_of_one_seed_is_linearizable():
+    assert run_seed(4, KEYS).violation is None
+
+
+@pytest.mark.slow
+def test_seeds_reach_rebuilds_and_all_that_runs_beside_the_index():
+    unseen = {
+        *("key_index.rebuilding", "compaction.finished", "expired segments", "deletions"),
+        *("unknown outcomes", "aborted transactions", "backups", "restored topics"),
+        *("reassignments", "controller.move_goal_reached"),
+    }
+    for seed in range(1, 60):
+        outcome = run_seed(seed, KEYS)
+        assert outcome.violation is None, f"seed {seed}"
+        if not (unseen := {kind for kind in unseen if not outcome.counts[kind]}):
+            break
+
+    assert not unseen
+
+
+class _Idle(KeyWorkload):
+    def start(self, site):
+        super().start(site)
+        self.close()
+
+
+@pytest.mark.slow
+def test_run_without_requests_fails():
+    outcome = run_seed(1, replace(KEYS, services=((1.0, _Idle),), recovery_max_ms=15_000))
+
+    assert "proved too little" in str(outcome.violation)
+
+
+@pytest.mark.slow
+def test_seed_has_the_same_history_in_another_process():
+    command = [
+        sys.executable,
+        "-m",
+        "ottla",
+        "simulate",
+        "--profile=keys",
+        "--seeds=2",
+        "--verbose",
+    ]
+
+    printed = subprocess.check_output(command, env=os.environ | {"PYTHONHASHSEED": "1"}, text=True)
+
+    assert f"digest {run_seed(2, KEYS).digest:08x}" in printed
