@@ -89,6 +89,19 @@ def test_bindings_and_their_removal_apply_to_other_connections(connect):
     ]
 
 
+def test_bindings_are_read_again_from_a_recreated_topic_of_equal_length(
+    connect, ottla_shared_broker
+):
+    reader, exchange = connect(), Exchange("news", "topic")
+    Queue("old", exchange, "#")(connect()).declare()
+    assert [each["destination"] for each in reader.manager.get_bindings()] == ["old"]
+    with Admin(ottla_shared_broker.grpc) as admin:
+        admin.delete_topics([f"{reader.virtual_host}--celery---bindings"])
+    Queue("new", exchange, "#")(connect()).declare()
+
+    assert [each["destination"] for each in reader.manager.get_bindings()] == ["new"]
+
+
 def test_unroutable_task_raises_unless_there_is_a_queue_for_it(connect):
     task = {"exchange": "elsewhere", "headers": {"task": "echo"}}
     with pytest.raises(InvalidRequestError, match="would be lost"):

@@ -1,7 +1,7 @@
 """The bindings of a virtual host, in a compacted topic.
 
 A record's key is the JSON list of exchange, routing key and queue. Its value is the exchange's
-type. Writers never read. Readers compare the end offset each time, so a
+type. Writers never read. Readers compare the topic id and the end offset each time, so a
 binding applies to every message that is published after its declaration has returned.
 """
 
@@ -11,6 +11,7 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import Final
+from uuid import UUID
 
 import msgspec
 
@@ -31,24 +32,28 @@ class Bindings:
         self._topics = topics
         self._settings = settings
         self._types: dict[tuple[str, str, str], str] = {}
-        self._position = 0
+        self._version: tuple[UUID | None, int] = (None, 0)
+        """The topic id and the end offset for which ``_types`` holds."""
         self._reading = asyncio.Lock()
 
     async def write(self, producer: Producer, binding: Bind) -> None:
         """Store or remove a binding."""
         topic, partition = await self._topics.shared("bindings")
+        await self._topics.ensure_shared("bindings")  # the producer would create it uncompacted
         key = msgspec.json.encode([binding.exchange, binding.routing_key, binding.queue])
         async with self._in_time("stored"):
             await producer.send_and_wait(topic, binding.exchange_type, key=key, partition=partition)
 
     async def read(self, exchange: str | None) -> list[tuple[str, str, str, str]]:
         """Return the current bindings of an exchange, or of all."""
-        end_offset = await self._topics.end_of("bindings")
-        if end_offset != self._position:
+        if await self._current_version() != self._version:
             async with self._in_time("read"), self._reading:
                 await self._catch_up()
         types = self._types.items()
         return [(*key, kind) for key, kind in types if exchange in {None, key[0]}]
+
+    async def _current_version(self) -> tuple[UUID | None, int]:
+        return await self._topics.ensure_shared("bindings"), await self._topics.end_of("bindings")
 
     @asynccontextmanager
     async def _in_time(self, action: str) -> AsyncIterator[None]:
@@ -64,10 +69,8 @@ class Bindings:
     async def _catch_up(self) -> None:
         from ottla.client.consumer.consumer import Consumer  # noqa: PLC0415 -- few senders read
 
-        end_offset = await self._topics.end_of("bindings")
-        if end_offset < self._position:  # the topic was deleted and created again
-            self._types, self._position = {}, 0
-        if end_offset == self._position:
+        topic_id, end_offset = await self._current_version()
+        if (topic_id, end_offset) == self._version:
             return
         partition = await self._topics.shared("bindings")
         async with Consumer(
@@ -87,4 +90,4 @@ class Bindings:
                             types.pop(key, None)
                         else:
                             types[key] = record.value.decode()
-        self._types, self._position = types, position
+        self._types, self._version = types, (topic_id, position)

@@ -25,8 +25,9 @@ from kombu.transport.virtual.base import UNDELIVERABLE_FMT, UndeliverableWarning
 from ottla.celery._internal import envelopes, names, requests, worker_hooks
 from ottla.celery._internal.names import Stream
 from ottla.celery._internal.options import warn_once
-from ottla.celery._internal.topics import DENIED, MissingTopicError
+from ottla.celery._internal.topics import DENIED
 from ottla.celery.publisher import Publisher
+from ottla.client.admin.topic_creation import MissingTopicError
 from ottla.model.errors import InvalidRequestError
 
 _KNOWN_NAMES_MAX: Final = 10_000

@@ -6,12 +6,14 @@ import asyncio
 from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final, Literal
+from uuid import UUID
 
 from ottla.celery._internal.names import Layout, Stream
 from ottla.celery._internal.options import warn_once
 from ottla.client.admin.logs import describe_existing
 from ottla.client.admin.queue_creation import ensure_queue
 from ottla.client.admin.share_groups import QueuePartition, ShareGroupAdmin, describe_delivery
+from ottla.client.admin.topic_creation import ensure_topic
 from ottla.client.admin.values import NewTopic
 from ottla.client.offset_lookup import LATEST
 from ottla.client.settings import ProducerSettings
@@ -20,8 +22,6 @@ from ottla.model.errors import (
     GroupAuthorizationError,
     InvalidTopicError,
     LeaderNotAvailableError,
-    OttlaError,
-    TopicAlreadyExistsError,
     TopicAuthorizationError,
     UnknownTopicOrPartitionError,
 )
@@ -35,10 +35,6 @@ _STREAM_CONFIGS: Final = {
     "max.message.bytes": str(16 * 1024 * 1024),  # results, and replies that list tasks
 }
 _BINDINGS_CONFIGS: Final = {"cleanup.policy": "compact", "segment.bytes": str(1024 * 1024)}
-
-
-class MissingTopicError(OttlaError):
-    """A topic does not exist, and the settings forbid creating it."""
 
 
 class Topics:
@@ -84,19 +80,16 @@ class Topics:
         """Return the partition of a shared topic, after creating it if that is allowed."""
         name = self._layout.shared_topic(purpose)
         if name not in self._shared:
-            try:
-                await self._admin.describe_topics([name])
-            except UnknownTopicOrPartitionError as error:
-                if not self._settings.allow_auto_create_topics:
-                    raise MissingTopicError(
-                        f"topic {name} does not exist, and allow_auto_create_topics is False; "
-                        "create it with one partition"
-                    ) from error
-                configs = _BINDINGS_CONFIGS if purpose == "bindings" else _STREAM_CONFIGS
-                with suppress(TopicAlreadyExistsError):
-                    await self._admin.create_topics([NewTopic(name, 1, configs=configs)])
+            await self.ensure_shared(purpose)
             self._shared.add(name)
         return TopicPartition(name, 0)
+
+    async def ensure_shared(self, purpose: Stream | Literal["bindings"]) -> UUID | None:
+        """Return the current id of a shared topic, or create the topic."""
+        configs = _BINDINGS_CONFIGS if purpose == "bindings" else _STREAM_CONFIGS
+        topic = NewTopic(self._layout.shared_topic(purpose), 1, configs=configs)
+        may_create = self._settings.allow_auto_create_topics
+        return await ensure_topic(self._admin, topic, may_create=may_create)
 
     async def end_of(self, purpose: Stream | Literal["bindings"]) -> int:
         """Return the end offset of a shared topic."""
