@@ -199,6 +199,10 @@ celery: $(COMPARISON) ## the same Celery scenarios on Redis and on three brokers
 	@scripts/setup-browser
 	@$(PYTEST) -n 4 --dist loadgroup tests/comparison
 
+.PHONY: celery-suite
+celery-suite: $(COMPARISON) ## Celery's own integration tests, with Ottla as broker and result backend; ONLY=test_chord
+	@$(PY) -m tests.comparison.celery_suite -k "$(ONLY)"
+
 upgrade: $(STREAMS)  ## every release beside this version: its data, its programs, rolling upgrades; QUICK=1 RELEASE=0.3.0
 	@$(PYTEST) -n 2 --dist loadscope -m upgrade $(if $(QUICK),--quick) tests/upgrade \
 	  -k "$(or $(RELEASE),test_)$(if $(QUICK), and not three and not command_line and not its_own)"

@@ -2,13 +2,14 @@
 
     import ottla.celery
 
-    app = Celery("shop", broker="ottla://127.0.0.1:7092")
+    app = Celery("shop", broker="ottla://127.0.0.1:7092", backend="ottla://127.0.0.1:7092")
 
 ``transport`` is the kombu transport. It publishes with ``publisher``, and consumes through a child
 process: ``relay`` is that program, ``relay_process`` starts it, and ``frames`` is their protocol.
 """
 
 try:
+    from celery.app.backends import BACKEND_ALIASES as _BACKEND_ALIASES
     from kombu.transport import TRANSPORT_ALIASES
 
     from ottla.celery._internal import worker_hooks as _worker_hooks
@@ -18,4 +19,5 @@ except ModuleNotFoundError as error:
     ) from error
 
 TRANSPORT_ALIASES["ottla"] = "ottla.celery.transport:Transport"
+_BACKEND_ALIASES["ottla"] = "ottla.celery._internal.results:ResultBackend"
 _worker_hooks.install()

@@ -152,8 +152,11 @@ class Publisher:
 
 def close_publishers() -> None:
     """Disconnect this process, and end its relay. Otherwise that happens when it exits."""
+    from ottla.client.results import close_stores  # noqa: PLC0415 -- senders do not need it
+
     for publisher in list(_publishers.values()):
         publisher.close()
+    close_stores()
     RelayProcess.close_shared()
 
 

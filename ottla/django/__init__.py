@@ -6,7 +6,8 @@
     }
 
 ``backend`` sends a task as the record that ``records`` defines. The command ``ottla_worker`` runs a
-:class:`~ottla.client.Worker` per queue, whose function is in ``execution``.
+:class:`~ottla.client.Worker` per queue, whose function is in ``execution``. Both
+store its state through ``results``.
 """
 
 from ottla.django.backend import OttlaBackend

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
-from functools import partial
+from functools import cached_property, partial
 from typing import Any, Final
 from uuid import uuid4
 
@@ -21,10 +21,24 @@ from ottla.client.producer.task_producer import TaskProducer
 from ottla.client.settings import BOOTSTRAP_DEFAULT, ProducerSettings, WorkerSettings, read_settings
 from ottla.client.sockets.local_client import LocalClient
 from ottla.django.commits import send_on_commit
-from ottla.django.execution import result_of, update_result
-from ottla.django.framework import BaseTaskBackend, InvalidTask, base, signals
-from ottla.django.options import QUEUE_PREFIX, enqueues_on_commit, producer_options, worker_options
+from ottla.django.framework import (
+    BaseTaskBackend,
+    InvalidTask,
+    TaskResultDoesNotExist,
+    base,
+    signals,
+)
+from ottla.django.options import (
+    QUEUE_PREFIX,
+    STORE_RESULTS,
+    enqueues_on_commit,
+    producer_options,
+    result_lifetime_s,
+    stores_results,
+    worker_options,
+)
 from ottla.django.records import TaskRecord, encode, import_task
+from ottla.django.results import Results, result_of, state_of, task_of, update_result
 from ottla.model.errors import InvalidTopicError, OttlaError
 from ottla.model.replacing import replace
 from ottla.model.topic_names import check_topic_name
@@ -38,6 +52,15 @@ class OttlaBackend(BaseTaskBackend):
     supports_async_task = True
     supports_get_result = False
     supports_priority = False
+
+    def __init__(self, alias: str, params: Mapping[str, Any]) -> None:
+        super().__init__(alias, params)
+        if self.options.get(STORE_RESULTS):
+            self.supports_get_result = True
+
+    @cached_property
+    def _results(self) -> Results | None:
+        return Results(self.options) if stores_results(self.options) else None
 
     def ottla_queue(self, queue_name: str) -> str:
         """Return the name that one of Django's queues has in the cluster.
@@ -69,12 +92,15 @@ class OttlaBackend(BaseTaskBackend):
         record = TaskRecord(
             task.module_path, uuid4().hex, list(args), dict(kwargs), timezone.now(), task.run_after
         )
-        result = result_of(task, record, self.alias)  # checks and normalizes the arguments
-        value = encode(replace(record, args=result.args, kwargs=result.kwargs))
+        result = result_of(task, state_of(record, task.queue_name), self.alias)
+        record = replace(record, args=result.args, kwargs=result.kwargs)  # checked and normalized
+        value, results = encode(record), self._results
         sender, queue = _sender_of(self.options), self.ottla_queue(task.queue_name)
         update_result(result, enqueued_at=None)
 
         def send() -> None:
+            if results:  # first, so that a failure here means that the task was not sent
+                results.save(state_of(record, task.queue_name))
             sender.call(_Sender.send, queue, value, record.id, _due_time(task.run_after))
             update_result(result, enqueued_at=record.enqueued_at)
             signals.task_enqueued.send(type(self), task_result=result)
@@ -85,12 +111,25 @@ class OttlaBackend(BaseTaskBackend):
             send()
         return result
 
+    def get_result(self, result_id: str) -> base.TaskResult:
+        """Return a task's current state, or raise ``TaskResultDoesNotExist``."""
+        if self._results is None:
+            raise NotImplementedError(
+                f"TASKS[{self.alias!r}] does not store results; set {STORE_RESULTS} to True in its "
+                "OPTIONS"
+            )
+        if (state := self._results.load(result_id)) is None:
+            raise TaskResultDoesNotExist(result_id)
+        return result_of(task_of(state, self.alias), state, self.alias)
+
     def check(self, **_: object) -> list[checks.CheckMessage]:
         """Check the options and the queue names, without connecting."""
         try:
             read_settings(ProducerSettings, BOOTSTRAP_DEFAULT, producer_options(self.options))
             read_settings(WorkerSettings, BOOTSTRAP_DEFAULT, worker_options(self.options))
             enqueues_on_commit(self.options)
+            stores_results(self.options)
+            result_lifetime_s(self.options)
             for queue_name in self.queues:
                 self.ottla_queue(queue_name)
         except OttlaError as error:

@@ -6,22 +6,37 @@
 | names a task that raises             | is retried, and finally a dead letter             |
 | names what cannot be imported        | likewise, because a newer worker may have it      |
 | is malformed, or names anything else | is a dead letter at once                          |
+
+Signals report the status of an attempt. The stored status is that of the task, so it is ``READY``
+after a failure that is retried.
 """
 
 from __future__ import annotations
 
 import os
 import socket
+from contextlib import suppress
 from dataclasses import dataclass
 from traceback import format_exception
 from typing import Final
 
 from django.db import close_old_connections
 from django.utils import timezone
+from msgspec import structs
 
-from ottla.client.worker.job import Job, chosen_outcome
-from ottla.django.framework import BaseTaskBackend, InvalidTask, base, signals
-from ottla.django.records import TaskRecord, decode, import_task
+from ottla.client.worker.job import Job, JobEnded, chosen_outcome
+from ottla.django.framework import BaseTaskBackend, InvalidTask, base, normalize_json, signals
+from ottla.django.records import decode
+from ottla.django.results import (
+    ResultRecord,
+    Results,
+    result_of,
+    state_of,
+    task_error,
+    task_of,
+    update_result,
+)
+from ottla.model.errors import MessageTooLargeError
 from ottla.v1.share_groups_pb2 import Acknowledgement
 
 UNKNOWN_WORKER: Final = "unknown"
@@ -36,22 +51,45 @@ class OttlaTaskContext(base.TaskContext):
     """Has ``retry``, ``reject`` and ``is_last_attempt``."""
 
 
-def result_of(task: base.Task, record: TaskRecord, alias: str) -> base.TaskResult:
-    """Return Django's description of a task that is ready to run."""
-    return base.TaskResult(
-        task=task,
-        id=record.id,
-        status=base.TaskResultStatus.READY,
-        enqueued_at=record.enqueued_at,
-        started_at=None,
-        last_attempted_at=None,
-        finished_at=None,
-        args=record.args,
-        kwargs=record.kwargs,
-        backend=alias,
-        errors=[],
-        worker_ids=[],
-    )
+class _Attempt:
+    """The state of a task during one attempt. Without ``results``, nothing is stored."""
+
+    def __init__(self, results: Results | None, new: ResultRecord, job: Job) -> None:
+        earlier, now = (results and results.load(new.id)) or new, timezone.now()
+        workers = [*earlier.worker_ids, *[UNKNOWN_WORKER] * job.attempt][: job.attempt - 1]
+        self._results, self._job = results, job
+        self.state = structs.replace(
+            new,
+            status="RUNNING",
+            started_at=earlier.started_at or now,
+            last_attempted_at=now,
+            worker_ids=[*workers, f"{socket.gethostname()[:55]}:{os.getpid()}"],
+            errors=earlier.errors,
+        )
+        self.save()
+
+    def save(self, **changes: object) -> None:
+        if self._results:
+            self._results.save(structs.replace(self.state, **changes))
+
+    def save_success(self, value: object) -> None:
+        """A value that cannot be stored fails the task for good, because its work is done."""
+        try:
+            plain = self._results and normalize_json(value)
+            self.save(status="SUCCESSFUL", finished_at=timezone.now(), return_value=plain)
+        except (TypeError, ValueError, RecursionError, MessageTooLargeError) as error:
+            with suppress(JobEnded):
+                self._job.reject(
+                    f"the task has run, but its return value cannot be stored: {error}"
+                )
+            raise
+
+    def save_failure(self, error: BaseException) -> None:
+        errors, outcome = [*self.state.errors, _described(error)], chosen_outcome(self._job)
+        if self._job.is_last_attempt or (outcome and outcome.type == Acknowledgement.REJECT):
+            self.save(status="FAILED", finished_at=timezone.now(), errors=errors)
+        else:
+            self.save(status="READY", errors=errors)
 
 
 def run_task(backend: BaseTaskBackend, queue_name: str, value: bytes | None, job: Job) -> None:
@@ -60,40 +98,53 @@ def run_task(backend: BaseTaskBackend, queue_name: str, value: bytes | None, job
         record = decode(value or b"")
     except (ValueError, RecursionError) as error:
         job.reject(f"the record is not a Django task: {error}")
+    attempt = _Attempt(backend._results, state_of(record, queue_name), job)  # noqa: SLF001
     try:
-        task = import_task(record.task).using(
-            backend=backend.alias, queue_name=queue_name, run_after=record.run_after
-        )
-    except InvalidTask as error:
-        job.reject(str(error))
+        task = _import(attempt.state, backend.alias, job)
+    except BaseException as error:
+        attempt.save_failure(error)
+        raise
     close_old_connections()  # as Django does before and after each request
     try:
-        _attempt(type(backend), result_of(task, record, backend.alias), job)
+        _run(type(backend), result_of(task, attempt.state, backend.alias), attempt, job)
     finally:
         close_old_connections()
 
 
-def _attempt(sender: type, result: base.TaskResult, job: Job) -> None:
+def _import(state: ResultRecord, alias: str, job: Job) -> base.Task:
+    try:
+        return task_of(state, alias)
+    except InvalidTask as error:
+        job.reject(str(error))
+
+
+def _run(sender: type, result: base.TaskResult, attempt: _Attempt, job: Job) -> None:
     """A receiver's error is only logged, because it must not repeat a task that has succeeded."""
-    task, now = result.task, timezone.now()
-    result.worker_ids.extend([UNKNOWN_WORKER] * (job.attempt - 1))
-    result.worker_ids.append(f"{socket.gethostname()[:55]}:{os.getpid()}")
-    update_result(
-        result, status=base.TaskResultStatus.RUNNING, started_at=now, last_attempted_at=now
-    )
+    task = result.task
     signals.task_started.send_robust(sender, task_result=result)
     context = [OttlaTaskContext(task_result=result, job=job)] if task.takes_context else []
     try:
-        update_result(result, _return_value=task.call(*context, *result.args, **result.kwargs))
+        value = task.call(*context, *result.args, **result.kwargs)
+        update_result(result, _return_value=value)
+        if not _is_postponed(job):
+            attempt.save_success(value)
     except BaseException as error:
         if not _is_postponed(job):
-            path = f"{type(error).__module__}.{type(error).__qualname__}"
-            traceback = "".join(format_exception(error))
-            result.errors.append(base.TaskError(exception_class_path=path, traceback=traceback))
-            _finish(sender, result, base.TaskResultStatus.FAILED)  # receivers log the exception
+            result.errors.append(task_error(*_described(error)))
+            try:
+                attempt.save_failure(error)
+            finally:
+                _finish(sender, result, base.TaskResultStatus.FAILED)  # receivers log the exception
             raise
-    status = base.TaskResultStatus.READY if _is_postponed(job) else base.TaskResultStatus.SUCCESSFUL
-    _finish(sender, result, status)
+    if _is_postponed(job):
+        attempt.save(status="READY")
+        _finish(sender, result, base.TaskResultStatus.READY)
+    else:
+        _finish(sender, result, base.TaskResultStatus.SUCCESSFUL)
+
+
+def _described(error: BaseException) -> tuple[str, str]:
+    return f"{type(error).__module__}.{type(error).__qualname__}", "".join(format_exception(error))
 
 
 def _is_postponed(job: Job) -> bool:
@@ -106,9 +157,3 @@ def _is_postponed(job: Job) -> bool:
 def _finish(sender: type, result: base.TaskResult, status: base.TaskResultStatus) -> None:
     update_result(result, status=status, finished_at=timezone.now())
     signals.task_finished.send_robust(sender, task_result=result)
-
-
-def update_result(result: base.TaskResult, **values: object) -> None:
-    """A result is frozen for applications, and Django's own backends change it this way."""
-    for name, value in values.items():
-        object.__setattr__(result, name, value)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from dataclasses import fields
+from datetime import timedelta
 from difflib import get_close_matches
 from typing import Any, Final
 
@@ -12,6 +14,8 @@ from ottla.model.errors import InvalidConfigError
 
 QUEUE_PREFIX: Final = "queue_prefix"
 ENQUEUE_ON_COMMIT: Final = "enqueue_on_commit"
+STORE_RESULTS: Final = "store_results"
+RESULT_EXPIRES: Final = "result_expires"
 
 ENQUEUE_TIMEOUT_MS: Final = 20_000
 """Long enough for a leader election, and shorter than the 30 s that gunicorn allows a request."""
@@ -27,7 +31,9 @@ _RESERVED: Final = frozenset(
 
 _OF_PRODUCER: Final = {field.name for field in fields(ProducerSettings)} - _RESERVED
 _OF_WORKER: Final = {field.name for field in fields(WorkerSettings)} - _RESERVED
-_KNOWN: Final = _OF_PRODUCER | _OF_WORKER | {QUEUE_PREFIX, ENQUEUE_ON_COMMIT}
+_KNOWN: Final = (
+    _OF_PRODUCER | _OF_WORKER | {QUEUE_PREFIX, ENQUEUE_ON_COMMIT, STORE_RESULTS, RESULT_EXPIRES}
+)
 
 
 def producer_options(options: Mapping[str, Any]) -> dict[str, Any]:
@@ -46,8 +52,30 @@ def worker_options(options: Mapping[str, Any]) -> dict[str, Any]:
 
 def enqueues_on_commit(options: Mapping[str, Any]) -> bool:
     """Whether tasks wait for the commit. Raises :exc:`InvalidConfigError` unless it is a bool."""
-    if not isinstance(value := options.get(ENQUEUE_ON_COMMIT, False), bool):
-        raise InvalidConfigError(f"{ENQUEUE_ON_COMMIT} is {value!r}; specify True or False")
+    return _switch(options, ENQUEUE_ON_COMMIT)
+
+
+def stores_results(options: Mapping[str, Any]) -> bool:
+    """Whether results are stored. Raises :exc:`InvalidConfigError` unless it is a bool."""
+    return _switch(options, STORE_RESULTS)
+
+
+def result_lifetime_s(options: Mapping[str, Any]) -> float:
+    """Return how long a state is kept after it was written, or raise :exc:`InvalidConfigError`."""
+    if (value := options.get(RESULT_EXPIRES, timedelta(days=7))) is None:
+        return math.inf
+    seconds = value.total_seconds() if isinstance(value, timedelta) else value
+    if type(seconds) not in {int, float} or not seconds > 0:
+        raise InvalidConfigError(
+            f"{RESULT_EXPIRES} is {value!r}; specify a positive timedelta or number of seconds, or "
+            "None to keep results forever"
+        )
+    return float(seconds)
+
+
+def _switch(options: Mapping[str, Any], name: str) -> bool:
+    if not isinstance(value := options.get(name, False), bool):
+        raise InvalidConfigError(f"{name} is {value!r}; specify True or False")
     return value
 
 

@@ -39,6 +39,13 @@ DIFFERENCES = {
         Seen("tasks.unconfirmed_publication", "is repeated", on_redis=True, on_ottla=False),
     ],
     "the size of a task": [Seen("tasks.arguments", "error of 2 MB", None, "MessageTooLargeError")],
+    "the size of a result": [
+        Seen("results.expiry_and_size", "error of 20 MB", None, "MessageTooLargeError")
+    ],
+    "a failed task that runs again": [
+        Seen("results.states", "late start after a failure", "STARTED", "FAILURE")
+    ],
+    "a `then` callback": [Seen("results.callbacks", "calls before it is read", 1, 0)],
     "unread `rpc://` results": [
         Seen("tasks.unread_result", "another process reads it", on_redis=True, on_ottla=False)
     ],

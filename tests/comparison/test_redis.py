@@ -36,13 +36,17 @@ SCENARIOS = [
 WITH_FAULTS = [
     *(each for each in SCENARIOS if each.startswith("outages.")),
     *("control.commands", "tasks.rpc_results", "tasks.times"),
+    *("results.states", "results.workflows"),
 ]
 WITH_RULES = [
     *("control.events", "control.revocation", "routing.bindings_of_another_process"),
     *("routing.length_and_purge", "routing.priorities", "tasks.late_acknowledgements"),
-    "tasks.rpc_results",
+    *("tasks.rpc_results", "results.workflows"),
 ]
-WITH_OLDEST = ["control.commands", "control.events", "tasks.canvas", "tasks.rpc_results"]
+WITH_OLDEST = [
+    *("control.commands", "control.events", "tasks.canvas", "tasks.rpc_results"),
+    *("results.states", "results.workflows"),
+]
 
 RUNS = [
     pytest.param(scenario, condition, marks=pytest.mark.xdist_group(scenario))

@@ -101,14 +101,9 @@ def test_django(project):
 
 
 def test_celery(project):
-    run(project, "import tasks; tasks.welcome.delay('ada@example.com')")
     with running(project, "-m", "celery", "-A", "tasks", "worker", "-c", "1") as worker:
-        worker.wait_for(WELCOME)
+        with running(project, "tasks.py") as sender:
+            assert sender.process.wait(45) == 0, sender.output.read_text()
         assert worker.end() == 0
 
-
-def test_celery_chord_with_a_database(project):
-    pytest.importorskip("sqlalchemy")
-    with running(project, "-m", "celery", "-A", "reports", "worker", "-c", "1") as worker:
-        run(project, "import reports; assert reports.words_in(['a b', 'c']) == 3")
-        assert worker.end() == 0
+    assert re.findall(r"^\d+$", worker.output.read_text(), re.MULTILINE) == ["3", "10"]

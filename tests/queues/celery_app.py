@@ -7,6 +7,7 @@ import time
 from pathlib import Path
 
 from celery import Celery
+from celery.signals import before_task_publish
 
 import ottla.celery  # noqa: F401
 
@@ -53,3 +54,17 @@ def poison():
 @app.task(name="fail", acks_on_failure_or_timeout=False)
 def fail(key):
     return {}[key]
+
+
+@app.task(name="text")
+def text(size):
+    return "x" * size
+
+
+@before_task_publish.connect
+def kill_once(**_):
+    """`$KILL` is the pool's `process` or the whole `worker`."""
+    if "KILL" in os.environ and not Path("killed").exists():
+        Path("killed").touch()
+        say("killed before sending")
+        os.kill(os.getpid() if os.environ["KILL"] == "process" else -os.getpgrp(), signal.SIGKILL)

@@ -46,6 +46,12 @@ async def decide(context, method):
     getattr(context.job, method)(reason=f"chose {method}")
 
 
+@task(takes_context=True)
+def text(context, size, failures):
+    fail.call(context, failures)
+    return "x" * size, text.get_result(context.task_result.id).status
+
+
 @task
 async def relay(text):
     await echo.aenqueue(text)

@@ -395,3 +395,65 @@ def test_worker_explains_why_it_cannot_start(project, options, arguments, messag
 
     assert message in output
     assert "Traceback" not in output
+
+
+def test_result_is_ready_then_running_then_successful(project):
+    project.configure(store_results=True)
+    project.run(
+        "result = hold.enqueue(); Path('id').write_text(result.id)\n"
+        "assert hold.get_backend().supports_get_result and hold.get_result(result.id) == result"
+    )
+    with project.worker() as worker:
+        worker.wait_for("holding")
+        project.run(
+            "result = asyncio.run(hold.aget_result(Path('id').read_text()))\n"
+            "assert (result.status, result.finished_at) == ('RUNNING', None)\n"
+            "Path('finish').touch()\n"
+            "while not result.is_finished: result.refresh()\n"
+            "assert (result.return_value, result.attempts) == (None, 1)\n"
+            "assert result.enqueued_at < result.started_at < result.finished_at"
+        )
+
+
+def test_result_has_the_errors_of_all_attempts_and_fails_only_with_the_last(project):
+    project.configure(store_results=True)
+    queue = project.queue()
+    project.run(
+        "results = [text.enqueue(2, 1), text.enqueue(2, 3), text.enqueue(17_000_000, 0), "
+        "fail.enqueue(0), decide.enqueue('reject'), decide.enqueue('retry')]\n"
+        "Path('ids').write_text(' '.join(each.id for each in results))"
+    )
+    project.drain(queue)
+
+    output = project.run(
+        "for it in map(text.get_backend().get_result, Path('ids').read_text().split()):\n"
+        "    names = [each.exception_class.__name__ for each in it.errors]\n"
+        "    show('result', it.status, it.attempts, it._return_value, *names)"
+    )
+
+    assert re.findall(r"^result (.*)", output, re.MULTILINE) == [
+        "SUCCESSFUL 2 ['xx', 'RUNNING'] LookupError",
+        "FAILED 3 None LookupError LookupError LookupError",
+        "FAILED 1 None MessageTooLargeError",
+        "FAILED 1 None TypeError",
+        "FAILED 1 None JobEnded",
+        "FAILED 3 None JobEnded",
+    ]
+
+
+def test_unknown_and_expired_results_do_not_exist(project):
+    project.configure(store_results=True, result_expires=0.000_1)
+
+    output = project.run(
+        r"for each in echo.enqueue().id, 'other', '', 'x' * 9999, '\udc80', 7:"
+        "\n    try: echo.get_result(each)\n    except Exception as error: show(type(error))"
+    )
+
+    assert output.count("TaskResultDoesNotExist") == 6
+
+
+@pytest.mark.parametrize("option", ["store_results", "result_expires"])
+def test_check_reports_an_invalid_option_for_results(project, option):
+    project.configure(**{option: "1"})
+
+    assert f"{option} is '1'; specify" in project.finish("-m", "django", "check", status=1)

@@ -9,6 +9,7 @@ from datetime import timedelta
 import django
 from asgiref.sync import async_to_sync
 from celery import Celery
+from celery.app.backends import BACKEND_ALIASES
 from django.conf import settings
 from django.db import transaction
 from django.tasks import task
@@ -21,6 +22,7 @@ import ottla.django.options
 from ottla.client import blocking
 from ottla.model.errors import OttlaError
 from tests.servers.records import KEY, text_of
+from tests.servers.web_servers import RESULT_WAYS
 
 CONNECTION = json.loads(os.environ["CONNECTION"])
 BOUNDED = {"max_block_ms": 10_000, "request_timeout_ms": 10_000, "delivery_timeout_ms": 15_000}
@@ -36,13 +38,22 @@ settings.configure(
             "BACKEND": "ottla.django.OttlaBackend",
             "QUEUES": ["django"],
             "OPTIONS": CONNECTION | ({"enqueue_on_commit": True} if HAS_COMMIT_OPTION else {}),
-        }
+        },
+        "stored": {
+            "BACKEND": "ottla.django.OttlaBackend",
+            "QUEUES": ["django"],
+            "OPTIONS": CONNECTION | {"store_results": True},
+        },
     },
 )
 django.setup()
 
 URL = ";".join(f"ottla://{each}" for each in CONNECTION["bootstrap_servers"].split(","))
-celery = Celery(broker=URL, broker_transport_options=CONNECTION | {"socket_timeout": 20})
+celery = Celery(
+    broker=URL,
+    backend=URL if "ottla" in BACKEND_ALIASES else None,
+    broker_transport_options=CONNECTION | {"socket_timeout": 20},
+)
 with_results = Celery(
     broker=URL, broker_transport_options=CONNECTION | {"socket_timeout": 20}, backend="rpc://"
 )
@@ -52,6 +63,12 @@ producer = blocking.Producer(**CONNECTION, **BOUNDED)
 @celery.task(name="echo")
 def echo(text):
     return text
+
+
+@celery.task(name="stored_echo", bind=True)
+def stored_echo(self, text):
+    """The worker's own application has `rpc://`."""
+    celery.backend.mark_as_done(self.request.id, text)
 
 
 @task(queue_name="django")
@@ -87,6 +104,27 @@ def get_result(text):
     assert with_results.send_task("echo", [text], queue="echo").get(timeout=25) == text
 
 
+def stored_result(text):
+    celery.backend.mark_as_done(token := text.split()[0], text)
+    assert celery.AsyncResult(token).get(timeout=25) == text
+
+
+def awaited_result(text):
+    assert celery.send_task("stored_echo", [text], queue="echo").get(timeout=25) == text
+
+
+def refresh(text):
+    stored = welcome.using(backend="stored")
+    result = stored.get_result(stored.enqueue(text).id)
+    result.refresh()
+    assert (result.status, result.args) == ("READY", [text])
+
+
+async def aget_result(text):
+    stored = welcome.using(backend="stored")
+    assert (await stored.aget_result((await stored.aenqueue(text)).id)).args == [text]
+
+
 def ping(_):
     assert celery.control.ping(timeout=25, limit=1)
 
@@ -105,7 +143,7 @@ def soon():
     return timezone.now() + timedelta(seconds=1)
 
 
-COROUTINES = {"aenqueue": welcome.aenqueue, "asyncio": with_asyncio}
+COROUTINES = {"aenqueue": welcome.aenqueue, "asyncio": with_asyncio, "refresh": aget_result}
 WAYS = {
     "delay": echo.delay,
     "countdown": lambda text: echo.apply_async([text], countdown=1),
@@ -120,6 +158,9 @@ WAYS = {
     "transaction": in_transaction,
     "asyncio": lambda text: asyncio.run(with_asyncio(text)),
     "result": get_result,
+    "stored": stored_result,
+    "awaited": awaited_result,
+    "refresh": refresh,
     "ping": ping,
     "admin": list_topics,
     "consumer": consume,
@@ -159,4 +200,5 @@ async def asgi(scope, _receive, send):
 
 
 for early_way, early_token in json.loads(os.environ.get("SEND_WHILE_LOADING", "{}")).items():
-    WAYS[early_way](text_of(early_token))
+    if "ottla" in BACKEND_ALIASES or early_way not in RESULT_WAYS:  # 0.4.0 has no results
+        WAYS[early_way](text_of(early_token))

@@ -16,7 +16,7 @@ from ottla.testing.cluster_processes import ClusterProcesses
 from tests.commands import run_ottla
 from tests.polling import wait_until
 from tests.servers.records import LARGE, SCHEDULED, text_in
-from tests.servers.web_servers import APPLICATION, CASES, MAIN_WAYS, Server, running
+from tests.servers.web_servers import APPLICATION, CASES, MAIN_WAYS, RESULT_WAYS, Server, running
 
 TOPICS = ("records", "celery", "django", "echo", SCHEDULED)
 PARTITIONS = 3
@@ -43,7 +43,7 @@ def play(cases, directory):
         def begin(server):
             server.start(stack, connection)
             _each_way(server, "healthy")
-            for way in MAIN_WAYS:
+            for way in MAIN_WAYS + RESULT_WAYS:
                 server.request(LARGE, way)
 
         _together(begin, servers, STARTING_MAX)
@@ -146,13 +146,13 @@ def _send_in_outage(server):
         return
     probe = threading.Timer(2, server.request, ["beside", "health", 8])
     probe.start()
-    _together(lambda way: server.request("outage", way), MAIN_WAYS)
+    _together(lambda way: server.request("outage", way), MAIN_WAYS + RESULT_WAYS)
     probe.join()
 
 
 def _finish(server):
     _each_way(server, "restarted")
-    for way in ("send", "result", "ping", *OTHER_CLIENTS, "delay", "enqueue"):
+    for way in ("send", "result", "awaited", "ping", *OTHER_CLIENTS, "delay", "enqueue"):
         server.request("last", way)
 
 

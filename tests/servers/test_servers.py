@@ -21,7 +21,7 @@ pytestmark = [
     pytest.mark.parametrize("case", CASES, ids=str),
 ]
 
-WITHOUT_RECORD = ("health", "ping", "admin", "consumer")
+WITHOUT_RECORD = ("health", "ping", "admin", "consumer", "stored")
 AT_ONCE_S = 5
 SERVERS_MAX = 14
 """At one time. Many more would starve the brokers on two busy cores."""

@@ -34,6 +34,7 @@ COMMANDS = {
 _PRELOADED_UVICORN = _GUNICORN + " -k uvicorn_worker.UvicornWorker {app}:asgi"
 
 MAIN_WAYS = ("delay", "enqueue", "send_and_wait", "rpc")
+RESULT_WAYS = ("stored", "refresh")
 
 
 @dataclass(frozen=True)
@@ -60,7 +61,7 @@ class Case:
     @property
     def ways(self):
         """Under gevent, Django itself has no event loops, nor preloaded database connections."""
-        ways = [*MAIN_WAYS, "countdown", "run_after", "flush"]
+        ways = [*MAIN_WAYS, *RESULT_WAYS, "countdown", "run_after", "flush"]
         if self.server != "gunicorn_gevent":
             return [*ways, "on_commit", "aenqueue"]
         return ways if self.preloads else [*ways, "on_commit"]
@@ -128,7 +129,7 @@ class Server:
         self._address = None
 
     def start(self, stack, connection):
-        ways = MAIN_WAYS if self.case.sends_while_loading else ()
+        ways = MAIN_WAYS + RESULT_WAYS if self.case.sends_while_loading else ()
         early = {way: self._token("loading", way) for way in ways}
         with socket.create_server(("127.0.0.1", 0)) as listener:
             self._address, number = listener.getsockname(), listener.fileno()

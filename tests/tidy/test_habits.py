@@ -36,6 +36,7 @@ MAY_CATCH_EVERYTHING = {
     PACKAGE / "kafka" / "network" / "pipeline.py",  # a handler's bug is logged as an incident
     PACKAGE / "client" / "worker" / "handler.py",  # a job's exception fails only that job
     PACKAGE / "client" / "sockets" / "caller_loop.py",  # passes on the exception of a thread
+    PACKAGE / "celery" / "_internal" / "results.py",  # a body that cannot be sent fails its chord
     PACKAGE / "http" / "application_process.py",  # the broker logs a page's bug
     PACKAGE / "cluster" / "replication" / "send_queue.py",  # raises it in the stream's task
     # A value is read back before it is sent, and the application's validators may raise anything.

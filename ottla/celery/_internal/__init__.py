@@ -2,7 +2,8 @@
 
 | runs in                      | modules                                                  |
 | ---------------------------- | -------------------------------------------------------- |
-| the application              | ``options``, ``routing``, ``worker_hooks``               |
+| the application              | ``options``, ``routing``, ``worker_hooks``,              |
+|                              | and the result backend: ``results``, ``chords``          |
 | the application or its relay | ``operations``, ``topics``, ``bindings``, ``outages``,   |
 |                              | ``revocations``                                          |
 | the relay                    | ``intake`` for queues, ``streams`` for transient messages |

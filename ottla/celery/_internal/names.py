@@ -62,7 +62,7 @@ class Layout(Struct, frozen=True):
             return [escaped]
         return [plain, escaped] if "." in queue or "_" in queue else [plain]
 
-    def shared_topic(self, purpose: Stream | Literal["bindings"]) -> str:
+    def shared_topic(self, purpose: Stream | Literal["bindings", "states"]) -> str:
         """Return the name of a topic that all queues of the virtual host share."""
         return f"{self.prefix}celery---{purpose}"
 

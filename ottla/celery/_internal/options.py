@@ -7,6 +7,7 @@ Unknown options and TLS keys get a warning and not an error, because earlier rel
 from __future__ import annotations
 
 import logging
+import re
 import ssl
 from collections.abc import Mapping
 from dataclasses import fields
@@ -59,10 +60,10 @@ _ALWAYS_MET: Final = frozenset(
     unacked_mutex_expire unacked_restore_limit unacked_restore_interval unacked_restore_throttle
     socket_keepalive socket_keepalive_options health_check_interval retry_on_timeout max_connections
     reauth_check_interval master_name min_other_sentinels sentinel_kwargs sentinel_fanout_compat
-    sep fanout_prefix polling_interval confirm_publish
+    sep fanout_prefix polling_interval confirm_publish result_chord_ordered retry_policy
     """.split()  # noqa: SIM905
 )
-"""Ottla meets their purpose with any value; docs/celery.md says how."""
+"""Ottla meets their purpose with any value."""
 
 
 @lru_cache(maxsize=1024)
@@ -127,6 +128,32 @@ def layout_of(connection: Connection) -> Layout:
         )
     reachable = {0, *(step for step in steps if step <= _PRIORITY_MAX)}
     return msgspec.structs.replace(default, steps=tuple(sorted(reachable)), order=order)
+
+
+def result_connection(url: str, settings: Any) -> Connection:  # noqa: ANN401 -- Celery has no types
+    """Describe the result backend as a connection. It inherits an Ottla broker's options."""
+    options, tls = {}, None
+    if "ottla://" in str(settings.broker_write_url):
+        own = _place(Connection(url))
+        options = {
+            name: value
+            for name, value in settings.broker_transport_options.items()
+            if name not in own
+        }
+        tls = settings.broker_use_ssl
+    return Connection(
+        url,
+        ssl=tls,
+        connect_timeout=settings.broker_connection_timeout,
+        transport_options=options | settings.result_backend_transport_options,
+    )
+
+
+def without_passwords(urls: str) -> str:
+    """Mask the password of every URL in a list. kombu masks only the first."""
+    return ";".join(
+        re.sub(r"(://[^:]*):.*@", r"\1:**@", url) for url in re.split(r";(?=\s*\w+://)", urls)
+    )
 
 
 def _place(connection: Connection) -> dict[str, Any]:

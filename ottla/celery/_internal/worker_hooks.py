@@ -1,4 +1,4 @@
-"""Everything that the transport needs from Celery itself, beyond kombu's interface.
+"""Everything that the transport and the result backend need from Celery beyond their interfaces.
 
 Celery has no public way to withdraw a task that it has received, so that part uses two private
 attributes of its requests. The tests run it with every pool.
@@ -17,6 +17,8 @@ from typing import Any, Final
 from celery import signals
 from celery._state import _get_active_apps
 
+from ottla.model.errors import OttlaError
+
 _worker_pids: Final[set[int]] = set()
 
 
@@ -28,6 +30,7 @@ def install() -> None:
     """Connect to the signals of Celery's workers."""
     signals.worker_init.connect(_worker_starts)
     signals.task_received.connect(_task_received)
+    signals.task_received.connect(_protect_chord)
 
 
 def is_worker() -> bool:
@@ -65,6 +68,30 @@ def _task_received(sender: Any, request: Any, **_: Any) -> None:
     allow_withdrawal(request.message.delivery_tag, partial(_withdraw, request, take))
     if request.task.acks_late:
         request.on_failure = partial(_on_failure, weakref.ref(request))
+
+
+def _protect_chord(request: Any, **_: Any) -> None:
+    """In two places, Celery skips a task whose success is stored, and with it the chord's body."""
+    if not request.chord or not hasattr(request.task.backend, "rejoin_chord"):
+        return
+    request._success_was_stored = partial(_success_was_stored, weakref.ref(request))  # noqa: SLF001
+    is_redelivered = request.delivery_info.get("redelivered")
+    if is_redelivered and request.app.conf.worker_deduplicate_successful_tasks:
+        request.delivery_info["redelivered"] = _has_rejoined(request)  # or else it runs again
+
+
+def _success_was_stored(reference: Callable[[], Any]) -> Any:
+    request = reference()
+    meta = type(request)._success_was_stored(request)  # noqa: SLF001
+    return meta and _has_rejoined(request) and meta
+
+
+def _has_rejoined(request: Any) -> bool:
+    try:
+        request.task.backend.rejoin_chord(request._context)  # noqa: SLF001
+    except OttlaError:
+        return False
+    return True
 
 
 def _on_failure(reference: Callable[[], Any], info: Any, *arguments: Any, **options: Any) -> Any:

@@ -1,0 +1,209 @@
+"""`ottla://` stores Celery's results, and chords survive the death of workers and brokers."""
+
+import json
+import os
+import pickle
+import signal
+import threading
+import time
+from contextlib import ExitStack
+from uuid import uuid4
+
+import pytest
+from celery import Celery, chord
+
+from ottla.celery._internal.options import producer_options, result_connection
+from ottla.client import ConfigResource
+from ottla.client.blocking import Admin
+from ottla.model.errors import MessageTooLargeError, OttlaError
+from ottla.testing.cluster_processes import ClusterProcesses
+from tests.polling import wait_until
+from tests.queues.celery_site import Site
+
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+
+DAY_S = 86_400
+
+
+@pytest.fixture
+def site(ottla_shared_broker, tmp_path):
+    with Site(ottla_shared_broker.grpc, tmp_path) as site:
+        site.url = site.app.conf.result_backend = f"ottla://{site.address}/{site.queue}"
+        site.topic = f"{site.queue}--celery---states"
+        yield site
+
+
+def test_no_password_is_shown_of_any_url():
+    app = Celery(backend="ottla://u:one@a:1/v;ottla://b:2;ottla://u:t;w@o@c", set_as_current=False)
+
+    assert app.backend.as_uri() == "ottla://u:**@a:1/v;ottla://b:2;ottla://u:**@c"
+
+
+def test_backend_has_the_options_of_the_broker_unless_it_has_its_own():
+    app = Celery(
+        broker="ottla://a",
+        broker_use_ssl={"ca_certs": "ca.pem"},
+        broker_transport_options={"username": "other", "client_id": "x", "max_block_ms": 7},
+        result_backend_transport_options={"client_id": "y"},
+        set_as_current=False,
+    )
+
+    options = producer_options(result_connection("ottla://u:p@b:1;ottla://c", app.conf))
+
+    names = ("bootstrap_servers", "username", "ssl_ca_location", "client_id", "max_block_ms")
+    assert [options[name] for name in names] == ["b:1,c:7092", "u", "ca.pem", "y", 7]
+
+
+def test_state_never_goes_back_and_the_first_success_is_final(site):
+    backend, seen = site.app.backend, []
+    states = ["STARTED", "RETRY", "FAILURE", "STARTED", "SUCCESS", "FAILURE", "SUCCESS"]
+    for number, state in enumerate(states):
+        backend.store_result("id", None, state, traceback=number)
+        seen.append(backend.get_traceback("id"))
+
+    assert seen == [0, 1, 2, 2, 4, 4, 4]
+
+
+def test_expired_result_is_pending_and_can_be_replaced(site):
+    site.app.conf.update(result_expires=0.001, result_failure_expires=DAY_S)
+    site.app.backend.mark_as_done("id", 1)
+    wait_until(lambda: site.app.AsyncResult("id").state == "PENDING")
+    site.app.backend.mark_as_failure("id", KeyError())
+
+    assert site.app.AsyncResult("id").state == "FAILURE"
+
+
+def test_progress_reports_begin_after_a_forgotten_result(site):
+    backend, seen = site.app.backend, []
+    backend.mark_as_done("id", "old")
+    backend.forget("id")
+    backend.store_result("id", "half", "PROGRESS")
+    backend.mark_as_done("id", "new")
+
+    assert site.app.AsyncResult("id").get(60, on_message=seen.append) == "new"
+    assert [each["result"] for each in seen] == ["half", "new"]
+
+
+@pytest.mark.slow
+def test_retention_grows_with_the_expiry_and_never_shrinks(site):
+    resource, seen = ConfigResource.topic(site.topic), []
+    with Admin(site.address) as admin:
+        for expires in (60, 30 * DAY_S, 8 * DAY_S, None, 9 * DAY_S):
+            app = Celery(backend=site.url, set_as_current=False)
+            app.conf.result_expires = expires
+            app.backend.mark_as_done("id", 1)
+            seen += admin.describe_configs([resource], keys=["retention.ms"])[resource]
+
+    assert [int(each.value) // (1000 * DAY_S) for each in seen] == [7, 30, 30, -1, -1]
+
+
+@pytest.mark.slow
+def test_deleted_topic_is_created_again(site):
+    site.app.backend.mark_as_done("id", 1)
+    with Admin(site.address) as admin:
+        admin.delete_topics([site.topic])
+    site.app.backend.mark_as_started("id")
+    site.app.backend.mark_as_done("id", 2)
+
+    assert pickle.loads(pickle.dumps(site.app.AsyncResult("id"))).get(0) == 2
+
+
+@pytest.mark.slow
+def test_topic_that_may_not_be_created_is_described(site):
+    site.app.conf.result_backend_transport_options = {"allow_auto_create_topics": False}
+
+    with pytest.raises(OttlaError, match=r"create it with one partition and key\.index=true"):
+        site.app.AsyncResult("id").ready()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("way", ["get", "join", "join_native", "parent"])
+def test_waiting_ends_with_the_result_and_not_with_an_interval(site, way):
+    result = site.app.AsyncResult("id")
+    child, group = site.app.AsyncResult("child", parent=result), site.app.GroupResult("g", [result])
+    wait = {"get": result.get, "parent": child.get}.get(way) or getattr(group, way)
+    writer = threading.Timer(1, site.app.backend.mark_as_failure, ["id", KeyError()])
+    began_s = time.monotonic()
+    writer.start()
+
+    with pytest.raises(KeyError):
+        wait(timeout=100, interval=100)
+    writer.join()
+    assert time.monotonic() - began_s < 10
+
+
+@pytest.mark.slow
+def test_finished_group_that_needs_many_responses_is_read_without_a_timeout(site):
+    ids = [uuid4().hex for _ in range(8)]
+    for each in ids:
+        site.app.backend.mark_as_done(each, each * 20_000)
+    group = site.app.GroupResult("g", list(map(site.app.AsyncResult, ids)))
+
+    assert group.get(timeout=0) == [each * 20_000 for each in ids]
+
+
+@pytest.mark.slow
+def test_failure_is_found_behind_more_unfinished_tasks_than_one_wait_covers(site):
+    site.app.backend.mark_as_failure("task 1499", KeyError())
+    group = site.app.GroupResult("g", [site.app.AsyncResult(f"task {it}") for it in range(1500)])
+
+    with pytest.raises(KeyError):
+        group.get(timeout=60, on_interval=lambda: None)
+
+
+@pytest.mark.slow
+def test_result_that_is_too_large_fails_its_task_with_the_size(site):
+    with site.worker(BACKEND=site.url):
+        assert len(site.send("text", [16_000_000]).get(60)) == 16_000_000
+        for size in (17_000_000, 120_000_000):
+            with pytest.raises(MessageTooLargeError, match=f"result of {size // 1000:,},"):
+                site.send("text", [size]).get(60)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("deduplicates", [False, True])
+@pytest.mark.parametrize("victim", ["process", "worker"])
+def test_body_runs_although_its_sender_is_killed_just_before_sending(site, victim, deduplicates):
+    settings = json.dumps({"worker_deduplicate_successful_tasks": deduplicates})
+    header = [site.app.signature("echo", [each]) for each in range(3)]
+    result = chord(header, app=site.app)(site.app.signature("echo"))
+    with ExitStack() as stack:
+        first = stack.enter_context(site.worker(BACKEND=site.url, SETTINGS=settings, KILL=victim))
+        first.wait_for("killed before sending")
+        if victim == "worker":
+            stack.enter_context(site.worker(BACKEND=site.url, SETTINGS=settings))
+
+        assert result.get(60) == [0, 1, 2]
+
+
+@pytest.mark.faults
+@pytest.mark.timeout(400)
+def test_chord_of_1000_tasks_completes_while_workers_and_a_broker_are_killed(tmp_path):
+    with ExitStack() as stack:
+        cluster = stack.enter_context(ClusterProcesses())
+        site = stack.enter_context(Site(cluster.bootstrap.replace(",", ";ottla://"), tmp_path))
+        url = site.app.conf.result_backend = f"ottla://{site.address}"
+        header = [site.app.signature("echo", [each]) for each in range(1000)]
+        result = chord(header, app=site.app)(site.app.signature("echo"))
+        with Admin(cluster.bootstrap) as admin:
+            (topic,) = admin.describe_topics(["celery---states"])
+
+        def start():
+            options = ("-c", "2", "-n", uuid4().hex, "--without-mingle")
+            return stack.enter_context(site.worker(*options, BACKEND=url))
+
+        def wait_for_runs(count):
+            output = workers[0].output
+            wait_until(lambda: output.read_text().count("\necho ") >= count, timeout_s=120)
+            assert "echo [" not in output.read_text(), "the chord ended before its faults"
+
+        workers = [start(), start()]
+        for count in (150, 300, 450, 600, 800):
+            wait_for_runs(count)
+            if count == 450:
+                cluster.brokers[topic.partitions[0].leader].kill()
+            else:
+                os.killpg(workers.pop(0).process.pid, signal.SIGKILL)
+                workers.append(start())
+
+        assert result.get(180) == result.parent.get(60) == list(range(1000))
