@@ -31,7 +31,7 @@ class Entrance:
     """Otherwise a missing text would arrive as an empty one, so the originals have none."""
 
 
-def _key(number):
+def json_key(number):
     return f'{{"id":{number}}}'
 
 
@@ -85,11 +85,11 @@ def _parquet_folders(site, original, draw):
 
 def _write(site, original, draw):
     table = original.arrow(original.written)
-    table = table.append_column("_key", [[_key(row["id"]) for row in original.written]])
+    table = table.append_column("_key", [[json_key(row["id"]) for row in original.written]])
     data = table.to_pandas(types_mapper=pd.ArrowDtype) if draw.random() < 0.5 else table
     tables.write(original.name, data, **site.options)
     if gone := original.gone:
-        tombstones = pa.table({"_key": list(map(_key, gone)), "_deleted": [True] * len(gone)})
+        tombstones = pa.table({"_key": list(map(json_key, gone)), "_deleted": [True] * len(gone)})
         tables.write(original.name, tombstones, **site.options)
 
 
@@ -103,14 +103,14 @@ def _classes(site, original, draw, **options):
     with Producer(**site.options, **options) as producer:
         for row in original.written:
             values = (Address(**x) if isinstance(x, dict) else x for x in row.values())
-            producer.send(original.name, row_class(*values), key=_key(row["id"]))
+            producer.send(original.name, row_class(*values), key=json_key(row["id"]))
         for number in original.gone:
-            producer.send(original.name, None, key=_key(number))
+            producer.send(original.name, None, key=json_key(number))
 
 
 def _http(site, original, draw):
-    records = [{"key": _key(row["id"]), "value": _sparse(row)} for row in original.written]
-    records += [{"key": _key(number), "value": None} for number in original.gone]
+    records = [{"key": json_key(row["id"]), "value": _sparse(row)} for row in original.written]
+    records += [{"key": json_key(number), "value": None} for number in original.gone]
     encode = draw.choice((as_json, msgspec.json.encode))  # The second puts decimals in quotes.
     for start in range(0, len(records), 200):
         body = encode({"records": records[start : start + 200]})

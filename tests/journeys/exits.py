@@ -14,6 +14,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from ottla import tables
+from tests.journeys import by_key
 from tests.journeys.entrances import TYPED_CSV
 from tests.journeys.originals import Fidelity
 from tests.journeys.site import json_rows
@@ -28,6 +29,7 @@ class Exit:
     has_types: bool = False
     """Whether its values are Python's numbers and times, instead of text."""
     is_copy: bool = False
+    needs_index: bool = False
 
     def fidelity_with(self, is_typed):
         """A copy declares its types only if it was read with them."""
@@ -40,6 +42,7 @@ class Question:
     other_topic: str
     query: str
     is_typed: bool
+    keys: list[str]
 
     def sql(self, topic=None):
         names = {"this": f'"{topic or self.topic}"', "other": f'"{self.other_topic}"'}
@@ -116,6 +119,8 @@ def _download(kind, site, question):
 
 
 SINK = "PostgreSQL sink"
+STREAMED = "by key, after ottla.streams"
+_ByKey = partial(Exit, Fidelity.TYPED, needs_index=True)
 EXITS = {
     "ottla sql as CSV": Exit(Fidelity.CSV, partial(_command, "csv"), 2),
     "ottla sql as JSON lines": Exit(Fidelity.TYPED, partial(_command, "jsonl"), 2),
@@ -132,4 +137,9 @@ EXITS = {
     "console's CSV": Exit(Fidelity.CSV, partial(_download, "csv")),
     "console's JSON lines": Exit(Fidelity.TYPED, partial(_download, "jsonl")),
     SINK: Exit(Fidelity.TYPED, None),
+    "ottla key": _ByKey(by_key.command),
+    "by key, over HTTP": _ByKey(by_key.http),
+    "by key, after a restore": _ByKey(by_key.restored),
+    "by key, after librdkafka": _ByKey(by_key.copied_by_librdkafka),
+    STREAMED: _ByKey(by_key.streamed),
 }

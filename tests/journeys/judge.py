@@ -13,12 +13,12 @@ from uuid import UUID
 import duckdb
 
 from ottla.model.errors import OttlaError
-from tests.journeys import originals, postgres, queries
+from tests.journeys import by_key, originals, postgres, queries
 from tests.journeys.comparing import difference
-from tests.journeys.entrances import CAPTURE, ENTRANCES
-from tests.journeys.exits import EXITS, SINK, Question
+from tests.journeys.entrances import CAPTURE, ENTRANCES, json_key
+from tests.journeys.exits import EXITS, SINK, STREAMED, Question
 from tests.journeys.originals import LONG_ROWS, Fidelity
-from tests.journeys.site import HAS_TYPES, RefusedError
+from tests.journeys.site import HAS_KEYS, HAS_TYPES, RefusedError
 
 VERDICTS = RIGHT, REFUSED, DIFFERENT, CRASHED = ("right", "refused", "different", "crashed")
 _FILLERS = {str: "none", UUID: UUID(int=0)}
@@ -35,6 +35,8 @@ class Table:
         self.original = originals.generate(draw, f"t{number}", self.entrance.fidelity, count=count)
         self.partitions = 1 if count == LONG_ROWS else draw.choice((1, 3))
         self.topic = postgres.TOPIC_PREFIX * (self.way_in == CAPTURE) + self.original.name
+        has_keys = self.entrance.has_json_keys or self.original.is_keyed
+        self.is_indexed = HAS_KEYS and has_keys and (self.way_in == CAPTURE or number % 5 < 3)
         self.failure = None
         if not self.entrance.has_null_text:
             texts = [each for each in self.original.columns if each.python in _FILLERS]
@@ -46,6 +48,12 @@ class Table:
 
     def draw(self, purpose):
         return random.Random(f"{self.seed} {self.number} {purpose}")
+
+    @property
+    def keys(self):
+        """Every key that was written, in the order of the ids, and one that was not."""
+        numbers = sorted({row["id"] for row in self.original.written} | {10**9})
+        return [json_key(n) if self.entrance.has_json_keys else str(n) for n in numbers]
 
     @property
     def fits_sink(self):
@@ -76,7 +84,7 @@ def partner_of(number):
 
 
 class Judge:
-    """Without a database, it leaves out capture and the sink."""
+    """Without a database, it leaves out capture, the sink and ``ottla.streams``."""
 
     def __init__(self, site, seed, database=None, rows=None):
         self._rows = rows
@@ -97,6 +105,8 @@ class Judge:
             postgres.capture(self._site, self._database, captured)
         if self._database and (copied := {t.topic: t.original for t in new if t.fits_sink}):
             self._rejected |= postgres.sink(self._site, self._database, copied)
+        if self._database and (indexed := [each.topic for each in new if each.is_indexed]):
+            by_key.stream(self._site, indexed)
 
     def journeys(self, number, ways_out=EXITS):
         table, other = self._tables[number], self._tables[partner_of(number)]
@@ -104,17 +114,28 @@ class Judge:
         for way_out in ways_out:
             if way_out == SINK and not (self._database and table.fits_sink):
                 continue
+            if (EXITS[way_out].needs_index and not table.is_indexed) or (
+                way_out == STREAMED and not self._database
+            ):
+                continue
             draw = table.draw(way_out)
             for _ in range(EXITS[way_out].queries or 1):
                 is_typed = draw.random() < 0.5
                 query = _query(draw, table.original, other.original, EXITS[way_out], is_typed)
-                question = Question(table.topic, other.topic, query, is_typed and HAS_TYPES)
+                question = Question(
+                    table.topic, other.topic, query, is_typed and HAS_TYPES, table.keys
+                )
                 outcome = table.failure or _attempt(self._leave, table, other, way_out, question)
                 yield Journey(table, way_out, question, *outcome)
 
     def _enter(self, table):
         is_keyed = table.original.is_keyed
-        self._site.create(table.topic, partitions=table.partitions, is_compacted=is_keyed)
+        self._site.create(
+            table.topic,
+            partitions=table.partitions,
+            is_compacted=is_keyed,
+            is_indexed=table.is_indexed,
+        )
         table.entrance.enter(self._site, table.original, table.draw("entrance"))
 
     def _leave(self, table, other, way_out, question):

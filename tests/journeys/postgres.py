@@ -10,7 +10,7 @@ from pathlib import Path
 from compat.connect_jars import ensure_connect
 from ottla.testing.broker_process import free_port
 from tests.journeys.entrances import as_json
-from tests.journeys.site import RefusedError, json_rows
+from tests.journeys.site import HAS_KEYS, RefusedError, json_rows
 
 TOPIC_PREFIX = "shop.public."
 PATIENCE_S = 600
@@ -28,7 +28,7 @@ def capture(site, database, originals):
         database.run(each.definition(each.name) + _insertion(each, each.inserted[:half]))
     database.run("create table marks (id text primary key); insert into marks values ('begun')")
     with _worker(site) as connect:
-        connect("add", "shop", "--from", database.address)
+        connect("add", "shop", "--from", database.address, *["--key-index"] * HAS_KEYS)
         _await_mark(site, b"begun")
         for each, half in halves:
             database.run(_insertion(each, each.inserted[half:]) + "".join(_changes(each)))

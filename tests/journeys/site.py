@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
-from ottla.cli.main import run
+from ottla.cli.main import cli, run
 from ottla.cli.records.sql import sql
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin
@@ -18,6 +18,8 @@ from ottla.testing.forked_brokers import launch
 
 HAS_TYPES = any("--typed" in each.opts for each in sql.params)
 """False for 0.4.0, which makes the same journeys without the options and formats that it lacks."""
+
+HAS_KEYS = "key" in cli.list_commands(None)
 
 
 class RefusedError(Exception):
@@ -37,19 +39,24 @@ class Site(ExitStack):
             self.push(stack.pop_all())
         return self
 
-    def create(self, topic, *, partitions, is_compacted):
+    def create(self, topic, *, partitions, is_compacted, is_indexed=False):
         configs = {"cleanup.policy": "compact" if is_compacted else "delete"}
+        configs |= {"key.index": "true"} if is_indexed else {}
         self._admin.create_topics([NewTopic(topic, partitions, 1, configs)])
 
-    def ottla(self, *words):
+    def ottla(self, *words, success=0):
         """Run a command, and return its output."""
-        output, errors = io.TextIOWrapper(io.BytesIO(), write_through=True), io.StringIO()
-        with redirect_stdout(output), redirect_stderr(errors):
+        path, errors = self.folder / "output", io.StringIO()
+        with (
+            path.open("w", encoding="utf-8") as output,
+            redirect_stdout(output),
+            redirect_stderr(errors),
+        ):
             status = run(["--bootstrap", self.cluster.bootstrap, *map(str, words)])
-        assert status in {0, 1}, errors.getvalue()
-        if status:
+        assert status in {success, 1}, errors.getvalue()
+        if status == 1:
             raise RefusedError(errors.getvalue())
-        return output.buffer.getvalue()
+        return path.read_bytes()
 
     def http(self, path, body=None):
         url = f"http://{self.cluster.brokers[0].ready_line['http']}{path}"

@@ -20,6 +20,7 @@ WAYS = {
     "tables.write": "Parquet re-imported",
     "classes": "ottla sql as JSON lines",
     "classes with declare_types": "read and written back",
+    "HTTP": "ottla key",
 }
 
 

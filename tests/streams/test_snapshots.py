@@ -18,10 +18,12 @@ pytestmark = [
 pytest.importorskip("quixstreams")
 psycopg = pytest.importorskip("psycopg")
 
+from ottla.client.blocking import Keys  # noqa: E402
 from ottla.connect import postgres  # noqa: E402
 from ottla.connect.problems import Problem, problems_of  # noqa: E402
 from ottla.connect.reports import report  # noqa: E402
 from ottla.connect.worker_client import WorkerClient  # noqa: E402
+from tests.commands import run_ottla  # noqa: E402
 from tests.streams.source_database import server, source  # noqa: E402, F401
 
 
@@ -195,3 +197,20 @@ def test_snapshot_is_rejected_where_tables_may_share_a_topic(source):
     source.add("--set=transforms=row,route", *options)
 
     assert "RegexRouter, a topic may not" in source.connect("snapshot", source.name, status=1)
+
+
+def test_rows_are_read_by_their_composite_key_before_and_after_a_snapshot(source):
+    source.sql("""CREATE TABLE lines (n int, shop text, PRIMARY KEY (shop, n));
+        INSERT INTO lines VALUES (1, 'größe'), (2, '007'), (3, E'😀/\\x1f')""")
+    source.add("--wait", "--key-index", "--set", "topic.creation.default.partitions=3")
+    topic, servers = f"{source.name}.public.lines", source.connect.broker.grpc_address
+    typed = ("--fields", "n=2,shop=007", "n=3,shop=😀/\x1f")
+
+    printed = run_ottla("--bootstrap", servers, "key", "get", topic, *typed).stdout
+    assert [json.loads(line)["n"] for line in printed.splitlines()] == [2, 3]
+    with Keys(topic, servers, value_type=dict) as keys:
+        row = {"shop": "größe", "n": 1}
+        assert keys.get(row).value == row
+        source.sql("TRUNCATE lines")
+        source.connect("snapshot", source.name)
+        assert keys.get(row) is None
