@@ -39,6 +39,7 @@ def test_long_group_name_takes_one_line_of_the_overview(page, ottla_broker):
     name = "billing-invoice-exporter-production"
     with Admin(ottla_broker.grpc) as admin:
         admin.alter_group_offsets(name, {(ottla_broker.topic("invoices"), 0): 0})
+    page.set_viewport_size({"width": 1366, "height": 800})  # with two columns
     page.goto(ottla_broker.http)
 
     assert page.locator("td.name a", has_text=name).evaluate("a => a.getClientRects().length") == 1

@@ -115,7 +115,7 @@ def _reading(default_format: str) -> Callable[[Command], Command]:
 
 def _writing(function: Command) -> Command:
     """Give a command the conditions, and its function ``command`` and ``if_offset``."""
-    inner = schema_options(_key_options(function))
+    inner = schema_options(connection_options(_key_options(function)))
 
     @_offset_option("--if-offset", "Write only if the key's last record has this offset.")
     @click.option("--if-absent", is_flag=True, help="Write only if the key is absent.")
@@ -166,7 +166,10 @@ def key_group() -> None:
 @connection_options
 @_reading("%V")
 def get(command: KeyCommand, *, keys: Sequence[str], printer: Printer) -> int:
-    """Print the current value of each KEY; exit with 3 if one is absent."""
+    """Print the current value of each KEY.
+
+    Exits with 3 if one is absent.
+    """
     return command.run(command.get(keys, printer))
 
 
@@ -201,7 +204,10 @@ def history(command: KeyCommand, **options: Any) -> int:  # noqa: ANN401 -- clic
 @connection_options
 @_reading("%V")
 def wait(command: KeyCommand, **options: Any) -> int:  # noqa: ANN401 -- click's
-    """Wait until KEY exists or changes, and print its value; exit with 3 if it was deleted."""
+    """Wait until KEY exists or changes, and print its value.
+
+    Exits with 3 if it was deleted.
+    """
     return command.run(command.wait(**options))
 
 
@@ -209,12 +215,12 @@ def wait(command: KeyCommand, **options: Any) -> int:  # noqa: ANN401 -- click's
 @click.argument("topic")
 @click.argument("key")
 @click.argument("value", default="-")
-@connection_options
 @_writing
 def put(command: KeyCommand, *, value: str, **options: Any) -> int:  # noqa: ANN401 -- click's
-    """Write VALUE to KEY, and print its offset; exit with 4 after a conflict.
+    """Write VALUE to KEY, and print its offset.
 
     Without VALUE, or with -, the value is all of standard input, including a final line break.
+    Exits with 4 after a conflict, and with 5 if the outcome is unknown.
     """
     content = _standard_input() if value == "-" else os.fsencode(value)
     return command.run(command.write(value=content, **options))
@@ -223,10 +229,12 @@ def put(command: KeyCommand, *, value: str, **options: Any) -> int:  # noqa: ANN
 @key_group.command
 @click.argument("topic")
 @click.argument("key")
-@connection_options
 @_writing
 def delete(command: KeyCommand, **options: Any) -> int:  # noqa: ANN401 -- click's
-    """Write a tombstone for KEY, and print its offset; exit with 4 after a conflict."""
+    """Write a tombstone for KEY, and print its offset.
+
+    Exits with 4 after a conflict, and with 5 if the outcome is unknown.
+    """
     return command.run(command.write(value=None, **options))
 
 
