@@ -242,9 +242,8 @@ class LocalKeys:
         sent = RecordBatch.at(batch)
         async with self._call(at, conditions) as (led, call, digests):
             partition = led.partition
-            part = await self._produce.prepared(
-                PartitionToAppend(at.topic_partition, (sent,)), partition
-            )
+            await led.index.room()
+            part = await self._produce.prepared(sent, partition)
             led.check_leads()
             seen = Observation({})
             if conditions and self.find_repeat(partition, sent) is None:
@@ -258,18 +257,21 @@ class LocalKeys:
             if part.refusal is None and (conflict := seen.conflict(conditions)):
                 await self._confirmed(led, call, digests, seen)
                 raise conflict
-            base_offset = await self._commit(partition, call, part, at.timeout_ms)
+            base_offset = await self._commit(led, call, part, at.timeout_ms)
             if seen.low_watermark > led.leader.low_watermark:
                 await led.wait_deleted(call, seen.low_watermark)
             return base_offset, False
 
     async def _commit(
-        self, partition: Partition, call: LeaderCall, part: PartitionToAppend, timeout_ms: int
+        self, led: LedKeys, call: LeaderCall, part: PartitionToAppend, timeout_ms: int
     ) -> int:
-        partition.check_can_append(ACKS_ALL)
+        led.partition.check_can_append(ACKS_ALL)
+        base_offset = led.partition.log.log_end_offset
         timeout_ms = min(timeout_ms, PRODUCE_TIMEOUT_MAX_MS)
         pending = self._produce.begin_produce([part], acks=ACKS_ALL, timeout_ms=timeout_ms)
         assert pending is not None, "it is prepared"
+        if led.partition.log.log_end_offset > base_offset:
+            led.scan.appended(part.batches[0], base_offset)
         call.awaited, call.is_in_log = Awaited.COMMIT, pending.results() is None
         (result,) = await pending.wait()
         if isinstance(result, OttlaError):

@@ -57,8 +57,8 @@ class LedKeys:
         self.calls: Final[dict[LeaderCall, None]] = {}
         self.used_at_ms = context.clock.now_ms()
         self._context = context
-        self._scan = TailScan(partition, index, context.reader, context.tail_records_max)
-        self.waiters: Final = self._scan.waiters
+        self.scan: Final = TailScan(partition, index, context.reader, context.tail_records_max)
+        self.waiters: Final = self.scan.waiters
         self._lookups = SharedLookups(index, context.tasks)
         self._committed = asyncio.Event()
         """Pulsed when the high watermark may have advanced."""
@@ -86,7 +86,7 @@ class LedKeys:
                     start_offset = partition.start_offset
                     self.waiters.wake_all()
                 if self.waiters:
-                    await self._scan.catch_up()
+                    await self.scan.catch_up()
                 await watchlist.wait(deadline_ms=clock.now_ms() + IDLE_MS)
         except OttlaError as error:
             for call in self.calls:
@@ -108,13 +108,13 @@ class LedKeys:
             lookup = await self._look_in_tail(call, digests)
             if (entries := stored.completed(lookup)) is None:
                 stored = await self._look_in_index(call, lookup)
-            elif self._scan.tail.end_offset == self.partition.log.log_end_offset:
+            elif self.scan.tail.end_offset == self.partition.log.log_end_offset:
                 return Observation.of(digests, entries, self.partition.start_offset)
 
     async def _look_in_tail(self, call: LeaderCall, digests: Mapping[bytes, bytes]) -> TailLookup:
         call.awaited = Awaited.LOG
-        await self._scan.catch_up()
-        return self._context.look_in_tail(self.partition, self._scan.tail, digests.values())
+        await self.scan.catch_up()
+        return self._context.look_in_tail(self.partition, self.scan.tail, digests.values())
 
     async def _look_in_index(self, call: LeaderCall, lookup: TailLookup) -> IndexLookup:
         await self.wait_indexed(call, lookup.index_end_offset)

@@ -1,6 +1,6 @@
 """Fills the tail of keys from the log, when a request needs it.
 
-No way of writing can bypass the tail, appends pay nothing for it, and a new leader builds it like
+No way of writing can bypass the tail, producers pay nothing for it, and a new leader builds it like
 any other. What is too long to scan, or may have been compacted, is left to the index.
 """
 
@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Generator
 from functools import partial
+from itertools import chain
 from typing import Final
 
 from ottla.cluster.keys.index import KeyIndex
@@ -17,8 +18,10 @@ from ottla.cluster.keys.tail import KeyTail
 from ottla.cluster.keys.waiting import KeyWaiters
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.replication.confirmations import leadership_ended
-from ottla.record.batch import BatchHeader, iterate_batches
-from ottla.runtime.decoding import INLINE_BYTES_MAX
+from ottla.model.replacing import replace
+from ottla.record.batch import BatchHeader, RecordBatch, iterate_batches
+from ottla.record.compression import Codec
+from ottla.runtime.decoding import INLINE_BYTES_MAX, STEP_BYTES
 from ottla.runtime.files import Buffer
 from ottla.runtime.scheduler import Work, give_way
 from ottla.storage.keys.entries import scan_batch
@@ -67,11 +70,19 @@ class TailScan:
         if partition.leadership is not self._leader:
             raise leadership_ended(partition)
 
+    def appended(self, batch: RecordBatch, base_offset: int) -> None:
+        """Add a small batch that continues the tail, which spares the next request a read."""
+        is_small = batch.header.codec is Codec.NONE and batch.view.nbytes <= STEP_BYTES
+        if is_small and base_offset == self.tail.end_offset and self._scanned is None:
+            header = replace(batch.header, base_offset=base_offset)
+            self._extend(header, [*chain(*scan_batch(header, bytes(batch.records)))])
+            self._drop_before(header.next_offset - self._records_max())
+
     def _skip(self) -> bool:
         """Bound the tail, and return whether its end has moved past records that it lacks."""
         partition, indexed = self._partition, self._index.end_offset
         log, end_offset = partition.log, self.tail.end_offset
-        offset = max(log.log_start_offset, log.log_end_offset - self._records_max())
+        offset = max(partition.start_offset, log.log_end_offset - self._records_max())
         if indexed > end_offset + (RESCANNED_RECORDS_MAX if self.waiters or self.tail else 0):
             offset = max(offset, indexed)
         if partition.settings.is_compacted and end_offset < log.closed_end_offset:
@@ -99,11 +110,14 @@ class TailScan:
             positions = []
             if not header.is_control:
                 positions = await self._reader.decode(batch, partial(_scanning, header))
-            self.tail.add(
-                positions, end_offset=header.next_offset, is_transactional=header.is_transactional
-            )
-            if self.waiters:
-                self.waiters.wake(digest for digest, _ in positions)
+            self._extend(header, positions)
+
+    def _extend(self, header: BatchHeader, positions: list[tuple[bytes, int]]) -> None:
+        self.tail.add(
+            positions, end_offset=header.next_offset, is_transactional=header.is_transactional
+        )
+        if self.waiters:
+            self.waiters.wake(digest for digest, _ in positions)
 
 
 def _scanning(

@@ -11,6 +11,7 @@ from ottla.model.errors import (
     ConcurrentTransactionsError,
     ConflictError,
     InvalidRecordError,
+    MessageTooLargeError,
     NotEnoughReplicasError,
     NotLeaderOrFollowerError,
     OffsetNotAvailableError,
@@ -85,6 +86,20 @@ async def test_a_write_during_the_lookup_in_the_index_is_a_conflict(node):
     node.write(b"a", b"1")
     busy.end()
     assert await conflict_of(putting) == (b"a", 0)
+
+
+async def test_an_append_without_conditions_does_not_hide_an_earlier_write(node):
+    node.write(b"a", b"1")
+    await node.put(b"b", b"2")
+    assert await node.get(b"a") == (0, b"1")
+
+
+async def test_an_append_obeys_the_topics_compression_and_size_limit(pair):
+    node = await pair.open(compression_type="zstd", max_message_bytes="200")
+    with pytest.raises(MessageTooLargeError):
+        await node.put(b"a", bytes(range(256)), ABSENT)
+    await node.put(b"a", bytes(1_000), ABSENT)
+    assert await node.get(b"a") == (0, bytes(1_000))
 
 
 # --- Leadership ---
