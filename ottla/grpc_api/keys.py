@@ -26,7 +26,7 @@ from ottla.model.errors import InvalidRequestError, OttlaError, ThrottlingQuotaE
 from ottla.model.keys import KEY_RESPONSE_BYTES_MAX
 from ottla.runtime.outbox import Outbox
 from ottla.runtime.response_memory import Reservation, ResponseMemory
-from ottla.runtime.scheduler import Work, give_way, start_scheduled
+from ottla.runtime.scheduler import Work, give_way, running_scheduler, start_scheduled, turn
 from ottla.v1 import keys_pb2 as pb
 from ottla.v1 import keys_pb2_grpc as pb_grpc
 
@@ -144,6 +144,11 @@ class _Stream:
     async def _write(self) -> bool:
         if not (replies := await self._outbox.take()):
             return False
+        (kind,) = next(iter(replies.values()))
+        if kind in _METHODS and running_scheduler().lanes[work := _METHODS[kind][1]].waiting:
+            await turn(work)  # after the calls that are about to reply, which share the message
+            if self._outbox.unsent:
+                replies |= await self._outbox.take()
         message = pb.KeyReplies()
         for number, reply in replies.items():
             message.replies.add(number=number, **reply)

@@ -1,8 +1,11 @@
 """One ``KeyStream`` to one broker, which carries many concurrent calls until it breaks.
 
-A message has the calls that accumulated while the previous one was written. Nothing is written
-before the broker has confirmed the stream. So a call that fails with the stream's own error was
-never sent, and one that was sent but got no reply fails with :exc:`RequestTimedOutError`.
+Like a producer's stream, it works in *rounds*: calls accumulate until those of the previous message
+have their replies, and then share a message, a commit and a confirmation of the leader. Waits for a
+change hold nothing back.
+
+Nothing is written before the broker has confirmed the stream. So a call that fails with the
+stream's own error was never sent; any other without a reply fails with :exc:`RequestTimedOutError`.
 """
 
 from __future__ import annotations
@@ -18,10 +21,16 @@ from ottla.client.tasks import StreamTasks, write
 from ottla.model.errors import OttlaError, RequestTimedOutError
 from ottla.model.limits import KIB
 from ottla.runtime.outbox import Outbox
+from ottla.runtime.waiting import wait_for_event
 from ottla.v1 import keys_pb2 as pb
 
 MESSAGE_BYTES_MAX: Final = 64 * KIB
 """Every broker accepts a message of this size. A larger request gets a gRPC call of its own."""
+
+ROUND_WAIT_MAX_MS: Final = 100
+"""How long a call, such as one for a stalled partition, can hold back the next message."""
+
+_NOT_AWAITED: Final = frozenset({"wait", "cancel"})
 
 
 class KeyStream:
@@ -36,6 +45,8 @@ class KeyStream:
         self._numbers = count(1)
         self._waiting: dict[int, asyncio.Future[pb.KeyReplies.Reply | None]] = {}
         self._confirmed = asyncio.Event()
+        self._round: set[int] = set()
+        self._round_ended = asyncio.Event()
 
     async def call(self, kind: str, request: object, size_bytes: int, timeout_ms: float) -> object:
         """Return the response; ``kind`` is the field of both in their messages."""
@@ -48,6 +59,9 @@ class KeyStream:
         finally:
             timer.cancel()
             del self._waiting[number]
+            self._round.discard(number)
+            if not self._round:
+                self._round_ended.set()
             was_sent = self._outbox.unsent.pop(number, None) is None
             if was_sent and reply is None:
                 self._outbox.put(number, {"cancel": True})
@@ -74,8 +88,13 @@ class KeyStream:
                 message = pb.KeyCalls()
                 for number, request in calls.items():
                     message.calls.add(number=number, **request)
+                self._round = {n for n, each in calls.items() if _NOT_AWAITED.isdisjoint(each)}
+                self._round_ended.clear()
+                is_full = bool(self._outbox.unsent)
                 if not await write(call, message):
                     return
+                if self._round and not is_full:
+                    await wait_for_event(self._round_ended, ROUND_WAIT_MAX_MS)
 
         try:
             call = self._connection.keys.KeyStream(request_iterator=None)
