@@ -14,6 +14,7 @@ from ottla.model.keys import (
     ANY_INCARNATION,
     HISTORY_RECORDS_DEFAULT,
     KEYS_PER_REQUEST_MAX,
+    UNPACED_ITEMS,
     is_permanent,
     shown_key,
 )
@@ -55,8 +56,9 @@ async def history(
     response = pb.ReadHistoryResponse(
         incarnation=page.incarnation, partition=page.partition, has_more=page.has_more
     )
-    for record in page.records:
-        await give_way()
+    for index, record in enumerate(page.records):
+        if index >= UNPACED_ITEMS:
+            await give_way()
         _fill(response.records.add(), record)
     return response
 
@@ -67,7 +69,7 @@ async def append(
     """Serve ``AppendIf``."""
     conditions, records = await _offsets(request.conditions), []
     for index, record in enumerate(records_in(request.records[:_ITEMS_MAX])):
-        if index:
+        if index >= UNPACED_ITEMS:
             await give_way()
         records.append(record)
     response = pb.AppendIfResponse()
@@ -109,7 +111,7 @@ def _topic(
 async def _offsets(versions: Iterable[pb.KeyVersion]) -> dict[bytes, int]:
     offsets: dict[bytes, int] = {}
     for version in islice(versions, _ITEMS_MAX):
-        if offsets:
+        if len(offsets) >= UNPACED_ITEMS:
             await give_way()
         if (key := version.key) in offsets:
             raise InvalidRequestError(f"key {shown_key(key)} has two states; specify it once")
@@ -120,7 +122,7 @@ async def _offsets(versions: Iterable[pb.KeyVersion]) -> dict[bytes, int]:
 async def _states(found: KeyStates) -> pb.KeyStates:
     response = pb.KeyStates(incarnation=found.incarnation)
     for index, state in enumerate(found.states):
-        if index:
+        if index >= UNPACED_ITEMS:
             await give_way()
         added = response.states.add(key=state.key, partition=state.partition)
         if state.record is not None:

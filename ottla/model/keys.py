@@ -7,6 +7,7 @@ in one *incarnation* of a topic, because a topic that is recreated or restored u
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import lru_cache
 from hashlib import blake2b
 from typing import Final
 from uuid import UUID
@@ -37,6 +38,9 @@ KEY_RESPONSE_BYTES_MAX: Final = 1 * MIB
 KEYS_PER_RESPONSE_MAX: Final = 1_000
 """Keys in one response, whose records are converted one by one."""
 
+UNPACED_ITEMS: Final = 8
+"""A request with more keys or records than this may continue as bulk work."""
+
 HISTORY_RECORDS_DEFAULT: Final = 100
 HISTORY_RECORDS_MAX: Final = 1_000
 """Records in one page of a key's history. Each may need its own read of the log."""
@@ -48,6 +52,7 @@ _SHOWN_CHARACTERS: Final = 80
 _UNKNOWN: Final = "the append may or may not be written: "
 
 
+@lru_cache
 def incarnation_of(cluster_id: str, topic_id: UUID) -> str:
     """Return 16 hexadecimal digits that change when a topic is recreated or restored."""
     return blake2b(topic_id.bytes + cluster_id.encode(), digest_size=8).hexdigest()

@@ -22,6 +22,7 @@ from collections import defaultdict
 import pytest
 import pytest_asyncio
 
+from ottla.client import Keys
 from ottla.model.image import QuotaEntity
 from ottla.model.limits import MIB
 from ottla.model.topic_names import INTERNAL_TOPICS, SCHEDULED_RECORDS
@@ -36,7 +37,7 @@ from tests.access.key_rows import KEY_ROWS
 from tests.access.limited_broker import LimitedBroker
 from tests.access.record_rows import RECORD_ROWS, end_offset, kafka_produce
 from tests.access.rights import EVERYTHING, Holding
-from tests.access.secured_broker import KEY, SECRET, TOPIC, USER, rule
+from tests.access.secured_broker import INDEXED, KEY, PASSWORD, SECRET, TOPIC, USER, rule
 from tests.console.browser import routes_of
 from tests.http.clients import until
 
@@ -252,3 +253,18 @@ async def test_200_oversized_requests_are_rejected_within_512_mib(limited, name)
     await until(lambda: limited.resident_bytes() < before_bytes + 40 * MIB)
     assert "MemoryError" not in limited.process.stderr()
     assert not await kafka_produce(limited, TOPIC, b"1")
+
+
+@pytest.mark.integration
+@pytest.mark.faults
+@pytest.mark.skipif(sys.platform != "linux", reason="other systems do not limit address space")
+async def test_600_concurrent_reads_of_a_large_value_by_key_fit_512_mib(limited):
+    topic = await limited.topic_like(TOPIC, INDEXED)
+    options = {"username": USER, "password": PASSWORD, "request_timeout_ms": 120_000}
+    async with Keys(topic, limited.address, value_deserializer=len, **options) as keys:
+        await keys.put("large", bytes(1_000_000))
+
+        found = await asyncio.gather(*(keys.get("large") for _ in range(600)))
+
+    assert {each.value for each in found} == {1_000_000}
+    assert "MemoryError" not in limited.process.stderr()

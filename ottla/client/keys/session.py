@@ -125,6 +125,7 @@ class KeysSession:
         wait = request if isinstance(request, pb.WaitForKeysRequest) else None
         retries = Retries(self._connections, timeout_ms + (wait.wait_ms if wait else 0))
         request.topic = self._topic
+        cause: OttlaError | None = None
         while True:
             left_ms = retries.left_ms
             request.timeout_ms = max(1, int(min(left_ms, timeout_ms, ATTEMPT_MAX_MS)))
@@ -145,8 +146,13 @@ class KeysSession:
                 if not (error.retriable or isinstance(error, OutcomeUnknownError)):
                     raise
                 self._metadata.request_refresh()
+                if not isinstance(error, BrokerUnavailableError):
+                    cause = error  # A broker's response explains more than a failed connection.
                 if not await retries.wait():
-                    raise
+                    raise cause or BrokerUnavailableError(
+                        f"no broker served topic {self._topic!r} within {timeout_ms} ms ({error}); "
+                        "check that the brokers are running"
+                    ) from None
             turn += 1
             await self.start()
 

@@ -18,6 +18,7 @@ from ottla.model.keys import (
     KEYS_PER_REQUEST_MAX,
     OFFSET_MAX,
     REQUEST_KEY_BYTES_MAX,
+    UNPACED_ITEMS,
     shown_key,
 )
 from ottla.model.limits import BATCH_BYTES_MAX
@@ -78,8 +79,8 @@ def keys_of(append: KeyAppend) -> Collection[bytes]:
 async def by_partition(topic: TopicImage, keys: Iterable[bytes]) -> dict[int, list[bytes]]:
     """Return the keys of each partition that has some."""
     found: dict[int, list[bytes]] = {}
-    for key in keys:
-        if found:
+    for index, key in enumerate(keys):
+        if index >= UNPACED_ITEMS:
             await give_way()
         found.setdefault(partition_for_key(key, len(topic.partitions)), []).append(key)
     return found
@@ -103,7 +104,7 @@ async def build_batch(
 ) -> bytes:
     """Return the batch, unless it is too large. The leader makes all other checks."""
     for index, record in enumerate(append.records):
-        if index:
+        if index >= UNPACED_ITEMS:
             await give_way()
         fill(builder, (record,), wall_ms)
     if settings.codec is None:

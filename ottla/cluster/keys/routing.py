@@ -125,8 +125,12 @@ class KeyRouter:
             try:
                 return await timed(link, call, timeout_ms + LAST_WORD_MS)
             except OttlaError as error:
+                if is_lost := isinstance(error, BrokerNotAvailableError):
+                    error.args = (
+                        f"broker {leader}, the leader of {name}, is unavailable: {error}",
+                    )
                 if attempts is not None:
-                    attempts.failed(error, is_lost=isinstance(error, BrokerNotAvailableError))
+                    attempts.failed(error, is_lost=is_lost)
                 raise
 
         return await self._peers.retried(

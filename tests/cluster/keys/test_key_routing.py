@@ -43,7 +43,7 @@ FOUND = KeyRecords((Record(7, 0, b"k", b"v" * 1_000, ()),))
 class Broker:
     """Its topic's leader is another broker, which gives these replies, and repeats the last."""
 
-    def __init__(self, *replies, bytes_max=1 << 30):
+    def __init__(self, *replies, bytes_max=1 << 30, quotas=None):
         self.replies, self.calls, self.gate, self.is_allowed = replies, [], Gate(), True
         partition = SimpleNamespace(leader=1, leader_epoch=0)
         topic = SimpleNamespace(name="t", topic_id=UUID(int=1), partitions=[partition])
@@ -57,7 +57,7 @@ class Broker:
             catch_up=self,
             settings_of=lambda _: SimpleNamespace(has_key_index=True, codec=Codec.LZ4),
             access=self,
-            quotas=NoQuotas(),
+            quotas=quotas or NoQuotas(),
             gate=self.gate,
             wall_ms=self.now_ms,
             incarnation_id=b"1",
@@ -79,7 +79,7 @@ class Broker:
         reply = self.replies[min(len(self.calls), len(self.replies) - 1)]
         self.calls.append(call)
         if isinstance(reply, Exception):
-            raise reply
+            raise type(reply)(*reply.args)
         return await reply if asyncio.isfuture(reply) else reply
 
     def append(self, expected=3, topic=TOPIC):
@@ -189,3 +189,28 @@ async def test_response_that_does_not_fit_the_memory_is_read_again_when_it_does(
     assert (await reading).states[0].record == FOUND.records[0]
     assert len(broker.calls) == 2
     assert memory.used_bytes == own.held_bytes > 1_000
+
+
+class TimeQuota(NoQuotas):
+    has_quotas, spent_us, waits = True, 0, 0
+
+    def time_rate(self, *_):
+        return self
+
+    def spend(self, microseconds):
+        self.spent_us += microseconds
+
+    def wait_ms(self):
+        self.waits += 1
+        return 0
+
+
+async def test_reads_and_appends_are_charged_for_their_time_and_wait_for_its_quota():
+    broker = Broker(FOUND, WRITTEN, quotas=(quota := TimeQuota()))
+
+    await broker.keys.get(TOPIC, [b"k"])
+    read_us = quota.spent_us
+    await broker.append()
+
+    assert 0 < read_us < quota.spent_us
+    assert quota.waits == 2
