@@ -145,7 +145,8 @@ class _Stream:
         if not (replies := await self._outbox.take()):
             return False
         (kind,) = next(iter(replies.values()))
-        if kind in _METHODS and running_scheduler().lanes[work := _METHODS[kind][1]].waiting:
+        may_grow = kind in _METHODS and any(number not in replies for number in self._running)
+        if may_grow and running_scheduler().lanes[work := _METHODS[kind][1]].waiting:
             await turn(work)  # after the calls that are about to reply, which share the message
             if self._outbox.unsent:
                 replies |= await self._outbox.take()

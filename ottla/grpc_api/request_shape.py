@@ -23,6 +23,7 @@ from ottla.model.errors import (
     MessageTooLargeError,
     OttlaError,
 )
+from ottla.model.keys import KEYS_PER_REQUEST_MAX
 from ottla.model.limits import KIB, PARTITIONS_PER_REQUEST_MAX, RECORDS_PER_BATCH_MAX
 from ottla.model.memory_budget import GRPC_ITEM_BYTES, MemoryBudget
 from ottla.wire.malformed import MalformedError
@@ -42,6 +43,11 @@ _OTHER_FIELDS_MAX: Final = 1_000
 
 _LISTS: Final[Mapping[str, tuple[int, type[OttlaError]]]] = {
     "ottla.v1.PublishRequest.records": (PUBLISH_RECORDS_MAX, InvalidRequestError),
+    "ottla.v1.ReadKeysRequest.keys": (KEYS_PER_REQUEST_MAX, InvalidRequestError),
+    "ottla.v1.WaitForKeysRequest.after": (KEYS_PER_REQUEST_MAX, InvalidRequestError),
+    "ottla.v1.AppendIfRequest.records": (KEYS_PER_REQUEST_MAX, InvalidRequestError),
+    "ottla.v1.AppendIfRequest.conditions": (KEYS_PER_REQUEST_MAX, InvalidRequestError),
+    "ottla.v1.KeyCalls.calls": (KEYS_PER_REQUEST_MAX, InvalidRequestError),
     "ottla.v1.ProduceRequest.partitions": (PARTITIONS_PER_REQUEST_MAX, InvalidRequestError),
     "ottla.v1.PartitionRecords.records": (RECORDS_PER_BATCH_MAX, MessageTooLargeError),
 }

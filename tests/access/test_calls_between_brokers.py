@@ -31,6 +31,7 @@ from ottla.wire.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
 )
 from tests.access.grpc_rows import GRPC_ROWS, METHODS
+from tests.access.key_rows import KEY_ROWS
 from tests.access.secured_broker import exchange
 from tests.cluster.partitions.test_verifier import AtOnce
 from tests.kafka.network.servers import Client
@@ -38,7 +39,7 @@ from tests.kafka.network.servers import Client
 PATHS = [
     f"/{method.containing_service.full_name}/{method.name}"
     for name, method in METHODS.items()
-    if name not in {row.request for row in GRPC_ROWS}
+    if name not in {row.request for row in (*GRPC_ROWS, *KEY_ROWS)}
 ]
 SERVED, REJECTED, ABSENT = {"served"}, {"rejected"}, {"absent"}
 

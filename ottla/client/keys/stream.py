@@ -30,6 +30,7 @@ MESSAGE_BYTES_MAX: Final = 64 * KIB
 ROUND_WAIT_MAX_MS: Final = 100
 """How long a call, such as one for a stalled partition, can hold back the next message."""
 
+_CANCEL_BYTES: Final = 16
 _NOT_AWAITED: Final = frozenset({"wait", "cancel"})
 
 
@@ -64,7 +65,7 @@ class KeyStream:
                 self._round_ended.set()
             was_sent = self._outbox.unsent.pop(number, None) is None
             if was_sent and reply is None:
-                self._outbox.put(number, {"cancel": True})
+                self._outbox.put(number, {"cancel": True}, _CANCEL_BYTES)
         if reply is None:
             raise self._without_reply(was_sent=was_sent)
         if reply.HasField("error"):

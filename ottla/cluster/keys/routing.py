@@ -123,6 +123,8 @@ class KeyRouter:
             timeout_ms = max(1, min(deadline.left_ms, calls.CALL_TIMEOUT_MS))
             call = make(KeyPartition(name, topic.topic_id, epoch, timeout_ms))
             try:
+                if link is self._local:  # It keeps its own deadline.
+                    return await link.call(call)
                 return await timed(link, call, timeout_ms + LAST_WORD_MS)
             except OttlaError as error:
                 if is_lost := isinstance(error, BrokerNotAvailableError):
