@@ -18,12 +18,11 @@ from itertools import islice
 from random import Random
 from typing import Final, TypeVar
 
-from sortedcontainers import SortedList
-
 from ottla.cluster.keys.sizes import KeyIndexSizes
 from ottla.runtime.scheduler import give_way, paced
 from ottla.storage.keys.entries import ALL_OFFSETS, STEP_RECORDS, Entry, bounds
 from ottla.storage.keys.index_file import BLOCKS_PER_WRITE, IndexFile
+from ottla.storage.keys.memory import SortedEntries
 from ottla.storage.keys.merging import Merge, due_merge
 from ottla.storage.keys.runs import RUN_ID_BYTES, Checkpoint, RunBuilder
 
@@ -46,7 +45,7 @@ class IndexStore:
         self.checkpoint_offset = 0
         self.unflushed_bytes = 0
         """The size of the log after the checkpoint."""
-        self._unflushed: SortedList[bytes] = SortedList()
+        self._unflushed = SortedEntries()
         self._thread = thread
         self._sizes = sizes
         self._random = random
@@ -107,16 +106,14 @@ class IndexStore:
     ) -> list[bytes]:
         # Entries that are still being added are hidden, so that a batch appears all at once.
         added = range(offsets.start, min(offsets.stop, self.indexed.end_offset))
-        start, end = bounds(key_digest, added)
-        entries = self._unflushed.irange(start, end, inclusive=(True, False), reverse=backwards)
-        return list(islice(entries, limit))
+        return self._unflushed.between(*bounds(key_digest, added), limit=limit, backwards=backwards)
 
     # --- Changes ---
 
     async def add(self, entries: Sequence[bytes], indexed: Checkpoint, *, log_bytes: int) -> None:
         """Add the entries of the next ``log_bytes`` of the log, which end at ``indexed``."""
         async for first in paced(range(0, len(entries), STEP_RECORDS)):
-            self._unflushed.update(entries[first : first + STEP_RECORDS])
+            self._unflushed.add(entries[first : first + STEP_RECORDS])
         self.indexed = indexed
         self.unflushed_bytes += log_bytes
 
@@ -129,7 +126,7 @@ class IndexStore:
         end_offset = self.indexed.end_offset
         run = builder.finish(start_offset=self.checkpoint_offset, end_offset=end_offset)
         await self._on_thread(partial(self.file.append, run, builder.blocks, self.indexed))
-        self._unflushed.clear()
+        self._unflushed = SortedEntries()
         self.checkpoint_offset, self.unflushed_bytes = end_offset, 0
 
     async def merge(self, *, log_start_offset: int, keeps_history: bool) -> None:

@@ -9,11 +9,15 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Sequence
+from typing import Final
 
 from msgspec import Struct, field
 
-from ottla.storage.keys.entries import DIGEST_BYTES, pack
+from ottla.storage.keys.entries import DIGEST_BYTES, ENTRY_BYTES, pack
 from ottla.storage.keys.runs import END, FIRST, Block, Run
+
+_EVEN: Final = bytes(range(0, 256, 2))
+"""The last bytes of entries that are not tombstones."""
 
 
 def due_merge(runs: Sequence[Run], *, log_start_offset: int) -> Sequence[Run]:
@@ -85,7 +89,13 @@ class Merge:
         return entries if self._keeps_history else self._latest(entries)
 
     def _latest(self, entries: list[bytes]) -> list[bytes]:
-        latest = list({each[:DIGEST_BYTES]: each for each in self._undecided + entries}.values())
+        latest = self._undecided + entries
+        packed = b"".join(latest)
+        # Most steps drop nothing, which the digests' first halves and the last bytes show at once.
+        if len(set(memoryview(packed).cast("Q")[:: ENTRY_BYTES // 8])) < len(latest):
+            latest = list({each[:DIGEST_BYTES]: each for each in latest}.values())
         if not self.is_done:
             latest, self._undecided = latest[:-1], latest[-1:]
-        return [each for each in latest if not each[-1] & 1] if self._is_oldest else latest
+        if self._is_oldest and packed[ENTRY_BYTES - 1 :: ENTRY_BYTES].translate(None, _EVEN):
+            return [each for each in latest if not each[-1] & 1]
+        return latest

@@ -15,7 +15,7 @@ Runs also keep writes sequential. One table of random digests would rewrite a pa
 
 from __future__ import annotations
 
-import re
+import struct
 from bisect import bisect_left
 from collections.abc import Sequence
 from typing import Final
@@ -32,7 +32,7 @@ END: Final = b"\xff" * ENTRY_BYTES
 """The bounds of all entries."""
 
 _CRC_BYTES: Final = 4
-_ENTRY: Final = re.compile(b".{%d}" % ENTRY_BYTES, re.DOTALL)
+_ENTRY_FORMAT: Final = f"{ENTRY_BYTES}s"
 
 
 class DamagedIndexError(StorageError):
@@ -93,7 +93,7 @@ class Block(Struct, frozen=True):
 
     def entries(self) -> list[bytes]:
         """Return its entries, in order."""
-        return _ENTRY.findall(self.packed)
+        return list(struct.unpack(_ENTRY_FORMAT * (len(self.packed) // ENTRY_BYTES), self.packed))
 
     def last_between(self, start: bytes, end: bytes) -> bytes | None:
         """Return its last entry from ``start`` to ``end``."""

@@ -279,6 +279,15 @@ async def test_expired_entries_are_swept_and_return_if_a_crash_undoes_the_expiry
     assert await table.offset_of(b"a") == 0
 
 
+async def test_merge_with_the_oldest_run_drops_tombstones(table):
+    await table.create(**COMPACTED)
+    await table.put(*[b"a"] * 8)
+    await table.checkpointed()
+    await table.put(*[b"a"] * 8, value=None)
+    await until(lambda: table.index.run_count == 0)
+    assert await table.offset_of(b"a") is None
+
+
 async def test_file_does_not_grow_while_the_same_keys_are_overwritten(table):
     await table.create(replace(SIZES, block_entries=164), **COMPACTED)
     for _ in range(20):
