@@ -102,7 +102,7 @@ class Instruments:
 
     def key_index_rebuilding(self) -> None:
         """Count a key index that was discarded."""
-        self._metrics.key_index_rebuilds.inc()
+        self._metrics.key_index.rebuilds.inc()
 
     def compaction_planned(self, *, dirty_ratio: float, cleanable_bytes: int) -> None:
         """Record the highest dirty ratio of the logs that are due, and the dirty bytes of all."""

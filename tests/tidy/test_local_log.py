@@ -36,6 +36,7 @@ MAY_USE_THE_LOCAL_LOG = (
     "cluster/controller/log_reporter.py",  # elections compare disks
     "cluster/coordinator/",  # internal topics are never archived
     "cluster/scheduling/",
+    "cluster/keys/",  # indexed topics are never archived
     "cluster/services/read_ahead.py",  # of the local log only
     # These combine the log with the archive.
     "cluster/partitions/lookups.py",
