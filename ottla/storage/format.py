@@ -60,6 +60,7 @@ releases also remove such a file when they open the log."""
 OFFSET_ENTRY: Final = Struct(">ii")
 TIME_ENTRY: Final = Struct(">qi")
 TRANSACTION_ENTRY: Final = Struct(">hqqqq")
+"""Version, producer id, first offset, offset of the abort marker, last stable offset."""
 TRANSACTION_CHECKSUM: Final = Struct(">I")
 TRANSACTION_ENTRY_VERSION: Final = 0
 

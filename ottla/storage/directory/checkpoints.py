@@ -13,6 +13,9 @@ Because one wrong digit could delete records, each offset checkpoint has an extr
 CRC-32C of the others, encoded in an invalid topic name. That entry's offset is 0, so earlier
 versions and Kafka ignore it. 0.2.0 wrote the checksum as an offset, which 0.1.0 mistook for a lost
 partition.
+
+``.kafka_cleanshutdown`` also has the checksums of the checkpoints, and the leader epoch of each
+log's last record.
 """
 
 from __future__ import annotations
@@ -55,6 +58,8 @@ _META_PROPERTIES_VERSION: Final = "1"
 _ZERO = Offset(0)
 
 _WRITTEN_BEFORE_REMOVALS: Final = TopicPartition(":written-before-removals", 0)
+"""An entry of ``log-start-offset-checkpoint``: its offsets were recorded before any segments were
+removed, so a lost first segment can be detected."""
 
 
 class DamagedCheckpointError(StorageError):
