@@ -79,6 +79,8 @@ async def _operations(options: argparse.Namespace) -> AsyncIterator[list[Operati
 async def _fill(options: argparse.Namespace) -> None:
     async with _client(options) as client:
         await client.store.fill(map(_key, range(options.keys)))
+        unread = range(options.keys, options.keys + options.unread)
+        await client.store.fill_unread(map(_key, unread))
 
 
 async def _failover(options: argparse.Namespace) -> None:
@@ -117,6 +119,7 @@ def main() -> None:
     add("--system", choices=_STORES, required=True)
     add("--work", choices=("write", "append", "read", "fill", "failover"), required=True)
     add("--keys", type=int, default=0, help="how many keys to fill, or to read from")
+    add("--unread", type=int, default=0, help="how many further keys to fill")
     add("--victim", type=int, help="the leader's process id, for failover")
     options = parser.parse_args()
     if once := {"fill": _fill, "failover": _failover}.get(options.work):

@@ -18,6 +18,7 @@ from benchmarks.systems.system import System, addresses_of
 
 _FEW_KEYS: Final = 1_000
 _MILLION: Final = 1_000_000
+_FILL_TIMEOUT_S: Final = 3_600
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,13 +41,16 @@ class _Topic:
 
 
 @contextmanager
-def _topic(system: System, key_count: int = 0, *, has_index: bool = True) -> Iterator[_Topic]:
+def _topic(
+    system: System, key_count: int = 0, unread: int = 0, *, has_index: bool = True
+) -> Iterator[_Topic]:
     configs = {"key.index": "true"} if has_index and isinstance(system, Ottla) else {}
     with system.topic(configs=configs) as load:
         topic, began_s = _Topic(system, load.topic, key_count), time.monotonic()
         if key_count:
-            programs.run_rounds(topic.command("fill"))
-            say(f"  {system.name} stored {key_count:,} keys in {time.monotonic() - began_s:.0f} s")
+            programs.run_rounds(topic.command("fill", unread=unread), _FILL_TIMEOUT_S)
+            took_s = time.monotonic() - began_s
+            say(f"  {system.name} stored {key_count + unread:,} keys in {took_s:.0f} s")
         yield topic
 
 
@@ -98,11 +102,14 @@ class LargeStores:
         self._topics: list[_Topic] = []
 
     def size(self, bench: Bench) -> None:
-        """Reads and memory with one million keys, and with ten million in another cluster."""
+        """Reads and memory with one million keys, and with ten million in another cluster.
+
+        Both read the same million keys, which are scattered over the whole index.
+        """
         entrants = [(rows.MILLION, topic) for topic in self._millions(bench)]
         with ExitStack() as stack:
             kinds = [kind for kind in bench.kinds if kind in self._tenfold]
-            larger = _filled(bench, stack, kinds, 10 * self._key_count)
+            larger = _filled(bench, stack, kinds, self._key_count, unread=9 * self._key_count)
             entrants += [(rows.TEN_MILLION, topic) for topic in larger]
             for name, topic in bench.turns(entrants):
                 bench.wait_for_quiet([each.system for _, each in entrants])
@@ -132,7 +139,7 @@ class LargeStores:
 
 
 def _filled(
-    bench: Bench, stack: ExitStack, kinds: Sequence[type[System]], key_count: int
+    bench: Bench, stack: ExitStack, kinds: Sequence[type[System]], key_count: int, unread: int = 0
 ) -> list[_Topic]:
     topics = []
     for kind in kinds:
@@ -140,7 +147,7 @@ def _filled(
             system = stack.enter_context(kind(bench.directory, 3))
             if isinstance(system, JetStreamBuckets):  # a sync for each key would take too long
                 system.restart(syncs=False)
-            topic = stack.enter_context(_topic(system, key_count))
+            topic = stack.enter_context(_topic(system, key_count, unread))
             if isinstance(system, JetStreamBuckets):
                 system.restart(syncs=True)
             system.wait_in_sync(topic.name)

@@ -49,6 +49,10 @@ class Store(ABC):
     async def fill(self, keys: Iterator[bytes]) -> None:
         """Store each key with itself as its value, as cheaply as possible."""
 
+    async def fill_unread(self, keys: Iterator[bytes]) -> None:
+        """Likewise, for keys whose batches may have any size because they are never read."""
+        await self.fill(keys)
+
 
 class OttlaStore(Store):
     """A plain write is that of a producer without linger. :meth:`fill` needs Kafka's addresses."""
@@ -73,12 +77,16 @@ class OttlaStore(Store):
     async def read(self, key: bytes) -> bytes:
         return (await self._keys.get(key)).value
 
-    async def fill(self, keys: Iterator[bytes]) -> None:
+    async def fill_unread(self, keys: Iterator[bytes]) -> None:
+        await self.fill(keys, batch_records=2_000)
+
+    async def fill(self, keys: Iterator[bytes], batch_records: int = FILL_BATCH_RECORDS) -> None:
         errors = []
         producer = confluent_kafka.Producer(
             {
                 "bootstrap.servers": ",".join(self._addresses),
-                "batch.num.messages": FILL_BATCH_RECORDS,
+                "batch.num.messages": batch_records,
+                "linger.ms": 100,
                 "delivery.report.only.error": True,
                 "on_delivery": lambda error, _: errors.append(error),
             }

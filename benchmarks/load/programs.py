@@ -73,9 +73,9 @@ def run_windowed(command: Sequence[str], brokers_s: Clock) -> Figures:
     return {"records/s": count / seconds, **figures, **costs}
 
 
-def run_rounds(command: Sequence[str]) -> list[Figures]:
+def run_rounds(command: Sequence[str], timeout_s: float = _TIMEOUT_S) -> list[Figures]:
     """Run a load that prints one line of JSON per round. Raises :exc:`BenchmarkError`."""
-    with _output_of(command) as lines:
+    with _output_of(command, timeout_s) as lines:
         printed = list(lines)
     return [json.loads(line) for line in printed]
 
@@ -107,7 +107,7 @@ def _need(program: str, user: str) -> None:
 
 
 @contextmanager
-def _output_of(command: Sequence[str]) -> Iterator[IO[str]]:
+def _output_of(command: Sequence[str], timeout_s: float = _TIMEOUT_S) -> Iterator[IO[str]]:
     """Run a load in its own process group, which is killed on a timeout or an interruption."""
     with (
         tempfile.TemporaryFile("w+", errors="replace") as errors,
@@ -122,7 +122,7 @@ def _output_of(command: Sequence[str]) -> Iterator[IO[str]]:
                     os.killpg(process.pid, signal.SIGKILL)
 
         assert process.stdout is not None
-        timeout = threading.Timer(_TIMEOUT_S, kill)
+        timeout = threading.Timer(timeout_s, kill)
         timeout.start()
         try:
             yield process.stdout
@@ -132,5 +132,5 @@ def _output_of(command: Sequence[str]) -> Iterator[IO[str]]:
             kill()
         if process.returncode:
             errors.seek(0)
-            said = errors.read()[-1_000:].strip() or f"killed, or timed out after {_TIMEOUT_S:g} s"
+            said = errors.read()[-1_000:].strip() or f"killed, or timed out after {timeout_s:g} s"
             raise BenchmarkError(f"the load ended with status {process.returncode}: {said}")

@@ -142,9 +142,9 @@ KEYS: Final = Part(
     own_table=key_rows.table,
     own_works=key_rows.WORKS,
     method="""\
-Three synced nodes, one partition, in turns; medians. Clients are `ottla.client`, aetcd and nats-py,
-each with its own connection. Reads are linearizable, except in NATS. Ottla's plain write is a
-producer's, without an index. Writes have 100 bytes; reads fetch 16, stored in batches of 100.
+Medians; three synced nodes, one partition. Clients: `ottla.client`, aetcd, nats-py. Reads are
+linearizable, except in NATS. Ottla's plain write is a producer's, without an index. Writes have 100
+bytes; reads fetch 16 from batches of 100. Both large stores read the same million keys.
 """,
 )
 BULK: Final = Part(
