@@ -38,6 +38,7 @@ IN_THE_BACKGROUND = {
     "in-sync sets": "who does not keep up is not waited for",
     "kafka connections": "silent clients are disconnected",
     "key indexes": "topics with key.index can be read by key",
+    "key leaders": "requests that wait for a key are woken",
     "leader balance": "preferred leaders lead again",
     "load": "saturation is reported",
     "log reports": "the controller knows what the logs hold",

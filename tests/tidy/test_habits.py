@@ -35,6 +35,7 @@ MAY_CATCH_EVERYTHING = {
     PACKAGE / "simulation" / "threads.py",
     PACKAGE / "kafka" / "network" / "pipeline.py",  # a handler's bug is logged as an incident
     PACKAGE / "client" / "worker" / "handler.py",  # a job's exception fails only that job
+    PACKAGE / "client" / "keys" / "keys.py",  # raises it as the cause of a DeserializationError
     PACKAGE / "client" / "sockets" / "caller_loop.py",  # passes on the exception of a thread
     PACKAGE / "celery" / "_internal" / "results.py",  # a body that cannot be sent fails its chord
     PACKAGE / "http" / "application_process.py",  # the broker logs a page's bug

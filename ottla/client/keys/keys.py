@@ -315,7 +315,7 @@ class Keys:
     async def _wait(
         self, offsets: dict[bytes, int], timeout_s: float | None, incarnation: str | None
     ) -> dict[bytes, KeyRecord | None]:
-        timeout_ms = 1000 * checked_timeout_s(timeout_s)
+        timeout_ms = checked_timeout_s(timeout_s) * 1000
         checked = self._incarnation(incarnation, offsets.values())
         requests = [
             pb.WaitForKeysRequest(
