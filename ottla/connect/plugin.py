@@ -31,9 +31,11 @@ COMPILER_LOCK: Final = Path(__file__).with_name("compiler.txt")
 _SERVICES: Final = {
     "org.apache.kafka.connect.source.SourceConnector": ("PostgresSource", "MirrorSource"),
     "org.apache.kafka.connect.rest.ConnectRestExtension": ("Routes",),
+    "org.apache.kafka.connect.storage.Converter": ("SortedJsonConverter",),
 }
 _LIBRARIES: Final = (
     "connect-",
+    "jackson-",
     "kafka-clients-",
     "slf4j-api-",
     "jakarta.ws.rs-api-",

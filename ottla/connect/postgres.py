@@ -157,6 +157,14 @@ DEFAULTS: Final = (
 )
 
 
+KEY_INDEX_SETTINGS: Final = {
+    "topic.creation.default.key.index": "true",
+    "key.converter": f"{PACKAGE}.SortedJsonConverter",
+    "key.converter.schemas.enable": "false",
+}
+"""What ``--key-index`` adds."""
+
+
 def is_postgres(address: str) -> bool:
     """Whether an address is one of PostgreSQL."""
     return urlsplit(address).scheme in SCHEMES
@@ -165,6 +173,23 @@ def is_postgres(address: str) -> bool:
 def reads_postgres(config: Mapping[str, str]) -> bool:
     """Whether these are the settings of Debezium for PostgreSQL, with Ottla's plugin or without."""
     return config.get("connector.class") in {CLASS, DEBEZIUM_CLASS, "PostgresConnector", "Postgres"}
+
+
+def check_same_keys(before: Mapping[str, str], after: Mapping[str, str]) -> None:
+    """Raise :exc:`ConnectError` if ``--key-index`` is added or omitted: rows would get two keys."""
+    had, has = (
+        x.get("key.converter") == KEY_INDEX_SETTINGS["key.converter"] for x in (before, after)
+    )
+    if had and not has:
+        raise ConnectError(
+            "the connector was added with --key-index, which decides the format of its keys; "
+            "specify that option again"
+        )
+    if has and not had:
+        raise ConnectError(
+            "the existing topics of a connector cannot get an index; omit --key-index, or add a "
+            "connector with another name"
+        )
 
 
 def is_from_earlier_version(config: Mapping[str, str]) -> bool:

@@ -7,6 +7,7 @@ state in the current directory. These defaults suit production data.
 from __future__ import annotations
 
 import os
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -15,12 +16,19 @@ from quixstreams.dataframe import StreamingDataFrame
 from quixstreams.dataframe.windows.session import SessionWindow
 from quixstreams.dataframe.windows.time_based import FixedTimeWindow
 from quixstreams.kafka import ConnectionConfig
-from quixstreams.models import SchemaRegistryClientConfig, Topic, TopicConfig, TopicManager
+from quixstreams.models import (
+    JSONSerializer,
+    SchemaRegistryClientConfig,
+    Topic,
+    TopicConfig,
+    TopicManager,
+)
 
 from ottla.client.profile import load_profile
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.config.sources import default_data_directory
 from ottla.model.limits import BATCH_BYTES_MAX
+from ottla.schemas.codec.json_values import write_json
 from ottla.streams.connection import RESPONSE_LIMIT, connection
 from ottla.streams.instance import take_instance
 from ottla.streams.progress import Progress
@@ -130,6 +138,8 @@ class Application(QuixApplication):
         """
         reader = SchemaDeserializer(self._schemas)
         writers = {"schema": SchemaSerializer(self._schemas), "json": self._json}
+        if key_index and key_serializer == "json":  # the bytes that a reader's dictionary becomes
+            key_serializer = JSONSerializer(dumps=partial(write_json, is_key=True))
         return super().topic(
             name,
             *(

@@ -60,6 +60,14 @@ def test_key_index_applies_to_the_topics_of_a_database_only(worker):
     assert connect("add", "b", "--from", "kafka://127.0.0.1:1", "--topic", "t", "--key-index") == 2
 
 
+@pytest.mark.parametrize(("first", "other"), [([], ["--key-index"]), (["--key-index"], [])])
+def test_replace_cannot_change_the_format_of_keys(worker, first, other):
+    connect("add", "shop", "--from", ADDRESS, *first)
+
+    assert connect("add", "shop", "--from", ADDRESS, "--replace", *other) == 1
+    assert connect("add", "shop", "--from", ADDRESS, "--replace", *first) == 0
+
+
 def secrets_in(folder):
     return [file.read_text() for file in folder.glob("ottla/connect/secrets/*/*")]
 

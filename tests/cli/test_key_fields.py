@@ -1,4 +1,4 @@
-"""``ottla key --fields`` spells a primary key as Kafka Connect does."""
+"""``ottla key --fields`` spells a primary key like the other keys of its topic."""
 
 import pytest
 
@@ -13,7 +13,7 @@ EXAMPLE = b'{"shop":"x","id":1}'
     [
         ("id=7,shop=007", '{"shop":"007","id":7}'),
         ('"shop=a,""b""=c", id=-7', r'{"shop":"a,\"b\"=c","id":-7}'),
-        ("shop=é\t\x1f😀,id=7", r'{"shop":"é\t\u001F\uD83D\uDE00","id":7}'),
+        ("shop=é\t\x1f😀,id=7", r'{"shop":"é\t\u001f😀","id":7}'),
     ],
 )
 def test_order_and_types_are_those_of_the_example(text, key):

@@ -204,12 +204,12 @@ def test_rows_are_read_by_their_composite_key_before_and_after_a_snapshot(source
         INSERT INTO lines VALUES (1, 'größe'), (2, '007'), (3, E'😀/\\x1f')""")
     source.add("--wait", "--key-index", "--set", "topic.creation.default.partitions=3")
     topic, servers = f"{source.name}.public.lines", source.connect.broker.grpc_address
-    typed = ("--fields", "n=2,shop=007", "n=3,shop=😀/\x1f")
+    typed = ("--fields", "n=2,shop=007", "shop=größe,n=1")
 
     printed = run_ottla("--bootstrap", servers, "key", "get", topic, *typed).stdout
-    assert [json.loads(line)["n"] for line in printed.splitlines()] == [2, 3]
+    assert [json.loads(line)["n"] for line in printed.splitlines()] == [2, 1]
     with Keys(topic, servers, value_type=dict) as keys:
-        row = {"shop": "größe", "n": 1}
+        row = {"shop": "😀/\x1f", "n": 3}
         assert keys.get(row).value == row
         source.sql("TRUNCATE lines")
         source.connect("snapshot", source.name)

@@ -7,7 +7,10 @@ pytest.importorskip("quixstreams")
 
 from quixstreams.models import TopicConfig  # noqa: E402
 
+from ottla.client.blocking import Keys  # noqa: E402
+from ottla.streams import Application  # noqa: E402
 from ottla.streams.topics import ClusterTopics, with_key_index  # noqa: E402
+from ottla.testing.broker_process import BrokerProcess  # noqa: E402
 
 
 class Admin:
@@ -50,3 +53,15 @@ def test_topic_with_a_key_index_is_compacted_unless_its_settings_differ():
     assert with_key_index(TopicConfig(2, 1, events)) == TopicConfig(
         2, 1, events | {"key.index": "true"}
     )
+
+
+@pytest.mark.slow
+@pytest.mark.integration
+def test_key_index_finds_a_json_key_by_its_dictionary(tmp_path):
+    key = {"url": "/größe", "day": 1}
+    with BrokerProcess() as broker, Keys("totals", broker.grpc_address) as keys:
+        app = Application(broker.kafka_address, consumer_group="site", state_dir=tmp_path)
+        record = app.topic("totals", key_serializer="json", key_index=True).serialize(key, 7)
+        keys.put(record.key, record.value)
+
+        assert keys.get(key).value == b"7"

@@ -187,7 +187,7 @@ def up(
     "--key-index",
     is_flag=True,
     help="Create the topics of tables with key.index=true, so that rows can be read by primary "
-    "key. Existing topics get no index.",
+    "key. Keys have their columns in alphabetical order. Use it only for new topics.",
 )
 @click.option(
     "--topic",
@@ -274,7 +274,7 @@ def add(
     if key_index:
         if not postgres.reads_postgres(config):
             raise click.UsageError("--key-index needs --from postgres://USER@HOST/DATABASE")
-        config["topic.creation.default.key.index"] = "true"
+        config |= postgres.KEY_INDEX_SETTINGS
     config |= parse_configs(settings)
     if wait and config.get("connector.class") != postgres.CLASS:
         raise click.UsageError("--wait needs --from postgres://USER@HOST/DATABASE")

@@ -118,6 +118,8 @@ def add(url: str, name: str, config: Mapping[str, str], *, replace: bool) -> Non
                 f"connector {name} already exists; add --replace to reconfigure it, or remove it "
                 f"with 'ottla connect remove {name}'"
             )
+        if before is not None:
+            postgres.check_same_keys(client.config(name), config)
         put_away = secrets.put_away(name, config, folder, declared)
         try:
             _check_database(client, name, put_away)

@@ -1,4 +1,4 @@
-"""Turns ``order=7,line=2`` into the key of a captured row, ``{"order":7,"line":2}``.
+"""Turns ``order=7,line=2`` into the key of a captured row, ``{"line":2,"order":7}``.
 
 Keys are compared byte for byte. Another key of the topic shows the order of the fields, and which
 of them are text.
@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import csv
 import json
-import re
 
 import msgspec
 
@@ -60,10 +59,4 @@ def _value(name: str, text: str, like: object) -> str:
 
 
 def _string(text: str) -> str:
-    """Like Kafka Connect, escape characters beyond 16 bits, and use capital hexadecimal digits."""
-
-    def escaped(found: re.Match[str]) -> str:
-        escape = json.dumps(found[0])[1:-1]
-        return escape.upper().replace("U", "u") if escape.startswith(r"\u") else escape
-
-    return '"' + re.sub(r'["\\\x00-\x1f\U00010000-\U0010ffff]', escaped, text) + '"'
+    return json.dumps(text, ensure_ascii=False)
