@@ -23,6 +23,7 @@ from ottla.connect import postgres  # noqa: E402
 from ottla.connect.problems import Problem, problems_of  # noqa: E402
 from ottla.connect.reports import report  # noqa: E402
 from ottla.connect.worker_client import WorkerClient  # noqa: E402
+from ottla.record.key_hash import partition_for_key  # noqa: E402
 from tests.commands import run_ottla  # noqa: E402
 from tests.streams.source_database import server, source  # noqa: E402, F401
 
@@ -202,7 +203,11 @@ def test_snapshot_is_rejected_where_tables_may_share_a_topic(source):
 def test_rows_are_read_by_their_composite_key_before_and_after_a_snapshot(source):
     source.sql("""CREATE TABLE lines (n int, shop text, PRIMARY KEY (shop, n));
         INSERT INTO lines VALUES (1, 'größe'), (2, '007'), (3, E'😀/\\x1f')""")
-    source.add("--wait", "--key-index", "--set", "topic.creation.default.partitions=3")
+    heartbeat = f'{{"serverName":"{source.name}"}}'.encode()  # Debezium sends it to partition 0.
+    count = next(n for n in range(2, 30) if partition_for_key(heartbeat, n))
+    source.add("--wait", "--key-index", "--set", f"topic.creation.default.partitions={count}")
+    with Keys(f"__debezium-heartbeat.{source.name}", source.connect.broker.grpc_address) as beats:
+        assert beats.wait(heartbeat, timeout=60).partition > 0
     topic, servers = f"{source.name}.public.lines", source.connect.broker.grpc_address
     typed = ("--fields", "n=2,shop=007", "shop=größe,n=1")
 

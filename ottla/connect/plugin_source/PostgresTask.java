@@ -160,7 +160,10 @@ public final class PostgresTask extends WrappingTask implements TableSnapshot.Ta
     public SourceRecord completed(SourceRecord record) {
         String table = Events.table(record);
         if (table == null) {
-            return record;
+            // Debezium sends heartbeats to partition 0, but a topic with a key index needs that of the key.
+            return !config.containsKey("topic.creation.default.key.index") ? record
+                : record.newRecord(record.topic(), null, record.keySchema(), record.key(),
+                    record.valueSchema(), record.value(), record.timestamp());
         }
         Struct event = (Struct) record.value();
         if ("t".equals(event.get("op"))) {
