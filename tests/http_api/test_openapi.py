@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from ottla.client import NewTopic
 from tests.http_api.served import served
 
 SCHEMATHESIS = Path(__file__).resolve().parents[2] / ".venv/schemathesis/bin/schemathesis"
@@ -23,6 +24,10 @@ negative_data_rejection.expected-statuses = [400, 401, 403, 404, 405, 406, 409, 
 "query.wait_ms" = 0
 "query.timeout_ms" = 2000
 "header.Ottla-Client-Id" = "schemathesis"
+
+[[operations]]
+include-path-regex = "/keys"
+parameters = { "path.topic" = "indexed", "query.wait_ms" = 0, "query.timeout_ms" = 2000 }
 """
 
 
@@ -34,6 +39,8 @@ async def test_schemathesis_finds_no_deviation(tmp_path):
     (tmp_path / "schemathesis.toml").write_text(CONFIG)
     async with served() as api:
         await api.topic({"id": 1}, None, partitions=2)
+        await api.admin.create_topics([NewTopic("indexed", 2, configs={"key.index": "true"})])
+        await api.ok("PUT", "/v1/topics/indexed/keys/0", {"id": 1})
         done = await asyncio.to_thread(
             subprocess.run,
             [
