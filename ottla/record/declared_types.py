@@ -28,7 +28,8 @@ TYPE_NAME: Final = re.compile(
     r"text|boolean|bigint|float|double|decimal(\(\d{1,4},\d{1,4}\))?|date|time|timestamp(tz)?(_ns)?"
     r"|interval|uuid|blob|json"
 )
-"""DuckDB's names. A ``blob`` is base64, and ``json`` is a string that contains JSON."""
+"""DuckDB's names. A ``blob`` is base64, an ``interval`` is ISO 8601, and ``json`` is a string that
+contains JSON. A ``uuid`` is read as text."""
 
 
 def types_header(fields: Mapping[str, Declared]) -> tuple[str, bytes]:

@@ -9,7 +9,12 @@ key names, as in topics that ``ottla connect`` fills::
     key {"id": 7}, no value                          no row
 
 If a foreign key rejects a sink's records, they are written in one transaction with those that the
-application's other sinks hold for the same database.
+application's other sinks hold for the same database. If the table, its primary key or a privilege
+is missing, the application exits. Generated columns are not written.
+
+For ``json`` and ``jsonb``, a string with valid JSON is stored as that JSON. For ``bytea``, a string
+is base64 unless it has PostgreSQL's prefix for hex. A JSON number is a float in the application,
+but is written with all its digits unless the application changes it or makes a new dictionary.
 
 PostgreSQL itself turns JSON into its types. ``pip install ottla[postgresql]``.
 """

@@ -32,6 +32,7 @@ PAGES = (
     "docs/keys.md",
     "docs/python-client.md",
     "docs/schemas.md",
+    "docs/values.md",
 )
 SHOWN = [each for page in PAGES for each in programs(page)]
 
