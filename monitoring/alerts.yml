@@ -145,7 +145,7 @@ groups:
           severity: warning
         annotations:
           summary: "Records of a queue were rejected or used up their attempts."
-          description: "See `ottla queue dead-letters QUEUE`; fix the cause, and resend them (docs/queues.md#operating)."
+          description: "See `ottla queue dead-letters QUEUE`; fix the cause, and resend them (docs/queues.md#retries-and-dead-letters)."
       - alert: OttlaDeadLettersStuck
         expr: 'sum by (job, group) (ottla_share_records{job=~"ottla.*", state="archiving"}) > 0'
         for: 5m

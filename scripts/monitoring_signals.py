@@ -325,7 +325,7 @@ ROWS: Final = {
                 WARNING,
                 "records of a queue were rejected or used up their attempts",
                 "see `ottla queue dead-letters QUEUE`; fix the cause, and "
-                "[resend them](queues.md#operating)",
+                "[resend them](queues.md#retries-and-dead-letters)",
             ),
         ),
         Signal(
