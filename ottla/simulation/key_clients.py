@@ -13,7 +13,7 @@ from ottla.client import Keys
 from ottla.client.addresses import Address
 from ottla.client.keys.session import KeysSession, Request
 from ottla.client.keys.settings import KeysSettings
-from ottla.model.errors import OttlaError, RequestTimedOutError
+from ottla.model.errors import OttlaError, OutcomeUnknownError, RequestTimedOutError, RetriableError
 from ottla.model.ids import TopicPartition
 from ottla.record.builder import BatchBuilder
 from ottla.replication.leader import ACKS_ALL
@@ -25,6 +25,7 @@ from ottla.simulation.history import History
 from ottla.simulation.key_history import Change, Outcome, Write
 from ottla.simulation.key_users import KeyUser, Recorder, record_of
 from ottla.simulation.network import Network
+from ottla.simulation.node import BrokerMachine
 from ottla.simulation.process import Process
 from ottla.simulation.rpc import address_of
 from ottla.simulation.transactional_producer import FencedError, TransactionalProducer
@@ -55,11 +56,13 @@ class _ErraticSession(KeysSession):
     ) -> None:
         super().__init__(topic, settings, connections, f"writer{client.world.take_number()}")
         self._client = client
+        self.pinned: int | None = None
+        """The broker that gets all calls, if any."""
 
     def _broker(self, key: bytes, turn: int) -> Address:
-        if self._client.world.chance(1 / 2):
+        if self.pinned is None and self._client.world.chance(1 / 2):
             return super()._broker(key, turn)
-        address = address_of(self._client.any_broker())
+        address = address_of(self._client.any_broker() if self.pinned is None else self.pinned)
         return Address(address.host, address.port)
 
     async def _attempt(self, address: Address, request: Request, timeout_ms: float) -> object:
@@ -95,7 +98,7 @@ class SimulatedKeys(Keys):
             retry_backoff_max_ms=300,
         )
         connections = SimulatedConnections(self._settings, network, client)
-        self._session = _ErraticSession(topic, self._settings, connections, client)
+        self.session = self._session = _ErraticSession(topic, self._settings, connections, client)
         self._clock = client.clock
 
     def _wall_ms(self) -> int:
@@ -133,6 +136,40 @@ class KeysClient(RecordedClient):
             # All tasks start together, so that few requests make many races.
             until_ms = BEAT_MS - self.world.now_ms % BEAT_MS
             await self.wait(until_ms, until_ms + 10)
+
+
+class StaleReader(RecordedClient):
+    """While two brokers act as leader, it writes a key at the new one and reads it at the old."""
+
+    def __init__(self, site: Site, recorder: Recorder, machines: Sequence[BrokerMachine]) -> None:
+        super().__init__(site, recorder)
+        self._machines = machines
+
+    async def live(self) -> None:
+        keys, recorder = SimulatedKeys(TOPIC, self, self._network, BEAT_MS), self._recorder
+        user = KeyUser(recorder, keys, has_history=False)
+        while not self.ending:
+            key = self.world.random.choice(list(recorder.partition_of))
+            leaders = self._leaders(TopicPartition(TOPIC, recorder.partition_of[key]))
+            with suppress(RetriableError, OutcomeUnknownError):
+                await keys.start()
+                if len(leaders) > 1:
+                    keys.session.pinned = leaders[max(leaders)]
+                    await user.append([recorder.draw_change(key)], [])
+                    keys.session.pinned = leaders[min(leaders)]
+                    recorder.counts["reads at deposed leaders"] += 1
+                    await user.get([key])
+            await self.wait(1, BEAT_MS)
+        await keys.stop()
+
+    def _leaders(self, partition: TopicPartition) -> dict[int, int]:
+        """Return the brokers that act as the leader, by their epochs."""
+        return {
+            replica.leader.leader_epoch: machine.id
+            for machine in self._machines
+            if machine.process is not None and machine.process.started
+            if (replica := machine.process.partition(partition)) and replica.is_leader
+        }
 
 
 class PlainWriter(RecordedClient):

@@ -25,7 +25,7 @@ from ottla.storage.directory.partition_files import KEY_INDEX_FILE
 KEY_WEIGHTS: Final[Mapping[str, int]] = {
     **WEIGHTS,
     "wrong index": 24,
-    "deposed leader": 6,
+    "deposed leader": 10,
     "deleted records": 10,
     "preferred leaders": 6,
     "reassignment": 6,

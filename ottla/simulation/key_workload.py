@@ -26,6 +26,7 @@ from ottla.simulation.key_clients import (
     KeysClient,
     PlainWriter,
     SimulatedKeys,
+    StaleReader,
     TransactionalWriter,
 )
 from ottla.simulation.key_history import Change, Outcome, Write
@@ -109,6 +110,7 @@ class KeyWorkload:
         self._clients = [
             *(KeysClient(site, recorder, has_history=self._has_history) for _ in range(CLIENTS)),
             PlainWriter(site, recorder),
+            StaleReader(site, recorder, self._plan.machines),
         ]
         writer = partial(TransactionalWriter, site, recorder, self._changes.history)
         self._producers = [

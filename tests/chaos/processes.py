@@ -14,7 +14,7 @@ from typing import Final
 
 from ottla.testing.broker_process import BrokerProcess, Launcher, free_port, spawn
 from ottla.testing.link_proxy import LinkProxy
-from tests.chaos.cluster import FaultyCluster, log_tail
+from tests.chaos.cluster import HEALED_TIMEOUT_S, FaultyCluster, log_tail
 from tests.chaos.rounds import FAULTS, Fault
 
 BROKERS: Final = 3
@@ -132,6 +132,7 @@ async def process_cluster(
                     grpc_port=port,
                     subcommand=("broker",),
                     launcher=launcher,
+                    start_timeout_s=HEALED_TIMEOUT_S,
                     arguments=[part for setting in given for part in ("--set", setting)],
                 )
             )

@@ -22,7 +22,7 @@ def test_seeds_reach_rebuilds_and_all_that_runs_beside_the_index():
     unseen = {
         *("key_index.rebuilding", "compaction.finished", "expired segments", "deletions"),
         *("unknown outcomes", "aborted transactions", "backups", "restored topics"),
-        *("reassignments", "controller.move_goal_reached"),
+        *("reassignments", "controller.move_goal_reached", "reads at deposed leaders"),
     }
     for seed in range(1, 60):
         outcome = run_seed(seed, KEYS)

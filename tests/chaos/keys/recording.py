@@ -43,7 +43,8 @@ async def record(directory, seed, fault=""):
             await run.record([faults[name] for name in names])
         finally:
             for number, broker in enumerate(cluster.brokers):
-                (directory / f"broker-{number}.log").write_text(broker.stderr())
+                if broker.is_running:
+                    (directory / f"broker-{number}.log").write_text(broker.stderr())
     return run.recorder, names
 
 
