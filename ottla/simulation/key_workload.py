@@ -1,8 +1,8 @@
 """One topic with a key index, compacted or not, beside transactions, moves and backups.
 
-After the faults, the clients continue until the history has every kind of operation. Then a last
-client makes each kind of request, and none may fail (``KeysAreServed``).
-:mod:`ottla.simulation.linearizability` judges the history.
+After the faults, the clients continue until the history has every kind of operation
+(``ProvesEnough``). Then a last client makes each kind of request, and none may fail
+(``KeysAreServed``). :mod:`ottla.simulation.linearizability` judges the history.
 """
 
 from __future__ import annotations
@@ -36,11 +36,13 @@ from ottla.simulation.moves import REPLICAS, MoveWorkload
 from ottla.simulation.restored import Source
 from ottla.simulation.service_workload import Plan, partitions_of
 from ottla.simulation.workload import Site
-from ottla.simulation.world import LOOK_INTERVAL_MS, Violation, World
+from ottla.simulation.world import Violation, World
 
 CLIENTS: Final = 3
 EVIDENCE_MIN: Final = 3
 """Operations of each kind."""
+EVIDENCE_MAX_MS: Final = 30_000
+"""How long the clients may continue after the faults."""
 
 
 def _settings(world: World) -> dict[str, str]:
@@ -121,8 +123,10 @@ class KeyWorkload:
             source = Source(self._plan, site.history, self._changes, None, None)
             self._operator = KeyBackupOperator(site, source)
             self._clients.append(self._operator)
-        for each in (*self._clients, *self._producers):
-            each.start()
+        for client in self._clients:
+            client.start()
+        for producer in self._producers:
+            producer.start()
         if self._moves:
             self._moves.start(site)
 
@@ -131,31 +135,27 @@ class KeyWorkload:
             self._moves.end()
         for producer in self._producers:
             producer.heal()
-        self._end_when_proved()
-
-    def _end_when_proved(self) -> None:
-        if self._lacking():
-            self._world.after(LOOK_INTERVAL_MS, "evidence", self._end_when_proved)
-            return
+        self._world.run_until_nothing(self._lacking, EVIDENCE_MAX_MS, "ProvesEnough")
         for producer in self._producers:
             producer.end()
         for client in self._clients:
             client.ending = True
 
-    def _lacking(self) -> list[str]:
+    def _lacking(self) -> str | None:
         counts = self._recorder.counts + self._world.counts
         often = [*EVIDENCE, "index commits", "index queries"]
         once = ["plain writes", "pages of history" if self._has_history else "compaction.finished"]
         once += ["committed transactions"] if self._producers else []
-        return [k for k in often if counts[k] < EVIDENCE_MIN] + [k for k in once if not counts[k]]
+        few = [k for k in often if counts[k] < EVIDENCE_MIN] + [k for k in once if not counts[k]]
+        return f"the run has too few {', '.join(few)}" if few else None
 
     def missing(self) -> str | None:
-        if lacking := self._lacking():
-            return f"the run proved too little, with too few {', '.join(lacking)}"
         if self._operator and not self._operator.has_ended:
             return f"no backup succeeds; the last error was: {self._operator.last_error}"
-        if not all(each.has_ended for each in (*self._clients, *self._producers)):
+        if not all(each.has_ended for each in self._clients):
             return "a client of keys waits for a response"
+        if not all(each.has_ended for each in self._producers):
+            return "a transaction has not ended"
         if self._moves and (moving := self._moves.missing()):
             return moving
         if self._has_last_clients:

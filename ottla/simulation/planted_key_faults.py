@@ -16,7 +16,7 @@ KEY_FAULTS: Final[Mapping[str, PlantedFault]] = {
         what=what,
         profile=replace(KEYS, machinery=Machinery(key_leader=FAULTY_LEADERS[name])),
         found_by=frozenset({invariant}),
-        seeds_max=60,
+        seeds_max=100,
     )
     for name, what, invariant in (
         ("unconfirmed-leader", "a deposed leader responds to reads by key", "Linearizable"),

@@ -36,14 +36,15 @@ def test_seeds_reach_rebuilds_and_all_that_runs_beside_the_index():
 class _Idle(KeyWorkload):
     def start(self, site):
         super().start(site)
-        self.close()
+        for client in self._clients:
+            client.pause()
 
 
 @pytest.mark.slow
 def test_run_without_requests_fails():
-    outcome = run_seed(1, replace(KEYS, services=((1.0, _Idle),), recovery_max_ms=15_000))
+    outcome = run_seed(1, replace(KEYS, services=((1.0, _Idle),)))
 
-    assert "proved too little" in str(outcome.violation)
+    assert outcome.violation.invariant == "ProvesEnough"
 
 
 @pytest.mark.slow
