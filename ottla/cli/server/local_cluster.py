@@ -12,7 +12,7 @@ import signal
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, cast
+from typing import TYPE_CHECKING, BinaryIO, Final, cast
 
 from ottla import __version__
 from ottla.cli.connection import options_to_reach
@@ -27,6 +27,7 @@ from ottla.cli.server.forked_child import ForkedChild, fork
 from ottla.cli.server.lean_imports import lean_imports
 from ottla.cli.server.local_cluster_plan import ClusterPlan, PlannedBroker
 from ottla.cli.server.options import Sources
+from ottla.cli.server.startup_log import StartupLog
 from ottla.cli.server.supervisor import Child, Document, Supervisor
 from ottla.model.limits import REPLICAS_FOR_FAILOVER
 
@@ -119,7 +120,10 @@ class _Cluster:
         self._administrator = administrator
         self._as_json = as_json
         self._stop_signals = 0
-        output = ChildOutput(sys.stderr.buffer, [child.name for child in children])
+        self._log = StartupLog(sys.stderr.buffer)
+        if as_json:
+            self._log.release()
+        output = ChildOutput(cast("BinaryIO", self._log), [child.name for child in children])
         self._supervisor = Supervisor(children, show=output.show, say=output.say, restart=restart)
 
     async def run(self) -> int:
@@ -127,7 +131,10 @@ class _Cluster:
         for number in _stop_signals():
             loop.add_signal_handler(number, self._on_signal)
         signal.pthread_sigmask(signal.SIG_UNBLOCK, _stop_signals())
-        status = await self._supervisor.run(self._announce)
+        try:
+            status = await self._supervisor.run(self._announce)
+        finally:
+            self._log.release()
         return INTERRUPTED if self._stop_signals > 1 else status
 
     def _on_signal(self) -> None:
@@ -169,6 +176,7 @@ class _Cluster:
             self._plan, profile, cores=usable_cores(), is_ready=is_ready, registry=registry
         )
         print(text, flush=True)
+        self._log.release(after_greeting=True)
 
 
 def summary(

@@ -16,7 +16,7 @@ import os
 import signal
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TextIO, cast
 
 import uvloop
 
@@ -30,6 +30,7 @@ from ottla.cli.server.archive import archive_line
 from ottla.cli.server.console import http_lines
 from ottla.cli.server.console_process import isolated_console_of
 from ottla.cli.server.ports import Endpoint, check_port
+from ottla.cli.server.startup_log import StartupLog
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig, TlsConfig
 from ottla.model.errors import DiskStalledError, OttlaError
@@ -58,17 +59,20 @@ def serve(
     by_flags: bool = True,
     supervised: bool = False,
     administrator: Administrator | None = None,
+    log: StartupLog[str] | None = None,
 ) -> int:
     """Run a broker until it is stopped; return the exit status.
 
     ``by_flags`` says whether the command takes ports as flags, for the advice about taken ones. An
-    ``administrator`` gets its password before the broker says that it is ready.
+    ``administrator`` gets its password before the broker says that it is ready. A ``log`` replaces
+    standard error, and is released after the greeting.
 
     Raises :exc:`CommandError` if it cannot start, or failed.
     """
     configure(
         form=Format(config.diagnostics.format),
         severity=Severity[config.diagnostics.level.upper()],
+        stream=cast("TextIO | None", log),
     )
     keep_freed_memory()
     freeze_survivors()
@@ -86,7 +90,7 @@ def serve(
     _warn_if_open(config)
     try:
         serving = _Serving(
-            config, as_json=as_json, supervised=supervised, administrator=administrator
+            config, as_json=as_json, supervised=supervised, administrator=administrator, log=log
         )
         uvloop.run(_exit_if_stalled(serving))
     except OttlaError as error:
@@ -177,7 +181,9 @@ class _Serving:
         as_json: bool,
         supervised: bool,
         administrator: Administrator | None,
+        log: StartupLog[str] | None,
     ) -> None:
+        self._log = log
         self._config = config
         self._administrator = administrator
         self._as_json = as_json
@@ -207,6 +213,8 @@ class _Serving:
                     ),
                 )
             self._announce(broker.addresses, broker.certificate_defect)
+            if self._log is not None:
+                self._log.release(after_greeting=True)
             await self._wait(broker)
         finally:
             collecting.cancel()

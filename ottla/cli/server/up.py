@@ -10,11 +10,12 @@ from __future__ import annotations
 import os
 import shutil
 import signal
+import sys
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import click
 from click.core import ParameterSource
@@ -37,6 +38,7 @@ from ottla.cli.server.local_cluster_plan import (
 )
 from ottla.cli.server.local_voters import brokers_left_out, check_can_run_alone
 from ottla.cli.server.options import Sources, data_option, load, source_options
+from ottla.cli.server.startup_log import StartupLog
 from ottla.config.addresses import PORT_MAX
 from ottla.config.broker_config import BrokerConfig
 from ottla.config.listeners import write_listeners
@@ -44,6 +46,9 @@ from ottla.config.registry_settings import REGISTRY_LISTEN, REGISTRY_PORT_DEFAUL
 from ottla.config.sources import Found
 from ottla.model.replacing import replace
 from ottla.model.wording import named, plural
+
+if TYPE_CHECKING:
+    from ottla.cli.server.secure import Administrator
 
 GRPC_PORT_DEFAULT: Final = 7092
 KAFKA_PORT_DEFAULT: Final = 9092
@@ -182,13 +187,7 @@ def up(
         below = _configuration(wanted) if brokers == 1 else common_config(wanted)
         wanted = replace(wanted, defaults=defaults + archive_defaults(archive, below))
         if brokers == 1:
-            config = _configuration(wanted)
-            if config.quorum.is_alone(config.node.node_id):
-                check_can_run_alone(config.storage.log_dir)
-            with lean_imports():
-                from ottla.cli.server.run_broker import serve  # noqa: PLC0415 -- the whole broker
-
-            return serve(config, as_json=as_json, administrator=administrator)
+            return _run_alone(_configuration(wanted), administrator, as_json=as_json)
         plan = plan_cluster(wanted)
         _warn_of_brokers_left_out(plan)
         from ottla.cli.server.local_cluster import run_cluster  # noqa: PLC0415 -- one broker has no use
@@ -196,6 +195,21 @@ def up(
         return run_cluster(
             plan, sources, restart=not no_restart, as_json=as_json, administrator=administrator
         )
+
+
+def _run_alone(config: BrokerConfig, administrator: Administrator | None, *, as_json: bool) -> int:
+    if config.quorum.is_alone(config.node.node_id):
+        check_can_run_alone(config.storage.log_dir)
+    with lean_imports():
+        from ottla.cli.server.run_broker import serve  # noqa: PLC0415 -- the whole broker
+
+    if as_json:
+        return serve(config, as_json=True, administrator=administrator)
+    log = StartupLog(sys.stderr)
+    try:
+        return serve(config, as_json=False, administrator=administrator, log=log)
+    finally:
+        log.release()
 
 
 def _is_specified(option: str) -> bool:
