@@ -21,7 +21,6 @@ services:
     build:
       context: .
       args:
-        EXTRAS: tables
         PACKAGES: default-jre-headless maven
     command: connect up --host 0.0.0.0 --metrics-listen 0.0.0.0:8193
     user: ottla

@@ -91,13 +91,13 @@ def without_the_extra(address: str) -> None:
     """Check that schemas and SQL say what to install, and do not blame their input."""
     command = [OTTLA, "--bootstrap", address, "sql", "from tour"]
     done = subprocess.run(command, capture_output=True, check=False)
-    assert done.stderr.endswith(b"pip install 'ottla[tables]'\n"), done
+    assert done.stderr.endswith(b"pip install '.[tables]'\n"), done
     command = [OTTLA, "--bootstrap", address, "schema", "register", "web-value", "-"]
     done = subprocess.run(
         [*command, "--type", "avro"], input=b'"int"', capture_output=True, check=False
     )
     assert done.returncode == 1, done
-    assert b"pip install 'ottla[schemas]'" in done.stderr, done
+    assert b"pip install '.[schemas]'" in done.stderr, done
 
 
 def with_schemas(address: str) -> None:

@@ -19,6 +19,7 @@ from functools import cache, partial
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, Final, Literal, NoReturn, TypeAlias, TypeVar
 
+from ottla.model.extras import how_to_install
 from ottla.model.limits import MIB
 from ottla.model.store_location import ENDPOINT, BucketUrl
 from ottla.runtime.bucket_causes import CHECKSUM, LOCKED
@@ -233,8 +234,8 @@ def _new_client(url: BucketUrl, endpoint: str, kind: str, *, has_checksum: bool 
         from obstore import exceptions, store  # noqa: PLC0415 -- an extra
     except ModuleNotFoundError:
         raise StoreRejectedError(
-            f"{url.base} needs the Python module obstore, which is not installed; install it "
-            "with: pip install 'ottla[buckets]'"
+            f"{url.base} needs the Python module obstore, which is not installed; "
+            + how_to_install("buckets")
         ) from None
     credentials = require_credentials(url, os.environ)
     config = dict.fromkeys(_ENDPOINT_OPTIONS[url.scheme] if endpoint else (), endpoint.rstrip("/"))

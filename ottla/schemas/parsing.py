@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from ottla.model.extras import how_to_install
 from ottla.schemas.errors import SchemaLibraryMissingError, refusing_deep_recursion
 from ottla.schemas.model import ResolvedSchema
 
@@ -28,8 +29,8 @@ def requiring_libraries() -> Iterator[None]:
         yield
     except ModuleNotFoundError as error:
         raise SchemaLibraryMissingError(
-            f"schemas need the Python module {error.name}, which is not installed; install it "
-            "with: pip install 'ottla[schemas]'"
+            f"schemas need the Python module {error.name}, which is not installed; "
+            + how_to_install("schemas")
         ) from None
 
 

@@ -1,6 +1,6 @@
 """Stream processing: Quix Streams with defaults for a cluster of Ottla. See docs/streams.md.
 
-``pip install ottla[streams]`` installs what this package needs; nothing else of Ottla imports it.
+The extra ``streams`` installs what this package needs; nothing else of Ottla imports it.
 """
 
 import warnings

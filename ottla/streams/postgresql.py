@@ -16,7 +16,7 @@ For ``json`` and ``jsonb``, a string with valid JSON is stored as that JSON. For
 is base64 unless it has PostgreSQL's prefix for hex. A JSON number is a float in the application,
 but is written with all its digits unless the application changes it or makes a new dictionary.
 
-PostgreSQL itself turns JSON into its types. ``pip install ottla[postgresql]``.
+PostgreSQL itself turns JSON into its types. The sink needs the extra ``postgresql``.
 """
 
 from __future__ import annotations

@@ -3,8 +3,7 @@
 A document's id is the place of its record in the log, so that a record that is read twice is one
 document. With ``document_id`` or ``by_key``, later records replace a document and a record without
 a value deletes it. A bulk request is a protocol of lines, so only mappings are sent, each written
-here as one line. It uses the official clients: ``pip install ottla[opensearch]`` or
-``ottla[elasticsearch]``.
+here as one line. It uses the official clients, from the extra ``opensearch`` or ``elasticsearch``.
 """
 
 from __future__ import annotations

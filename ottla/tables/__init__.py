@@ -1,6 +1,6 @@
 """Topics as tables: Arrow holds the data, and DuckDB runs the SQL. See docs/tables.md.
 
-``pip install 'ottla[tables]'`` installs what this package needs.
+The extra ``tables`` installs what this package needs.
 
 **Irregular values**
 
@@ -48,10 +48,11 @@
 
 from importlib.util import find_spec
 
+from ottla.model.extras import how_to_install as _how_to_install
+
 if missing := [name for name in ("duckdb", "numpy", "pyarrow", "pyruhvro") if not find_spec(name)]:
     raise ModuleNotFoundError(
-        f"SQL, DataFrames and Parquet need {', '.join(missing)}; install them with: "
-        "pip install 'ottla[tables]'",
+        f"SQL, DataFrames and Parquet need {', '.join(missing)}; {_how_to_install('tables')}",
         name=missing[0],
     )
 

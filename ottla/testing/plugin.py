@@ -13,7 +13,7 @@
 ``@pytest.mark.ottla(size=5, settings={...})`` is for the new ones of one test. A test that fails
 shows what its brokers logged last.
 
-``pip install ottla[testing]`` brings the fixtures, and nothing has to be imported. Of Ottla,
+The extra ``testing`` brings the fixtures, and nothing has to be imported. Of Ottla,
 nothing else is imported before a test asks for a fixture.
 """
 

@@ -14,6 +14,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Final
 
 from ottla import __version__
+from ottla.model.extras import how_to_install
 
 if TYPE_CHECKING:
     from opentelemetry.trace import Tracer, TracerProvider
@@ -64,9 +65,10 @@ def _of_environment(exporters: tuple[str, ...], service_name: str) -> TracerProv
         return exporting_provider(exporters, service_name)
     except ImportError as error:
         _LOGGER.warning(
-            "Ottla's tracing is disabled: %s; pip install 'ottla[tracing]', or set "
+            "Ottla's tracing is disabled: %s; %s, or set "
             "OTEL_PYTHON_DISABLED_INSTRUMENTATIONS=ottla",
             error,
+            how_to_install("tracing"),
         )
     except (ValueError, OSError) as error:
         _LOGGER.warning("Ottla's tracing is disabled: %s; correct the OTEL_* variables", error)

@@ -36,6 +36,13 @@ def test_command_in_a_container_of_a_broker_reaches_every_leader(plain: Compose)
     assert "\t30\t" in plain("exec", "-T", "broker-1", "ottla", "topic", "list")
 
 
+def test_sql_works_in_a_container_of_a_broker(plain: Compose) -> None:
+    ottla = ("exec", "-T", "broker-0", "ottla")
+    plain(*ottla, "produce", "sales", stdin='{"total": 30}\n{"total": 12}\n')
+
+    assert "42" in plain(*ottla, "sql", "select sum(total) from sales").split()
+
+
 def test_curl_writes_a_record_from_the_machine(plain: Compose) -> None:
     command = ["curl", "-d", '{"id": 1}', "-H", "content-type: application/json"]
 

@@ -30,6 +30,13 @@ EXPECTED = {
     "ottla consume web --from-beginning --max 1": r"hello",
     """curl -d '{"id": 1}' -H 'content-type: application/json' """
     "localhost:8092/v1/topics/web/records": r'"offset":[01]',
+    """echo '{"type": "record", "name": "Sale", "fields": [{"name": "total", "type": "int"}]}' """
+    "| ottla schema register sales-value - --type avro": r"version 1",
+    r"""printf '{"total": 30}\n{"total": 12}\n' | ottla produce sales --schema""": r"2 records",
+    "ottla sql 'select sum(total) from sales'": r"\A42\n",
+    "ottla topic create seats --config key.index=true": r"created topic seats",
+    "ottla key put seats a1 alice --if-absent": r"\A0\n",
+    "ottla key get seats a1": r"\Aalice",
     "ottla topic create ports --partitions 6 --config retention.ms=604800000": r"created topic",
     "ottla produce ports < /etc/services": r"acknowledged: \d+ records",
     "ottla consume ports --from-beginning --max 5 --format '%p %o %v'": r"\A(\d \d+ .*\n){5}\Z",
@@ -52,15 +59,14 @@ EXPECTED = {
 }
 """What each command prints, in the order of the tour."""
 
-README_COMMANDS = 5
+FIRST_COMMANDS = 5
 """``make test`` types these; ``make slow`` types the whole tour."""
 
 INSTALL = (
     "python3 -m venv ~/ottla-env && . ~/ottla-env/bin/activate",
-    "pip install .",
-    "pip install '.[tables]'",
+    "pip install '.[standard]'",
 )
-"""These are not typed here, because they would download packages."""
+"""These download packages, so only ``make package`` types them."""
 
 WITHOUT_END = ("ottla up", "--follow", "--watch", "--group readers")
 """What ends with Ctrl-C only."""
@@ -183,7 +189,7 @@ def test_program_of_the_readme_prints_the_record_that_it_sent(newcomer: Newcomer
 @pytest.mark.parametrize(
     "command",
     [
-        pytest.param(command, marks=() if number < README_COMMANDS else pytest.mark.slow)
+        pytest.param(command, marks=() if number < FIRST_COMMANDS else pytest.mark.slow)
         for number, command in enumerate(EXPECTED)
     ],
 )

@@ -144,4 +144,4 @@ for kind, parse in zip(model.SchemaType, ["parse_avro", "parse_protobuf", "parse
 def test_without_the_extra_modules_load_and_errors_say_what_to_install():
     output = subprocess.check_output([sys.executable, "-c", WITHOUT_THE_EXTRA], text=True)
 
-    assert output.count("pip install 'ottla[schemas]'") == 6
+    assert output.count("pip install '.[schemas]'") == 6

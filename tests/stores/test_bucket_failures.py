@@ -188,7 +188,7 @@ def run(program, *arguments):
 
 def test_without_the_extra_the_error_has_the_command_that_installs_it(bucket):
     ended = run("sys.modules['obstore'] = None; opened(sys.argv[1])", bucket.url())
-    assert "pip install 'ottla[buckets]'" in ended.stderr
+    assert "pip install '.[buckets]'" in ended.stderr
 
 
 def test_a_fork_works_before_the_first_request_and_fails_at_once_after_it(bucket):

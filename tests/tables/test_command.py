@@ -161,7 +161,7 @@ def test_without_the_extra_the_install_command_is_printed(topics):
     done = subprocess.run(command, capture_output=True, text=True, check=False)
 
     assert done.returncode == 1
-    assert done.stderr.endswith("pip install 'ottla[tables]'\n")
+    assert done.stderr.endswith("pip install '.[tables]'\n")
 
 
 @pytest.mark.slow

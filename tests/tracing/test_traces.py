@@ -197,7 +197,7 @@ def test_client_without_the_extra_works_and_says_once_what_to_install(cluster, r
     program = f"import sys; sys.modules['opentelemetry'] = None\n{ROUND_TRIP}"
     done = run(cluster, program, OTEL_EXPORTER_OTLP_ENDPOINT=receiver.http)
 
-    assert done.stderr.count("pip install 'ottla[tracing]'") == 1
+    assert done.stderr.count("pip install '.[tracing]'") == 1
 
 
 def test_client_with_a_wrong_variable_works_and_says_so(cluster, receiver):

@@ -96,7 +96,7 @@ def sql(
     name of a schema's record or message). Write a name with dots or hyphens in double quotes.
     Only committed records are read, and times are UTC.
 
-    It needs: pip install 'ottla[tables]'
+    It needs the extra 'tables'.
     """  # noqa: D301 -- click needs the backspace
     kind = kind or ("table" if output is None else _BY_SUFFIX.get(output.suffix.lower()))
     if kind is None:

@@ -5,10 +5,12 @@ from __future__ import annotations
 import socket
 from collections.abc import Callable
 from functools import partial
+from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from ottla.config.addresses import Address
 from ottla.http.asgi import PAGE_FAILED
+from ottla.model.extras import how_to_install
 from ottla.runtime.logging import emit
 
 if TYPE_CHECKING:
@@ -131,7 +133,8 @@ def http_lines(config: BrokerConfig, listen: Address, registry: str | None = Non
     url = f"{config.listeners.http_scheme}://{_local(listen)}"
     console = f"Open  {url}  (console)\n" if config.listeners.console_enabled else ""
     api = f"POST  {url}/v1/topics/web/records  (HTTP API)\n" if config.http_api.is_enabled else ""
-    return console + api + (f"Use   {registry}  (schema registry)\n" if registry else "")
+    missing = "" if find_spec("avro") else f", not installed; {how_to_install('schemas')}"
+    return console + api + (f"Use   {registry}  (schema registry{missing})\n" if registry else "")
 
 
 def _tls_options(config: BrokerConfig) -> ConnectionOptions:
