@@ -1,4 +1,4 @@
-"""Retention keeps a segment whose time index has lost the entry of its newest record."""
+"""Lookups and retention find the newest record of a segment whose index has lost its end."""
 
 from __future__ import annotations
 
@@ -12,27 +12,42 @@ OLD_MS = NOW_MS - 10_000
 BATCHES, YOUNG = 400, 300
 
 
-def with_young_batch(*, young_ms, closed, truncated):
+def with_young_batch(*, young_ms, closed, truncated, value_bytes=500):
     """The first batch is the second youngest, and the youngest is far from both ends."""
     world = World(retention_ms=1_000)
     for offset in range(BATCHES):
         at_ms = {0: OLD_MS + 1, YOUNG: young_ms}.get(offset, OLD_MS)
-        world.append(batch(b"v" * 500, at_ms=at_ms))
+        world.append(batch(b"v" * value_bytes, at_ms=at_ms))
     if closed:
         world.log.roll(now_ms=NOW_MS)
+    restart(world, truncated={".timeindex": 12} if truncated else {})
+    return world
+
+
+def restart(world, *, truncated):
     world.log.close()
     world.checkpoint()
-    if truncated:
-        world.disk.open(world.file(0, ".timeindex")).truncate(12)
+    for suffix, size_bytes in truncated.items():
+        world.disk.open(world.file(0, suffix)).truncate(size_bytes)
     world.log = world.open(clean=True)
-    return world
+
+
+def by_time(world):
+    return world.log.offset_for_timestamp(NOW_MS, end_offset=world.log.log_end_offset)
+
+
+def newest(world):
+    return world.log.record_with_max_timestamp(end_offset=world.log.log_end_offset)
 
 
 def retain(world, *, wall_ms=NOW_MS):
     """Plan with the smallest budget until nothing is left to check; return the number of plans."""
     for count in range(1, 10):
         plan = plan_retention(
-            world.log, high_watermark=Offset(BATCHES), wall_ms=wall_ms, budget=CheckBudget(0)
+            world.log,
+            high_watermark=world.log.log_end_offset,
+            wall_ms=wall_ms,
+            budget=CheckBudget(0),
         )
         if plan is not None:
             carry_out(plan, wall_ms=wall_ms)
@@ -67,3 +82,33 @@ def test_corrupt_timestamp_does_not_keep_a_segment():
     retain(world)
 
     assert world.log.log_start_offset == BATCHES
+
+
+@pytest.mark.parametrize("find", [by_time, newest])
+@pytest.mark.parametrize("closed", [True, False], ids=["closed", "active"])
+@pytest.mark.parametrize("truncated", [{".timeindex": 12}, {".index": 8}], ids=["time", "offset"])
+def test_lookup_finds_the_record_that_an_index_has_lost(find, closed, truncated):
+    world = with_young_batch(young_ms=NOW_MS, closed=closed, truncated=False)
+    restart(world, truncated=truncated)
+
+    assert find(world).offset == YOUNG
+
+
+@pytest.mark.parametrize(
+    ("closed", "value_bytes"),
+    [(False, 50), (False, 500), (True, 500)],
+    ids=["active", "with a restart point", "active again"],
+)
+def test_later_entries_do_not_hide_the_loss(closed, value_bytes):
+    world = with_young_batch(
+        young_ms=NOW_MS, closed=closed, truncated=True, value_bytes=value_bytes
+    )
+    if closed:
+        world.log.truncate_to(Offset(BATCHES - 1), now_ms=NOW_MS)
+    world.append(batch(b"v", at_ms=OLD_MS + 2))
+    restart(world, truncated={})
+
+    retain(world)
+
+    assert world.log.log_start_offset == 0
+    assert by_time(world).offset == YOUNG

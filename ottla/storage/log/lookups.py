@@ -31,7 +31,10 @@ def offset_for_timestamp(
     *closed, active = state.segments.from_offset(start_offset)
     try:
         for segment in (*closed, active):
-            if segment.checked_indexes().largest().timestamp_ms < timestamp_ms:
+            if (
+                segment.checked_indexes().largest().timestamp_ms < timestamp_ms
+                and segment.verified_indexes().largest().timestamp_ms < timestamp_ms
+            ):
                 continue
             found = first_at_or_after(
                 segment,

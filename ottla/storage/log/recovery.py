@@ -51,7 +51,7 @@ from ottla.model.errors import InvalidRecordError, StorageError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.log_condition import LogCondition
 from ottla.runtime.files import FileSystem
-from ottla.storage.format import LOG_SUFFIX, segment_file
+from ottla.storage.format import LOG_SUFFIX, TIME_INDEX_SUFFIX, segment_file
 from ottla.storage.io_errors import storage_error
 from ottla.storage.journal.entries import NO_EPOCH, Part
 from ottla.storage.journal.replay import continuation
@@ -70,7 +70,12 @@ from ottla.storage.log.producer_replay import rebuild_transaction_index, remembe
 from ottla.storage.log.producer_snapshots import ProducerSnapshots
 from ottla.storage.log.producer_state import ProducerStates
 from ottla.storage.log.removal import unlink
-from ottla.storage.log.restart_point import RestartPoint, cut_indexes, read_restart_point
+from ottla.storage.log.restart_point import (
+    VERIFIED_BY_HEADERS_BYTES,
+    RestartPoint,
+    cut_indexes,
+    read_restart_point,
+)
 from ottla.storage.log.salvage import Loss
 from ottla.storage.log.state import LogState
 from ottla.storage.log.truncation_note import (
@@ -312,6 +317,18 @@ class _Recovery:
         self._derive(self._segments, end_offset=self._recovery_point)
         self._epoch_scan.finish()
         self._refuse_if_beheaded()
+        self._verify_time_index(self._segments[-1])
+
+    def _verify_time_index(self, active: Segment) -> None:
+        """If that would read much, the clean stop has left a restart point with its checksum."""
+        if len(active.indexes.unverified) > VERIFIED_BY_HEADERS_BYTES:
+            point = read_restart_point(
+                self._directory, file_system=self._file_system, only=(LOG_SUFFIX, TIME_INDEX_SUFFIX)
+            )
+            end = active.base_offset, active.extent.size_bytes
+            if point is not None and (point.base_offset, point.position) == end:
+                active.indexes.unverified = range(0)
+        active.verified_indexes()
 
     # --- After a crash --------------------------------------------------------------------
 
@@ -381,6 +398,7 @@ class _Recovery:
             segment.adopt_tail(point.position)
             if segment.extent.next_offset == point.offset:
                 self._restart_point = point
+                segment.indexes.unverified = range(0)  # the point has their checksums
         return self._restart_point is not None
 
     def _derive(self, trusted: Sequence[Segment], *, end_offset: int) -> None:

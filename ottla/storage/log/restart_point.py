@@ -16,11 +16,12 @@ truncation, only makes recovery read more. It has Kafka's checkpoint format; Kaf
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from contextlib import closing
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from ottla.model.limits import KIB
 from ottla.record.checksum import crc32c
 from ottla.runtime.files import FileSystem
 from ottla.storage.format import (
@@ -39,6 +40,10 @@ FILE_NAME: Final = "log-restart-checkpoint"
 INDEX_SUFFIXES: Final = (OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, *TRANSACTION_SUFFIXES)
 SNAPSHOT_SUFFIXES: Final = (SNAPSHOT_SUFFIX, PRODUCERS_SUFFIX)
 _LOG_BYTES_CHECKED: Final = 4096
+
+VERIFIED_BY_HEADERS_BYTES: Final = 64 * KIB
+"""If more of the active segment follows its largest timestamp, a clean shutdown writes a restart
+point. The next start then verifies the time index by its checksum, and not by these batches."""
 
 
 class Prefix(NamedTuple):
@@ -106,8 +111,13 @@ def write_restart_point(directory: Path, point: RestartPoint, *, file_system: Fi
         file.append([_encode(point)])
 
 
-def read_restart_point(directory: Path, *, file_system: FileSystem) -> RestartPoint | None:
-    """Return the point of the note, if there is a sound one and all files agree with it."""
+def read_restart_point(
+    directory: Path, *, file_system: FileSystem, only: Collection[str] = ()
+) -> RestartPoint | None:
+    """Return the point of the note, if there is a sound one and all files agree with it.
+
+    ``only`` restricts it to the files with these suffixes.
+    """
     try:
         content = file_system.read(directory / FILE_NAME)
         (base_offset, offset, _), *lines = decode_lines(content, tuple)
@@ -115,6 +125,8 @@ def read_restart_point(directory: Path, *, file_system: FileSystem) -> RestartPo
         point = RestartPoint(int(base_offset), int(offset), files)
         if _encode(point) != content:
             return None
+        if only:
+            point = point._replace(files={suffix: files[suffix] for suffix in only})
         return point if with_checksums(point, directory, file_system=file_system) == point else None
     except (FileNotFoundError, ValueError):
         return None

@@ -81,11 +81,10 @@ def plan_retention(
         if reason is not Reason.TIME:
             continue
         segment = log.segments.from_offset(summary.base_offset)[0]
-        indexes = segment.checked_indexes()
-        if indexes.unverified:
-            bytes_max = max(budget.size_bytes, _CHECKED_BYTES_MIN)
-            budget.size_bytes -= indexes.verify_largest(segment.log, bytes_max=bytes_max)
-        if indexes.unverified or indexes.unindexed_ms > summary.largest_timestamp_ms:
+        unverified_bytes = len(segment.checked_indexes().unverified)
+        indexes = segment.verified_indexes(bytes_max=max(budget.size_bytes, _CHECKED_BYTES_MIN))
+        budget.size_bytes -= unverified_bytes - len(indexes.unverified)
+        if indexes.unverified or indexes.largest().timestamp_ms > summary.largest_timestamp_ms:
             log.sync_names()
             return RetentionPlan(log, tuple(deletable[:count]), is_partial=True)
     if not deletable:

@@ -26,6 +26,7 @@ from ottla.storage.log.producer_state import ProducerStates
 from ottla.storage.log.restart_point import (
     INDEX_SUFFIXES,
     SNAPSHOT_SUFFIXES,
+    VERIFIED_BY_HEADERS_BYTES,
     Prefix,
     RestartPoint,
     with_checksums,
@@ -210,7 +211,11 @@ class LogState:
         self.durability.sync(attempt, self.segments, self.log_end_offset)
         active.sync_indexes()
         self.durability.forget_truncation()
-        if active.extent.size_bytes >= RESTART_POINT_BYTES:  # for a crash soon after the next start
+        size_bytes = active.extent.size_bytes
+        if (
+            size_bytes >= RESTART_POINT_BYTES  # for a crash soon after the next start
+            or size_bytes - active.indexes.last_time_position() > VERIFIED_BY_HEADERS_BYTES
+        ):
             self.finish_restart_point(self._restart_point_at_end(), cuts=self.cuts)
 
     def _write_snapshot(self) -> None:

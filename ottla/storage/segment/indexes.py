@@ -42,7 +42,6 @@ class SegmentIndexes:
         "offset",
         "roomy_within",
         "time",
-        "unindexed_ms",
         "unverified",
     )
 
@@ -76,8 +75,6 @@ class SegmentIndexes:
         """A limit for which :meth:`is_full` is known to be false; each entry resets it."""
         self.unverified = range(0)
         """The positions of batches that a time index from the disk may have lost."""
-        self.unindexed_ms = NO_TIMESTAMP_MS
-        """The largest timestamp that :meth:`verify_largest` found, if the index had lost it."""
 
     @property
     def paths(self) -> tuple[Path, Path]:
@@ -120,25 +117,31 @@ class SegmentIndexes:
         except CorruptMessageError as error:
             return str(error)
 
-    def verify_largest(self, log: File, *, bytes_max: int) -> int:
-        """Compare some ``bytes_max`` of :attr:`unverified` with the index; return how many.
+    def last_time_position(self) -> int:
+        """Return an indexed position at or before the batch of the time index's last entry."""
+        last = self.time.last()
+        before = None if last is None else self.offset.at_or_before(last.offset)
+        return 0 if before is None else before.position
+
+    def has_lost_entries(self, log: File, *, bytes_max: int) -> bool:
+        """Compare some ``bytes_max`` of :attr:`unverified` with the time index.
 
         A truncated time index looks like that of a segment whose later batches are all older. Only
         their headers tell the difference. Damaged batches do not overrule the index.
         """
         start, end = self.unverified.start, self.unverified.stop
-        largest_ms, rest = self.largest().timestamp_ms, end
+        largest_ms, rest = (self.time.last() or NO_LARGEST).timestamp_ms, end
         with suppress(CorruptMessageError):
             for position, header in walk_headers(log, position=start, end=end):
                 if position - start >= bytes_max:
                     rest = position
                     break
-                if header.newest_record_ms > max(largest_ms, self.unindexed_ms) and crc_matches(
+                if header.newest_record_ms > largest_ms and crc_matches(
                     RecordBatch.at(read_bytes(log, position, header.size_bytes))
                 ):
-                    self.unindexed_ms = header.newest_record_ms
+                    return True
         self.unverified = range(rest, end)
-        return max(0, rest - start)
+        return False
 
     # --- Writing --------------------------------------------------------------------
 
@@ -190,10 +193,10 @@ class SegmentIndexes:
     def discard(self) -> None:
         """Forget everything, without touching the files until the next write."""
         self.offset.entries.discard()
-        self.time.entries.discard()
+        self.time.discard()
         self._largest = NO_LARGEST
         self._bytes_since_entry = 0
-        self.unverified, self.unindexed_ms = range(0), NO_TIMESTAMP_MS
+        self.unverified = range(0)
 
     def close(self) -> None:
         """Give the descriptors back."""
@@ -246,8 +249,7 @@ class SegmentIndexes:
             check_entry(entry, read_header(read_bytes(log, entry.position, HEADER_BYTES)), log)
         elif self._entry_is_due(log, size_bytes):
             return "the offset index has no entries"
-        before = None if largest is None else self.offset.at_or_before(largest.offset)
-        self.unverified = range(0 if before is None else before.position, size_bytes)
+        self.unverified = range(self.last_time_position(), size_bytes)
         if largest is not None:
             if self._has_later_batch(log, size_bytes, largest, entry):
                 return "the end of the time index is missing"

@@ -203,6 +203,18 @@ class Segment:
             self._indexes_checked = True
         return self.indexes
 
+    def verified_indexes(self, *, bytes_max: int = POSITION_MAX) -> SegmentIndexes:
+        """Return :meth:`checked_indexes`, rebuilt also if the time index has lost its end.
+
+        Reads the headers after its last entry once, in up to ``bytes_max`` of the log per call.
+        They are few, unless timestamps are out of order. This must precede any append, because a
+        new entry would hide the loss.
+        """
+        indexes = self.checked_indexes()
+        if indexes.unverified and indexes.has_lost_entries(self.log, bytes_max=bytes_max):
+            self.rebuild_indexes()
+        return self.indexes
+
     def rebuild_indexes(self) -> None:
         """Rebuild the indexes from the headers of the log; the files stay as they are for now.
 
@@ -247,7 +259,7 @@ class Segment:
 
         If none has one, that is when the segment was last written, or ``NO_TIMESTAMP_MS``.
         """
-        timestamp_ms = max(indexes.largest().timestamp_ms, indexes.unindexed_ms)
+        timestamp_ms = indexes.largest().timestamp_ms
         if timestamp_ms != NO_TIMESTAMP_MS or self.extent.size_bytes == 0:
             return timestamp_ms
         if read_header(read_bytes(self.log, 0, HEADER_BYTES)).record_count == 0:
@@ -317,9 +329,7 @@ class Segment:
             OSError: the disk failed; what the log holds now is not known.
         """
         self.synced = False
-        indexes = self.checked_indexes()
-        indexes.truncate_to(next_offset)
-        indexes.unverified = range(indexes.unverified.start, min(indexes.unverified.stop, position))
+        self.verified_indexes().truncate_to(next_offset)
         self.transactions.truncate_to(next_offset)
         self.positions = KnownPositions()
         self.positions.note(next_offset, position)

@@ -87,6 +87,11 @@ class TimeIndex:
         self.entries.keep(self.entries.count_at_most(_relative_offset, last_kept))
         self._last_timestamp_ms = None
 
+    def discard(self) -> None:
+        """Forget every entry, without touching the file until the next write."""
+        self.entries.discard()
+        self._last_timestamp_ms = None
+
     def _absolute(self, entry: tuple[int, ...] | None) -> TimestampOffset | None:
         if entry is None:
             return None

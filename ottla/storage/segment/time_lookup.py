@@ -162,7 +162,7 @@ def largest_timestamp(
     Raises:
         DamagedLogError: there are no sound batches where they should be.
     """
-    largest = segment.checked_indexes().largest()
+    largest = segment.verified_indexes().largest()
     if not start_offset <= largest.offset < end_offset:
         largest = trusting_index_first(
             segment,
