@@ -71,6 +71,21 @@ def check_deletions(facts: Facts) -> Iterator[Finding]:
         )
 
 
+def check_description(facts: Facts) -> Iterator[Finding]:
+    """Find a broker that cannot update the description, which a restore from the archive uses."""
+    for broker_id, answer in sorted(facts.answers.items()):
+        if reason := answer.broker.archive_description_error:
+            yield Finding(
+                severity=Severity.WARNING,
+                check="archive",
+                problem=f"Broker {broker_id} cannot update the archive's description: {reason}.",
+                remedy="Check the store and the brokers' keys for it. Until the update succeeds, a "
+                "restore from the archive can bring back deleted records, and miss new topics and "
+                "schemas.",
+            )
+            return
+
+
 def check_store(facts: Facts) -> Iterator[Finding]:
     """Find topics that enable the archive, but whose leaders do not archive them."""
     archived = {name.topic for name in archives_of(facts)}

@@ -33,6 +33,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     archive_checks.check_reads,
     archive_checks.check_uploads,
     archive_checks.check_deletions,
+    archive_checks.check_description,
     archive_checks.check_store,
     machine_checks.check_addresses,
     machine_checks.check_disks,

@@ -9,6 +9,7 @@ from ottla.backup.calls import Calls
 from ottla.backup.errors import DamagedBackupError
 from ottla.backup.restore_archive import ArchiveWriter
 from ottla.backup.restore_topic import restore_topic
+from ottla.health.checks import examine
 from ottla.model.administration import ConfigResource
 from ottla.model.replacing import replace
 from ottla.simulation.store import SimulatedStore
@@ -21,6 +22,7 @@ from ottla.storage.chunks.description import (
 from ottla.storage.uuid_text import uuid_to_text
 from tests.advice.conftest import user  # noqa: F401
 from tests.backup.lost_cluster import (
+    ARCHIVED,
     SECRET,
     committed_records,
     described,
@@ -31,8 +33,10 @@ from tests.backup.lost_cluster import (
     select,
     start_archiving,
     store_with,
+    until_described,
 )
-from tests.backup.world import unreported
+from tests.backup.world import eventually, unreported
+from tests.health.test_checks import SOUND
 
 FAULTS = pytest.mark.parametrize("fault", ["lose", "damage", "deny"])
 
@@ -293,3 +297,25 @@ def test_a_deleted_topic_cannot_be_named(lost, run_restore):
     printed = run_restore(lost.objects, f"--name={name.split('/')[1]}=old", status=1)
 
     assert "no such topic" in printed
+
+
+async def test_doctor_warns_until_a_deletion_is_described(world):
+    store = SimulatedStore()
+    cluster = await start_archiving(world, store)
+    await cluster.create("web", **ARCHIVED)
+    await cluster.write("web", b"deleted")
+    await until_described(cluster, store, "web")
+
+    async def warns(expected):
+        answer = replace(SOUND.answers[0], broker=await cluster.admin.describe_broker(0))
+        findings = examine(replace(SOUND, answers={**SOUND.answers, 0: answer}))
+        return any("archive's description" in each.problem for each in findings) == expected
+
+    store.rejects = True
+    await cluster.admin.delete_topics(["web"])
+    await eventually(lambda: warns(expected=True))
+    assert "web" in described(store)
+
+    store.rejects = False
+    await eventually(lambda: warns(expected=False))
+    assert "web" not in described(store)
