@@ -206,6 +206,7 @@ def partition_changed(
             unclean_epoch=partition.unclean_epoch,
             uncounted_holders=partition.uncounted_holders,
             deleted_before=partition.deleted_before,
+            creation_number=partition.creation_number,
         )
     )
 
@@ -348,6 +349,7 @@ def partition_in(record: pb.PartitionChanged) -> PartitionImage:
         unclean_epoch=LeaderEpoch(record.unclean_epoch),
         uncounted_holders=tuple(map(BrokerId, record.uncounted_holders)),
         deleted_before=record.deleted_before,
+        creation_number=record.creation_number,
     )
 
 

@@ -140,6 +140,8 @@ class ShardLoading:
                 group = self._groups.make_classic(group_id, now_ms)
                 group.restore(stored, record)
                 group.loaded(now_ms, effects)
+                if stored.members:
+                    self._groups.had_members_at(group_id, min(stored.state_since_ms, now_ms - 1))
         for consumer_group in self._groups.consumers():
             consumer_group.loaded(now_ms)
         for group_id in self._offsets.group_ids:

@@ -12,18 +12,24 @@ Classic members do not send their patterns; they rejoin some minutes later with 
 found in the metadata. So the topics of the last hour are remembered, and a group that had members
 when one was created also starts it at 0.
 
-Partitions that are added during a coordinator failover, before the new coordinator has loaded the
-log, are not detected.
+Partitions may also appear while a shard has no coordinator. So the controller numbers them in the
+order of their creation, and the log has the highest number that its groups have seen. A new
+coordinator treats all later partitions as new. The number usually waits for other records: while
+no group changes, a successor comes to the same result. The same record says when the recent topics
+appeared. A successor compares that with each classic group's last rebalance.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import pairwise
+from operator import attrgetter
 from typing import Final
 
 from ottla.coordinator.classic.group import ClassicGroup
 from ottla.coordinator.consumer.group import ConsumerGroup
-from ottla.coordinator.effects import Effects
+from ottla.coordinator.effects import Effects, GroupRecord
 from ottla.coordinator.group_table import Group, GroupTable
 from ottla.coordinator.offsets import CommittedOffsets
 from ottla.coordinator.requests import CommitOffsets, CommittedOffset, OffsetToCommit
@@ -32,6 +38,8 @@ from ottla.model.ids import NO_OFFSET, Offset, TopicPartition
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
+from ottla.wire.group_records import read_record_value, write_record_key, write_record_value
+from ottla.wire.seen_partitions import SeenPartitionsKey, SeenPartitionsValue, Sighting
 
 NEW_TOPICS_REMEMBERED_MS: Final = 60 * 60_000
 """How long a coordinator treats a topic as new. Members of classic groups that subscribe by pattern
@@ -41,7 +49,16 @@ have found it by then: by default they refresh every five minutes.
 NEW_TOPICS_REMEMBERED_MAX: Final = 10_000
 """New topics that a coordinator remembers: a megabyte per shard."""
 
+SIGHTINGS_MAX: Final = 64
+"""Times of new topics in the log: a kilobyte. Beyond that, the closest ones are merged."""
+
+REPEATED_CHECKS_MAX: Final = 10_000
+"""Pairs of a group and a new topic that a successor may have to check again: some milliseconds."""
+
+SEEN_KEY: Final = write_record_key(SeenPartitionsKey())
+
 _FIRST_OFFSET = Offset(0)
+_CREATION_NUMBER: Final = attrgetter("creation_number")
 
 
 class TopicGrowth:
@@ -77,37 +94,79 @@ def _new_partitions(
 class NewPartitions:
     """Lets the groups of one shard begin new partitions at their first record."""
 
-    def __init__(self, groups: GroupTable, offsets: CommittedOffsets, growth: TopicGrowth) -> None:
+    def __init__(self, groups: GroupTable, offsets: CommittedOffsets) -> None:
         """Commit offsets for these groups."""
         self._groups = groups
         self._offsets = offsets
-        self._growth = growth
         self._made_ms: dict[str, int] = {}
         """When topics were made, the oldest first."""
+        self._seen = SeenPartitionsValue()
+        self._stored: GroupRecord | None = None
+        self._is_changed = False
+        self._unstored_checks = 0
 
-    def image_changed(
-        self, before: ClusterImage, after: ClusterImage, now_ms: int, effects: Effects
+    def replay(self, value: bytes) -> None:
+        """Take the record with :data:`SEEN_KEY`. Raises ``MalformedError``."""
+        self._seen = read_record_value(SeenPartitionsValue, value)
+        self._stored = GroupRecord(SEEN_KEY, bytes(value))
+
+    def records(self) -> Iterator[GroupRecord]:
+        """Yield the record that the log must have."""
+        if self._stored is not None:
+            yield self._stored
+
+    def store_with(self, effects: Effects) -> None:
+        """Record which partitions were seen, if ``effects`` change the log or many were."""
+        if self._is_changed and (effects.records or self._unstored_checks > REPEATED_CHECKS_MAX):
+            self._is_changed, self._unstored_checks = False, 0
+            self._stored = GroupRecord(SEEN_KEY, write_record_value(self._seen))
+            effects.records.append(self._stored)
+
+    def loaded(self, image: ClusterImage, now_ms: int) -> Mapping[str, range]:
+        """Recall the recent topics; return the partitions that the log's groups have not seen."""
+        seen, missed, recent, highest = self._seen, {}, [], 0
+        for name, topic in image.topics.items():
+            partitions = topic.partitions
+            if name in INTERNAL_TOPICS or not partitions:
+                continue
+            highest = max(highest, partitions[-1].creation_number)
+            known = bisect_right(partitions, seen.creation_number, key=_CREATION_NUMBER)
+            if known < len(partitions):
+                missed[name] = range(known, len(partitions))
+            first = partitions[0].creation_number
+            if known and (count := bisect_right(seen.sightings, first, key=_CREATION_NUMBER)):
+                recent.append((seen.sightings[count - 1].time_ms, name))
+        self._made_ms = {name: time_ms for time_ms, name in sorted(recent)}
+        self._remember((), now_ms)
+        if highest < seen.creation_number:  # A restored cluster may use the higher ones again.
+            seen.creation_number, self._is_changed = highest, True
+            del seen.sightings[bisect_right(seen.sightings, highest, key=_CREATION_NUMBER) :]
+        return missed
+
+    def start(
+        self, new: Mapping[str, range], image: ClusterImage, now_ms: int, effects: Effects
     ) -> None:
-        """Commit where groups are to begin what is new in the later image."""
-        new = self._growth.between(before, after)
+        """Commit offset 0 in the ``new`` partitions for the groups that read their topics."""
         if not new:
             return
         self._remember([name for name, numbers in new.items() if numbers.start == 0], now_ms)
+        self._see(max(image.topics[name].partitions[-1].creation_number for name in new), now_ms)
+        self._unstored_checks += len(new) * len(self._groups)
         for group in self._groups:
             begun = [
                 OffsetToCommit(
                     topic_partition=topic_partition,
-                    topic_id=after.topics[name].topic_id,
+                    topic_id=image.topics[name].topic_id,
                     offset=_FIRST_OFFSET,
                 )
                 for name, numbers in new.items()
                 if self._is_read(group, name)
                 for topic_partition in (TopicPartition(name, number) for number in numbers)
-                if self._offsets.current(group.group_id, topic_partition, after) is None
+                if self._offsets.current(group.group_id, topic_partition, image) is None
             ]
             if begun:
                 request = CommitOffsets(group_id=group.group_id, offsets=begun)
-                self._offsets.commit(request, (), after, now_ms, effects)
+                self._offsets.commit(request, (), image, now_ms, effects)
 
     def complete(
         self, group: Group | None, found: Sequence[CommittedOffset]
@@ -136,6 +195,18 @@ class NewPartitions:
             if group.is_of_consumers and group.topics is not None:
                 return topic in group.topics
         return self._offsets.has_topic(group.group_id, topic)
+
+    def _see(self, creation_number: int, now_ms: int) -> None:
+        seen = self._seen
+        if creation_number <= seen.creation_number:
+            return
+        kept = [it for it in seen.sightings if now_ms - it.time_ms <= NEW_TOPICS_REMEMBERED_MS]
+        kept.append(Sighting(creation_number=seen.creation_number + 1, time_ms=now_ms))
+        if len(kept) > SIGHTINGS_MAX:
+            gaps_ms = [later.time_ms - earlier.time_ms for earlier, later in pairwise(kept)]
+            del kept[gaps_ms.index(min(gaps_ms)) + 1]
+        self._seen = SeenPartitionsValue(creation_number=creation_number, sightings=kept)
+        self._is_changed = True
 
     def _remember(self, made: Sequence[str], now_ms: int) -> None:
         for name in made:

@@ -35,7 +35,7 @@ from ottla.coordinator.effects import Effects, GroupRecord, Token
 from ottla.coordinator.expiry import ExpirySweep, expiry_of
 from ottla.coordinator.group_table import GroupTable
 from ottla.coordinator.loading import ShardLoading
-from ottla.coordinator.new_partitions import NewPartitions, TopicGrowth
+from ottla.coordinator.new_partitions import SEEN_KEY, NewPartitions, TopicGrowth
 from ottla.coordinator.offsets import CommittedOffsets
 from ottla.coordinator.request_rules import check_group_id
 from ottla.coordinator.requests import GroupListing, GroupRequest, GroupSummary, ListGroups
@@ -69,7 +69,7 @@ class GroupShard:
         self._offsets = CommittedOffsets(settings.offset_metadata_characters_max)
         self._groups = GroupTable(settings, self._offsets, new_member_id)
         self._growth = growth or TopicGrowth()
-        self._new_partitions = NewPartitions(self._groups, self._offsets, self._growth)
+        self._new_partitions = NewPartitions(self._groups, self._offsets)
         self._shares = ShareServing(self._groups)
         self._serving = GroupServing(settings, self._groups, self._offsets, self._new_partitions)
         self._sweep = ExpirySweep(settings)
@@ -91,7 +91,10 @@ class GroupShard:
 
         """
         assert self._loading is not None, self
-        self._loading.replay(key, value, self._image)
+        if key == SEEN_KEY and value is not None:
+            self._new_partitions.replay(value)
+        else:
+            self._loading.replay(key, value, self._image)
 
     def replay_pending(self, producer: ProducerIdentity, key: bytes, value: bytes | None) -> None:
         """Take note of a record of a transaction that is open at the end of the log.
@@ -109,8 +112,11 @@ class GroupShard:
         self._shares.loaded(self._loading.shares, now_ms, effects)
         self._loading = None
         self._forget_deleted_topics(effects)
+        if missed := self._new_partitions.loaded(self._image, now_ms):
+            self._new_partitions.start(missed, self._image, now_ms, effects)
+            self._shares.image_changed(self._image, missed, now_ms, effects)
         self._sweep.begin(now_ms)
-        return effects
+        return self._settled(effects)
 
     def live_records(self) -> Iterator[GroupRecord]:
         """Yield all records that the log must have.
@@ -121,6 +127,7 @@ class GroupShard:
         yield from self._groups.records()
         yield from self._offsets.records()
         yield from self._shares.records()
+        yield from self._new_partitions.records()
 
     # --- What happens ---
 
@@ -135,8 +142,8 @@ class GroupShard:
                 self._deleted_topics.setdefault(name, set()).add(topic_id)
         if self._loading is None:
             self._forget_deleted_topics(effects)
-            self._new_partitions.image_changed(before, image, now_ms, effects)
         new = self._growth.between(before, image) if self._loading is None else {}
+        self._new_partitions.start(new, image, now_ms, effects)
         self._shares.image_changed(image, new, now_ms, effects)
         if (
             before.topics is not image.topics
@@ -146,7 +153,7 @@ class GroupShard:
             for group in self._groups.consumers():
                 group.image_changed(image, now_ms)
                 self._groups.check_timeouts(group.group_id, now_ms)
-        return effects
+        return self._settled(effects)
 
     def request(self, token: Token, request: GroupRequest[Any], now_ms: int) -> Effects:
         """Serve a request; it is answered in these effects or in later ones."""
@@ -275,6 +282,7 @@ class GroupShard:
             self._deleted_topics.clear()
 
     def _settled(self, effects: Effects) -> Effects:
+        self._new_partitions.store_with(effects)
         for answer in effects.answers:
             self._waiting.pop(answer.token, None)
         return effects

@@ -149,6 +149,9 @@ class PartitionImage:
     ``DeleteRecords``, so each new leader deletes the records before this offset."""
     archive: Archive | None = None
     """Changes without the partition epoch; ``None`` if the partition was never archived."""
+    creation_number: int = 0
+    """Higher for partitions that were created later, in any topic. 0 for those from a restore, or
+    from before level ``CREATION_NUMBERS``."""
 
     @property
     def is_reassigning(self) -> bool:

@@ -12,6 +12,7 @@ from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import TopicId
 from ottla.model.image import PartitionImage
 from ottla.model.limits import PARTITIONS_PER_TOPIC_MAX
+from ottla.model.replacing import replace
 from tests.controller.metadata import Metadata, brokers, codes
 
 
@@ -33,7 +34,7 @@ def test_new_topic_has_its_partitions_each_with_a_leader_in_sync() -> None:
     assert len(topic.partitions) == 2
     for partition in topic.partitions:
         assert sorted(partition.replicas) == [1, 2, 3]
-        assert partition == PartitionImage(
+        assert replace(partition, creation_number=0) == PartitionImage(
             replicas=partition.replicas,
             in_sync_replicas=partition.replicas,
             eligible_leader_replicas=(),
@@ -298,7 +299,10 @@ def test_topic_that_grew_is_placed_as_if_it_had_been_created_so() -> None:
     grown.grow("web", 6)
     created.create("web", partitions=6, replication_factor=2)
 
-    assert grown.topic("web").partitions == created.topic("web").partitions
+    for one, other in zip(
+        grown.topic("web").partitions, created.topic("web").partitions, strict=True
+    ):
+        assert replace(one, creation_number=other.creation_number) == other
 
 
 @pytest.mark.parametrize(

@@ -33,8 +33,8 @@ def begins(shell: Shell, topic: str, partition: int = 0) -> int:
     return int(found.offset)
 
 
-def join_by_heartbeat(shell: Shell, *topics: str, expression: str = "") -> None:
-    shell.answered(
+def join_by_heartbeat(shell: Shell, *topics: str, expression: str = ""):
+    return shell.answered(
         ConsumerHeartbeat(
             group_id="g",
             member_id="m",

@@ -58,6 +58,7 @@ from ottla.model.errors import (
     InvalidRequestError,
     OttlaError,
     StaleMemberEpochError,
+    UnknownTopicOrPartitionError,
     UnreleasedInstanceIdError,
     UnsupportedVersionError,
 )
@@ -227,7 +228,11 @@ class ConsumerGroup:
                 "a member of a consumer group must commit offsets with OffsetCommit 9 or later"
             )
         if epoch == member.current.member_epoch:
-            return [None] * len(request.offsets)
+            existing = self._state.image.topic_names
+            held = (*member.current.assigned, *member.current.pending_revocation)
+            if all(topic_id in existing for topic_id in held):
+                return [None] * len(request.offsets)
+            return [self._check_recreated(member, one) for one in request.offsets]
         if epoch > member.current.member_epoch:
             raise _stale(member, epoch)
         return [self._check_late_commit(member, epoch, one) for one in request.offsets]
@@ -453,6 +458,21 @@ class ConsumerGroup:
         return self._members.known_static(one.group_instance_id, one.member_id or None)
 
     # --- Offsets --------------------------------------------------------------------------
+
+    def _check_recreated(self, member: ConsumerMember, offset: OffsetToCommit) -> OttlaError | None:
+        """A member that still has a deleted topic may commit by name only what it was assigned."""
+        name, partition = offset.topic_partition
+        topic = self._state.image.topics.get(name)
+        if (
+            offset.topic_id is not None
+            or topic is None
+            or member.current.holds(topic.topic_id, partition) is not None
+        ):
+            return None
+        return UnknownTopicOrPartitionError(
+            f"{offset.topic_partition} is not assigned to this member, probably because its topic "
+            "was deleted and created again; poll to get the new assignment"
+        )
 
     def _check_late_commit(
         self, member: ConsumerMember, epoch: int, offset: OffsetToCommit

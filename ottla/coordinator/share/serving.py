@@ -151,7 +151,9 @@ class ShareServing:
             for partition, state in group.partitions.items()
         ):
             for number in numbers:
-                self._reset(group, TopicPartition(name, number), Offset(0), effects)
+                known = group.partitions.get(SharePartitionId(topic_id, number))
+                if known is None or not known.has_started:
+                    self._reset(group, TopicPartition(name, number), Offset(0), effects)
 
     def _next_state_epoch(self, effects: Effects) -> int:
         self._state_epoch += 1
