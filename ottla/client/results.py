@@ -154,7 +154,8 @@ class ResultStore:
     def _call(self, work: Callable[[Keys], Awaitable[T]], timeout_ms: float | None = None) -> T:
         if timeout_ms is None:
             timeout_ms = self._settings.delivery_timeout_ms
-        return self._local.call(_Topic.perform, work, timeout_ms)
+        result: T = self._local.call(_Topic.perform, work, timeout_ms)
+        return result
 
 
 class Watch:

@@ -10,7 +10,7 @@ from contextlib import ExitStack
 from uuid import uuid4
 
 import pytest
-from celery import Celery, chord
+from celery import Celery, chord, group
 
 from ottla.celery._internal.options import producer_options, result_connection
 from ottla.client import ConfigResource
@@ -120,8 +120,8 @@ def test_topic_that_may_not_be_created_is_described(site):
 @pytest.mark.parametrize("way", ["get", "join", "join_native", "parent"])
 def test_waiting_ends_with_the_result_and_not_with_an_interval(site, way):
     result = site.app.AsyncResult("id")
-    child, group = site.app.AsyncResult("child", parent=result), site.app.GroupResult("g", [result])
-    wait = {"get": result.get, "parent": child.get}.get(way) or getattr(group, way)
+    child, whole = site.app.AsyncResult("child", parent=result), site.app.GroupResult("g", [result])
+    wait = {"get": result.get, "parent": child.get}.get(way) or getattr(whole, way)
     writer = threading.Timer(1, site.app.backend.mark_as_failure, ["id", KeyError()])
     began_s = time.monotonic()
     writer.start()
@@ -137,18 +137,27 @@ def test_finished_group_that_needs_many_responses_is_read_without_a_timeout(site
     ids = [uuid4().hex for _ in range(8)]
     for each in ids:
         site.app.backend.mark_as_done(each, each * 20_000)
-    group = site.app.GroupResult("g", list(map(site.app.AsyncResult, ids)))
+    whole = site.app.GroupResult("g", list(map(site.app.AsyncResult, ids)))
 
-    assert group.get(timeout=0) == [each * 20_000 for each in ids]
+    assert whole.get(timeout=0) == [each * 20_000 for each in ids]
 
 
 @pytest.mark.slow
 def test_failure_is_found_behind_more_unfinished_tasks_than_one_wait_covers(site):
     site.app.backend.mark_as_failure("task 1499", KeyError())
-    group = site.app.GroupResult("g", [site.app.AsyncResult(f"task {it}") for it in range(1500)])
+    whole = site.app.GroupResult("g", [site.app.AsyncResult(f"task {it}") for it in range(1500)])
 
     with pytest.raises(KeyError):
-        group.get(timeout=60, on_interval=lambda: None)
+        whole.get(timeout=60, on_interval=lambda: None)
+
+
+@pytest.mark.slow
+def test_group_at_the_end_of_a_failed_chain_raises_instead_of_waiting(site):
+    echo = site.app.signature("echo")
+    workflow = site.app.signature("fail", ["key"]) | group(echo, echo.clone(), app=site.app)
+
+    with site.worker(BACKEND=site.url), pytest.raises(KeyError):
+        workflow.delay().get(60)
 
 
 @pytest.mark.slow

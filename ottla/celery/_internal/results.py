@@ -141,13 +141,25 @@ class ResultBackend(KeyValueStoreBackend):
         return result.maybe_throw(propagate=propagate, callback=callback)
 
     def iter_native(self, result: Any, **options: Any) -> Iterator[tuple[str, Any]]:
-        """Also wait for the members of nested groups, which Celery reads without a timeout."""
-        groups = [each for each in result.results if isinstance(each, ResultSet)]
-        own = {each.id for each in result.results if not isinstance(each, ResultSet)}
-        for task_id, meta in self._finishing(result.results, **options):
-            if task_id in own:
+        """Also wait for the members of nested groups, which Celery reads without a timeout.
+
+        If a chain fails before its last group is sent, only the group's own id gets the failure.
+        """
+        left = {each.id: each for each in result.results}
+        unfinished = {each.id for each in _tasks_of(result.results)}
+        group_id = getattr(result, "id", None) if unfinished else None
+        own = [self.app.AsyncResult(group_id, backend=self)] if group_id else []
+        for task_id, meta in self._finishing([*result.results, *own], **options):
+            if task_id == group_id and meta["status"] == states.FAILURE:
+                yield from ((each, meta) for each in left)
+                return
+            if task_id in left and not isinstance(left[task_id], ResultSet):
+                del left[task_id]
                 yield task_id, meta
-        for group in groups:
+            unfinished.discard(task_id)
+            if not unfinished:
+                break
+        for group in left.values():
             yield group.id, list(group.results)
 
     def _finishing(self, results: Iterable[Any], **options: Any) -> Iterator[tuple[str, _Meta]]:
