@@ -57,6 +57,10 @@ OPENSEARCH_POM: Final = REQUIREMENTS / "opensearch.xml"
 OPENSEARCH_SOURCE: Final = ROOT / "examples" / "logs" / "OpenSearchNode.java"
 FLINK_VERSION: Final = "2.3.0"
 SPARK_VERSION: Final = "4.3.0"
+STORM_VERSION: Final = "2.8.0"
+STORM_SOURCE: Final = ROOT / "compat" / "clients" / "storm" / "Relay.java"
+SAMZA_VERSION: Final = "1.8.0"
+SAMZA_SOURCE: Final = ROOT / "compat" / "clients" / "samza" / "RunningCount.java"
 NATS_VERSION: Final = "2.14.5"
 FRANZ_GO_VERSION: Final = "1.22.3"
 FRANZ_GO: Final = ROOT / "compat" / "clients" / "franz_go"
@@ -252,11 +256,16 @@ def _install_java_programs(directory: Path) -> None:
     run("javac", "-cp", f"{jars}/*", "-d", directory, *JAVA_SOURCES)
 
 
-def _install_opensearch(directory: Path) -> None:
-    need_programs({"mvn": "maven", "javac": "default-jdk-headless"})
-    directory.mkdir(parents=True)
-    jars = _download_jars(OPENSEARCH_POM, directory)
-    run("javac", "-cp", f"{jars}/*", "-d", directory, OPENSEARCH_SOURCE)
+def _java_program(pom: Path, source: Path) -> Callable[[Path], None]:
+    """Return what compiles a program with the jars that a POM pins."""
+
+    def install(directory: Path) -> None:
+        need_programs({"mvn": "maven", "javac": "default-jdk-headless"})
+        directory.mkdir(parents=True)
+        jars = _download_jars(pom, directory)
+        run("javac", "-proc:none", "-cp", f"{jars}/*", "-d", directory, source)
+
+    return install
 
 
 def _go_scenario(source: Path) -> Callable[[Path], None]:
@@ -438,7 +447,7 @@ COMPONENTS: Final = {
         Component(
             name="opensearch",
             version=OPENSEARCH_VERSION,
-            recipe=_install_opensearch,
+            recipe=_java_program(OPENSEARCH_POM, OPENSEARCH_SOURCE),
             inputs=(OPENSEARCH_POM, OPENSEARCH_SOURCE),
         ),
         Component(
@@ -453,6 +462,20 @@ COMPONENTS: Final = {
             version=SPARK_VERSION,
             recipe=_install_engine(f"pyspark=={SPARK_VERSION}"),
             inputs=(REQUIREMENTS / "spark.xml",),
+            on_request=True,
+        ),
+        Component(
+            name="storm",
+            version=STORM_VERSION,
+            recipe=_java_program(REQUIREMENTS / "storm.xml", STORM_SOURCE),
+            inputs=(REQUIREMENTS / "storm.xml", STORM_SOURCE),
+            on_request=True,
+        ),
+        Component(
+            name="samza",
+            version=SAMZA_VERSION,
+            recipe=_java_program(REQUIREMENTS / "samza.xml", SAMZA_SOURCE),
+            inputs=(REQUIREMENTS / "samza.xml", SAMZA_SOURCE),
             on_request=True,
         ),
         Component(name="etcd", version="1", recipe=unpacked_debian("etcd-server"), on_request=True),

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from compat.suites import (
+    at_least_once,
     confluent_share,
     connect,
     engines,
@@ -34,6 +35,7 @@ SUITES: Final[dict[str, Suite]] = {
         *shippers.SUITES,
         connect.SUITE,
         *engines.SUITES,
+        *at_least_once.SUITES,
         logins.SUITE,
         rights.SUITE,
         *old_clients.SUITES,
