@@ -62,7 +62,7 @@ async def read(servers: str, kafka: str, level: int) -> dict[str, Any]:
 
 
 def keeps_every_record(topic: TopicDescription) -> bool:
-    return not topic.is_internal and topic.name != "compacted"
+    return not topic.is_internal and topic.name not in {"compacted", "indexed-table"}
 
 
 def describe(topic: TopicDescription) -> dict[str, Any]:
