@@ -240,10 +240,14 @@ bench: $(READY)      ## append, fetch and end-to-end figures, with the machine's
 SHARING = $(if $(NEIGHBOURS),--neighbours $(NEIGHBOURS)) $(if $(SHAPES),--shapes $(SHAPES)) $(if $(PROBES),--probes $(PROBES)) \
   $(if $(DURATION),--duration $(DURATION)) $(if $(CROWD),--crowd $(CROWD)) $(if $(LOGS),--logs "$(LOGS)")
 
-bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=ordinary,secured,curve,wide,queues,neighbours,overload,bulk ROUNDS=3 SYSTEMS=ottla,kafka QUICK=1 DOCS=1
+bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=ordinary,secured,curve,wide,queues,neighbours,overload,bulk ROUNDS=3 SYSTEMS=ottla,kafka QUICK=1
 	@$(PY) -m benchmarks.peers $(SHARING) $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 	  $(if $(SYSTEMS),--systems $(SYSTEMS)) $(if $(WARM),--warm $(WARM)) $(if $(SCALE),--scale $(SCALE)) \
-	  $(if $(QUICK),--quick) $(if $(DOCS),--docs)
+	  $(if $(QUICK),--quick)
+
+.PHONY: bench-manual
+bench-manual: $(BENCH) ## bench-peers for the manual and the README, in resumable pieces of at most 15 minutes; PIECES=1 ONLY=queues DOCS=1
+	@$(PY) -m benchmarks.manual $(if $(ONLY),--only $(ONLY)) $(if $(PIECES),--pieces $(PIECES)) $(if $(DOCS),--docs)
 
 .PHONY: bench-celery
 bench-celery: $(BENCH) $(FRAMEWORKS) ## Celery's and Django's tasks beside Redis and 0.4.0; ONLY=sending|running BASE=COMMIT ROUNDS=3 SCALE=1

@@ -8,7 +8,8 @@ make bench-keys TENFOLD=ottla,etcd      # which of them also get ten million key
 make bench-keys SCALE=0.1 ROUNDS=1      # multiplies durations; below 1, also the numbers of keys
 make bench-keys ROUNDS=0 DOCS=1         # measure nothing; write the kept results into the manual
 
-The exit status and DOCS=1 are as for `make bench-peers`. Runs with SCALE below 1 are not kept.
+The exit status is as for `make bench-peers`. DOCS=1 needs rounds of one commit, from a clean
+checkout. Runs with SCALE below 1 are not kept.
 """
 
 from __future__ import annotations

@@ -10,12 +10,12 @@ make bench-peers ONLY=lone,commit       # single works of it
 make bench-peers ONLY=secure ROUNDS=5   # some scenarios again; the results of the others stay
 make bench-peers SYSTEMS=ottla,kafka    # some of ottla, kafka, nats, limit
 make bench-peers WARM=90 SCALE=3        # seconds of warm-up at most (0: none); longer rounds
-make bench-peers ROUNDS=0 DOCS=1        # install, measure nothing; kept results into the manual
+make bench-peers ROUNDS=0               # install, measure nothing, and report the kept results
 make bench-peers QUICK=1                # whether it works, with Ottla; the figures mean nothing
 
 The status is 1 if a measurement or an installation failed, whatever the figures are. Otherwise it
-is 77 if a system or a load is not available here; the rest is measured. DOCS=1 writes the parts
-that ONLY touches, each only if all its rounds were measured at one commit, in an clean checkout.
+is 77 if a system or a load is not available here; the rest is measured.
+Kafka also takes turns with flush.messages=1. `make bench-manual` runs this for the manual's tables.
 """
 
 from __future__ import annotations
@@ -40,12 +40,10 @@ from benchmarks.systems.bare_brokers import BareBrokers
 from benchmarks.systems.jetstream import JetStream
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
 from benchmarks.systems.ottla_brokers import Ottla
-from compat.checkout import NoCommitError, clean_commit
 from compat.installation import ROOT
 from compat.verdict import NotAvailableError, SetupFailedError, conclude, status_of
 
 KINDS: Final = {"ottla": Ottla, "kafka": ApacheKafka, "nats": JetStream, "limit": BareBrokers}
-MANUAL: Final = ROOT / "docs" / "benchmarks.md"
 
 _PART_OF: Final = {
     **dict.fromkeys(ordinary.WORKS, page.ORDINARY),
@@ -59,7 +57,7 @@ _PART_OF: Final = {
 """Other scenarios are in the part with the bulk figures."""
 _NEED_KAFKA_PROTOCOL: Final = _PART_OF.keys() - {"queues"}
 _BUILD: Final = ROOT / "build"
-_FULL: Final = {"rounds": 3, "scale": 1.0, "warm": 40.0, "systems": list(KINDS)}
+_FULL: Final = {"rounds": 3, "scale": 1.0, "warm": 200.0, "systems": list(KINDS)}
 _QUICK: Final = {"rounds": 1, "scale": 0.08, "warm": 0.0, "systems": ["ottla", "limit"]}
 
 
@@ -67,18 +65,12 @@ def main() -> int:
     """Measure, then report all that is kept."""
     options = _options()
     results = Results(options.out)
-    if options.docs and options.rounds:
-        clean_commit(ROOT)  # fail now, not after the measurements
     failures, not_run = _measure(options, results)
     rounds = results.read()
     asked = {_PART_OF.get(scenario, page.BULK).heading for scenario in options.only}
     parts = [part for part in page.PARTS if part.heading in asked and part.select(rounds)]
     if rounds:
         _report(rounds, parts, options.out)
-    if options.docs and (failures or not_run):
-        say(f"{MANUAL.name} is unchanged; ROUNDS=0 DOCS=1 writes what was measured")
-    elif options.docs:
-        failures += _publish(rounds, parts)
     for failure in failures:
         say(f"FAILED {failure}")
     return conclude(has_failed=bool(failures), not_run=not_run)
@@ -95,19 +87,6 @@ def _report(rounds: Sequence[Round], parts: Sequence[page.Part], directory: Path
                 print(page.report(part, own, {}, with_goals=True))
     (directory / "report.md").write_text("\n".join(texts))
     say(f"rounds, report and plots are in {directory}")
-
-
-def _publish(rounds: Sequence[Round], parts: Sequence[page.Part]) -> list[str]:
-    """Write parts into the manual; return the reason for each that may not go there."""
-    failures = [] if parts else [f"{MANUAL.name} is unchanged: nothing was measured"]
-    for part in parts:
-        own = part.select(rounds)
-        if reason := page.why_not_publishable(own):
-            failures.append(f'"{part.heading}" in {MANUAL.name} is unchanged: {reason}')
-        else:
-            text = page.report(part, own, plots.draw(own, MANUAL.parent), with_goals=False)
-            MANUAL.write_text(page.with_report(MANUAL.read_text(), part, text))
-    return failures
 
 
 def _measure(options: argparse.Namespace, results: Results) -> tuple[list[str], list[str]]:
@@ -161,9 +140,7 @@ def _options() -> argparse.Namespace:
     add("--data", type=Path, help="a directory on the disk to measure")
     add("--out", type=Path, help="where rounds, report and plots are kept")
     add_choices(parser)
-    either = parser.add_mutually_exclusive_group()
-    either.add_argument("--quick", action="store_true", help="only see that it works")
-    either.add_argument("--docs", action="store_true", help=f"write into {MANUAL.name}")
+    add("--quick", action="store_true", help="only see that it works")
     if parser.parse_args().quick:
         parser.set_defaults(**_QUICK, crowd=0.05, out=_BUILD / "bench-peers-quick")
     else:
@@ -171,8 +148,6 @@ def _options() -> argparse.Namespace:
     options = parser.parse_args()
     if options.rounds < 0 or options.scale < 0.01:
         parser.error("--rounds is 0 or more, --scale 0.01 or more")
-    if options.docs and options.crowd != 1:
-        parser.error("the manual describes the full numbers of clients; omit --crowd or --docs")
     return options
 
 
@@ -182,7 +157,7 @@ if __name__ == "__main__":
         sys.exit(main())
     except (NotAvailableError, SetupFailedError) as error:
         sys.exit(status_of(error))
-    except (BenchmarkError, NoCommitError) as error:
+    except BenchmarkError as error:
         sys.exit(str(error))
     except KeyboardInterrupt:
         sys.exit("interrupted; ROUNDS=0 reports the rounds that were finished")

@@ -18,6 +18,7 @@ from typing import Final, TypeVar
 
 from benchmarks import machine, processes
 from benchmarks.load.tool import BenchmarkError
+from benchmarks.peers import warmth
 from benchmarks.peers.results import Results, Round
 from benchmarks.sharing.choices import Choices
 from benchmarks.systems.system import System
@@ -29,8 +30,8 @@ T = TypeVar("T")
 
 DISTURBED_SHARE: Final = 0.10
 """Of all cores: if other processes take more, or a JVM's compilers do, a round is doubted."""
-WARM_SHARE: Final = 0.07
-"""Of the processor time of brokers and client: a JVM is warm when its compilers take less."""
+WORK_WARM_UP_PART: Final = 0.3
+"""Of the longest warm-up: for new work on brokers that have had one."""
 
 _CORES: Final = os.cpu_count() or 1
 _TICKS_S: Final = 0.05
@@ -105,6 +106,7 @@ class Bench:
     not_run: list[str] = field(default_factory=list)
     warmed: set[System] = field(default_factory=set)
     """Systems that have had the long warm-up for ordinary traffic."""
+    _is_cold: dict[System, bool] = field(default_factory=dict)
     _running: list[System] = field(default_factory=list)
     _running_as: object = None
     _undo: ExitStack = field(default_factory=ExitStack)
@@ -145,16 +147,28 @@ class Bench:
         except NotAvailableError as error:
             self.not_run.append(f"{self.scenario}: {error}")
 
-    def warm_up(self, system: System, work: Callable[[], object], part: float = 1.0) -> None:
-        """Do the work, and again while a JVM compiles for it, within a part of the time."""
+    def warm_up(self, system: System, work: Callable[[], float | None], part: float = 1.0) -> None:
+        """Do the work, and repeat it until a JVM is warm, within a part of the time.
+
+        The work returns its rate, unless that is fixed. If it keeps rising, rounds are doubted.
+        """
+        part = min(part, WORK_WARM_UP_PART) if system.is_variant else part
         end_s = time.monotonic() + part * self.warm_up_max_s
+        rates, compiling = [], []
         while self.warm_up_max_s:
             meter = Meter(system)
-            work()
-            share = meter.compiling_s() / (meter.brokers_s() + meter.client_s())
-            say(f"  warm-up, {system.name}: {meter.seconds():.0f} s, compilers {share:.0%}")
-            if share < WARM_SHARE or time.monotonic() > end_s:
-                return
+            if (rate := work()) is not None:
+                rates.append(rate)
+            if not processes.compiling_s(system.pids):
+                return  # not a JVM
+            compiling.append(meter.compiling_s() / (meter.brokers_s() + meter.client_s()))
+            shown = "a fixed rate" if rate is None else f"{rate:,.0f}/s"
+            say(f"  warm-up, {system.name}: {shown}, compilers {compiling[-1]:.0%}")
+            is_late = time.monotonic() > end_s and warmth.can_judge(rates)
+            if is_late or warmth.is_warm(rates, compiling):
+                break
+        if rates:
+            self._is_cold[system] = warmth.keeps_rising(rates)
 
     def quiet_meter(self, system: System) -> Meter:
         """Begin to count when it is quiet."""
@@ -183,6 +197,8 @@ class Bench:
         is_separate: bool = False,
     ) -> None:
         """Keep a round, and show it. A separate work stays when its scenario runs without it."""
+        if self._is_cold.get(system):
+            doubts = [*doubts, "the rate was still rising after the warm-up"]
         found = Round(
             work=work,
             system=system.name,

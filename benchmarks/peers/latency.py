@@ -13,7 +13,7 @@ from typing import Final
 from benchmarks.load.tool import AT_ONCE, Load
 from benchmarks.peers.bench import Bench
 from benchmarks.report import percentile
-from benchmarks.systems.system import System
+from benchmarks.systems.system import System, with_variants
 
 _WORKS: Final = {
     "one-by-one": (3.0, 0, AT_ONCE),
@@ -27,7 +27,7 @@ def measure(bench: Bench) -> None:
     """Each system keeps its topic, so that the leader is the one that was warmed up."""
     loads: dict[System, Load] = {}
     with ExitStack() as topics:
-        for system in bench.systems(3):
+        for system in with_variants(bench.systems(3)):
             with bench.attempt(system.name):
                 loads[system] = topics.enter_context(system.topic())
                 bench.warm_up(system, partial(_warm_up, loads[system], bench.scale))
@@ -41,6 +41,7 @@ def measure(bench: Bench) -> None:
                     bench.record(action, system, figures, meter.doubts(), taken_ms)
 
 
-def _warm_up(load: Load, seconds: float) -> None:
-    load.using(AT_ONCE).latencies_ms("one-by-one", seconds=2 * seconds)
+def _warm_up(load: Load, seconds: float) -> float:
+    taken_ms = load.using(AT_ONCE).latencies_ms("one-by-one", seconds=2 * seconds)
     load.latencies_ms("end-to-end", seconds=seconds, rate=10_000)
+    return len(taken_ms) / (2 * seconds)

@@ -6,6 +6,7 @@ share the running systems. A system gets one long warm-up, and a short one for e
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from functools import partial
@@ -15,10 +16,10 @@ from benchmarks import processes
 from benchmarks.load import programs
 from benchmarks.load.programs import Figures
 from benchmarks.load.tool import Load
-from benchmarks.peers.bench import Bench
+from benchmarks.peers.bench import WORK_WARM_UP_PART, Bench
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
 from benchmarks.systems.ottla_brokers import Ottla
-from benchmarks.systems.system import System, addresses_of
+from benchmarks.systems.system import System, addresses_of, with_variants
 
 Flags = Mapping[str, object]
 Run = Callable[[System, Load], Figures]
@@ -30,6 +31,9 @@ BUSY_PARTITIONS: Final = 100
 BUSY: Final[Flags] = {"clients": 4, "rate": 20_000, "bytes": 1_000, "linger-ms": 1, "consumers": 1}
 WIDE_PARTITIONS: Final = 5_000
 
+_LIGHT: Final[Flags] = {"clients": 10, "rate": 200, "linger-ms": 0, "consumers": 1, "seconds": 10}
+_BATCHED: Final[Flags] = {"rate": 5_000, "linger-ms": 5, "consumers": 1, "seconds": 5}
+"""Unlike ``MANY`` and ``BUSY``, these two do not fill two cores, so latency is not queueing."""
 _JAVA_RECORDS: Final = 150_000
 _WARM_UP: Final[Flags] = {"clients": 16, "consumers": 1, "seconds": 4}
 _LOGIN: Final = {"ssl.ca.location": "ca", "sasl.username": "user", "sasl.password": "password"}
@@ -37,7 +41,6 @@ _LOGIN: Final = {"ssl.ca.location": "ca", "sasl.username": "user", "sasl.passwor
 _SECURED_LEAD_IN_S: Final = 2.0
 """A client connects to a broker, and logs in, when it first has a record for it."""
 _FIRST_WARM_UP_PART: Final = 1.5
-_WORK_WARM_UP_PART: Final = 0.2
 
 
 def franz_go(bench: Bench, flags: Flags) -> Run:
@@ -59,23 +62,35 @@ def franz_go_target(load: Load) -> dict[str, object]:
     return _target(load) | {"partitions": load.partitions} | login
 
 
+def rate_of(run: Run, system: System, load: Load) -> float:
+    """Run a load, and return its records per second."""
+    return run(system, load)["records/s"]
+
+
 @contextmanager
 def warm_topics(
-    bench: Bench, partitions: int, warm_up: Run, *, brokers: int = 3, **options: str
+    bench: Bench,
+    partitions: int,
+    warm_up: Run,
+    *,
+    brokers: int = 3,
+    has_variants: bool = True,
+    **options: str,
 ) -> Iterator[Mapping[System, Load]]:
     """Give a topic on each system, after a warm-up on it. Rounds keep it, and so its leaders."""
     loads = {}
     with ExitStack() as topics:
         first_warm_up = franz_go(bench, _WARM_UP)
-        for system in bench.systems(brokers, of=KafkaProtocolSystem, **options):
+        systems = bench.systems(brokers, of=KafkaProtocolSystem, **options)
+        for system in with_variants(systems) if has_variants else systems:
             with bench.attempt(system.name):
-                if bench.warm_up_max_s and system not in bench.warmed:
+                if bench.warm_up_max_s and system not in bench.warmed and not system.is_variant:
                     with system.topic(PARTITIONS) as load:
-                        work = partial(first_warm_up, system, load)
+                        work = partial(rate_of, first_warm_up, system, load)
                         bench.warm_up(system, work, _FIRST_WARM_UP_PART)
                     bench.warmed.add(system)
                 load = topics.enter_context(system.topic(partitions))
-                bench.warm_up(system, partial(warm_up, system, load), _WORK_WARM_UP_PART)
+                bench.warm_up(system, partial(rate_of, warm_up, system, load), WORK_WARM_UP_PART)
                 loads[system] = load
         yield loads
 
@@ -84,7 +99,7 @@ def wide(bench: Bench) -> None:
     """One consumer of thousands of partitions, few of which have a new record at any time."""
     flags = {"rate": 1_000, "linger-ms": 5, "consumers": 1, "lead-in": 3, "seconds": 5}
     run, warm_up = franz_go(bench, flags), franz_go(bench, flags | {"rate": 2_000})
-    with warm_topics(bench, WIDE_PARTITIONS, warm_up, brokers=1) as loads:
+    with warm_topics(bench, WIDE_PARTITIONS, warm_up, brokers=1, has_variants=False) as loads:
         _rounds(bench, loads, run)
         bench.stop()  # faster than deleting the topics
 
@@ -96,11 +111,15 @@ def _applications(
     *,
     warm_clients: int = 0,
     brokers: int = 3,
+    has_variants: bool = True,
     **options: str,
 ) -> None:
-    """A JVM compiles by the count of calls, so a lone client warms it up too slowly."""
-    warm_up = franz_go(bench, {**flags, "clients": warm_clients} if warm_clients else flags)
-    with warm_topics(bench, partitions, warm_up, brokers=brokers, **options) as loads:
+    """A JVM compiles by the count of calls, so a light load warms it up too slowly."""
+    heavier = {**flags, "clients": warm_clients, "rate": 0, "seconds": 2.5}
+    warm_up = franz_go(bench, heavier if warm_clients else flags)
+    with warm_topics(
+        bench, partitions, warm_up, brokers=brokers, has_variants=has_variants, **options
+    ) as loads:
         _rounds(bench, loads, franz_go(bench, flags))
 
 
@@ -138,6 +157,8 @@ def _rounds(bench: Bench, loads: Mapping[System, Load], run: Run) -> None:
             processes.reset_peaks(system.pids)
             figures = run(system, loads[system])
             figures["MB"] = max(map(processes.peak_mb, system.pids))
+            busy_us = figures["records/s"] * (figures["brokers us"] + figures["client us"])
+            figures["cores %"] = 100 * busy_us / 1e6 / len(os.sched_getaffinity(0))
             bench.record(bench.scenario, system, figures, meter.doubts())
 
 
@@ -159,6 +180,8 @@ def _brokers_s(system: System) -> float:
 WORKS: Final[Mapping[str, Callable[[Bench], None]]] = {
     "waiting": partial(_applications, PARTITIONS, {"clients": 64}),
     "lone": partial(_applications, PARTITIONS, {"clients": 1}),
+    "light": partial(_applications, PARTITIONS, _LIGHT, warm_clients=10),
+    "batched": partial(_applications, 1, _BATCHED, warm_clients=16),
     "many": partial(_applications, MANY_PARTITIONS, {**MANY, "consumers": 2, "seconds": 3}),
     "busy": partial(_applications, BUSY_PARTITIONS, {**BUSY, "seconds": 3}),
     "java": _java,
@@ -167,7 +190,9 @@ WORKS: Final[Mapping[str, Callable[[Bench], None]]] = {
     "transaction": partial(
         _applications, 3, {"action": "transaction", "bytes": 100}, warm_clients=16
     ),
-    "commit": partial(_applications, 3, {"action": "commit", "seconds": 2}, warm_clients=16),
+    "commit": partial(
+        _applications, 3, {"action": "commit", "seconds": 2}, warm_clients=16, has_variants=False
+    ),
 }
 """By the name of the scenario."""
 SECURED_WORKS: Final[Mapping[str, Callable[[Bench], None]]] = {

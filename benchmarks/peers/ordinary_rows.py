@@ -15,12 +15,14 @@ _TITLES: Final = {
     "p99": "p99, ms",
     "end-to-end p50": "end to end, median, ms",
     "end-to-end p99": "end to end, p99, ms",
+    "cores %": "cores used by brokers and clients, %",
     "brokers us": "brokers' CPU per {unit}, µs",
     "client us": "clients' CPU per {unit}, µs",
 }
 _LATENCY: Final = ("p50", "p99", "brokers us")
 _THROUGHPUT: Final = ("records/s", *_LATENCY)
 _PACED: Final = ("records/s", "p50", "p99", "end-to-end p50", "end-to-end p99", "brokers us")
+_LIGHT: Final = (*_PACED, "cores %")
 _PYTHON: Final = (*_THROUGHPUT, "client us")
 _MANY: Final = "50 clients, 2,000 records/s in all, linger 5 ms, 48 partitions, 2 consumers"
 _RATIO_GOALS: Final = {
@@ -61,6 +63,8 @@ def _by_rate(figure: str) -> Iterator[Row]:
 ORDINARY: Final[Sections] = {
     **_section("1 client, one record at a time", "lone", _LATENCY),
     **_section("64 such clients", "waiting", _THROUGHPUT),
+    **_section("10 clients, 200 records/s in all, no linger, 1 consumer", "light", _LIGHT),
+    **_section("5,000 records/s, linger 5 ms, 1 partition, 1 consumer", "batched", _LIGHT),
     **_section(_MANY, "many", _PACED),
     **_section(
         "4 clients, 20,000 records/s of 1 KB, linger 1 ms, 100 partitions, 1 consumer",

@@ -1,13 +1,14 @@
 """The report: how it was measured, the table and the plots; alone, or within a page.
 
-The report has parts. Each has its own place in the page and names its own command and commit, so
-one can be measured again while the others stay.
+The report has parts, each of which names its own command and commit. In a page, generated text
+stands between two markers, so one section can be measured again while the others stay.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
+from enum import StrEnum
 from functools import partial
 from typing import Final
 
@@ -22,9 +23,23 @@ from benchmarks.sharing import neighbours, overload, tables
 from benchmarks.systems.kafka_protocol import RULES
 
 
+class Heading(StrEnum):
+    """The generated sections of docs/benchmarks.md in their order, and the one after them."""
+
+    LATENCY = "How long does a write take?"
+    THROUGHPUT = "How many records per second?"
+    BULK = "How fast is bulk data?"
+    QUEUES = "How fast are queues?"
+    KEYS = "Keys"
+    OPERATION = "What about fail-over, start and memory?"
+    NEIGHBOURS = "Do neighbours slow an application down?"
+    OVERLOAD = "What happens under overload?"
+    BACKUPS = "How fast are backups and the archive?"
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Part:
-    """A section of the page."""
+    """A section of the report."""
 
     heading: str
     command: str
@@ -33,16 +48,6 @@ class Part:
     own_table: Callable[..., str] | None = None
     """Renders the rounds of ``own_works``, in place of sections."""
     own_works: Collection[str] = ()
-
-    @property
-    def begin(self) -> str:
-        """The marker before its text."""
-        return f"<!-- begin: {self.command} DOCS=1 -->"
-
-    @property
-    def end(self) -> str:
-        """The marker after its text."""
-        return f"<!-- end: {self.command} DOCS=1 -->"
 
     def select(self, rounds: Sequence[Round]) -> list[Round]:
         """Return the rounds of its works."""
@@ -105,9 +110,8 @@ NEIGHBOURS: Final = Part(
     method=f"""\
 One broker has its own core, and no quotas. A probe writes and reads {neighbours.RATE} records/s
 without linger, beside one neighbour at a time. Each pair of figures is the probe's **median write /
-end-to-end p99**, as the median of its rounds. The probe is franz-go, or `ottla.client` in that
-column. Added CPU is the share of the broker's core beyond that for the probe alone, including child
-processes. Ottla syncs before it acknowledges; Apache Kafka, by default, does not.
+end-to-end p99**. The probe is franz-go, or `ottla.client` in that column. Added CPU is the
+neighbour's share of Ottla's core. Kafka has its default, without syncs.
 """,
 )
 OVERLOAD: Final = Part(
@@ -119,8 +123,7 @@ OVERLOAD: Final = Part(
 Three brokers share one core, and {overload.RATE} records/s are written to a topic that every
 consumer reads. In `rollout`, 200 librdkafka consumers of 132 partitions each start at once; in
 `fivefold`, 1,000. `mixed` has 150 with both group protocols and narrow, wide and pattern
-subscriptions, 50 consumers of `ottla.client`, and 50 workers. Losses are those of the worst round,
-and other figures are medians. Sessions and in-sync sets are observed only on Ottla.
+subscriptions, 50 consumers of `ottla.client`, and 50 workers. Losses are those of the worst round.
 """,
 )
 QUEUES: Final = Part(
@@ -137,7 +140,7 @@ sent one second ahead. A figure is the median of its rounds, with the lowest and
 """,
 )
 KEYS: Final = Part(
-    heading="Keys",
+    heading=Heading.KEYS,
     command="make bench-keys",
     own_table=key_rows.table,
     own_works=key_rows.WORKS,
@@ -162,11 +165,11 @@ out: it receives a batch, passes it on by plain TCP, writes and syncs it, and re
 """,
 )
 PARTS: Final = (ORDINARY, SECURED, CURVE, WIDE, NEIGHBOURS, OVERLOAD, QUEUES, KEYS, BULK)
-"""In the order of the page."""
+"""In the order of the report."""
 
 _MARKS: Final = f"""\
-† Rounds are left out in which other processes, or the JVM's compilers, took more than
-{DISTURBED_SHARE * 100:.0f} % of the cores. ‡ That was so in every round: do not rely on the figure.
+† Rounds are left out in which other processes took over {DISTURBED_SHARE * 100:.0f} % of the cores,
+or a JVM was not warm. ‡ That was so in every round: do not rely on the figure.
 """
 
 
@@ -202,19 +205,30 @@ def why_not_publishable(rounds: Sequence[Round]) -> str | None:
 
 
 def with_report(page: str, part: Part, text: str) -> str:
-    """Return a page with the text between the part's markers, which are added if missing."""
-    if part.begin not in page and part.end not in page:
-        place = _place_of(part, page)
-        page = f"{page[:place]}\n## {part.heading}\n\n{part.begin}{part.end}\n{page[place:]}"
-    before, _, rest = page.partition(part.begin)
-    _, end, after = rest.partition(part.end)
-    if not end:
-        raise BenchmarkError(f"the page needs {part.begin}, and after it {part.end}")
-    return f"{before}{part.begin}\n\n{text}\n{part.end}{after}"
+    """Return a page with the report of a part that is also one of its sections."""
+    return with_section(page, Heading(part.heading), f"{part.command} DOCS=1", text)
 
 
-def _place_of(part: Part, page: str) -> int:
-    """Bulk figures go last. Other parts go before the first section after the earlier parts."""
-    earlier = [page.find(each.end) for each in PARTS[: PARTS.index(part)]]
-    place = page.find("\n## ", max([0, *earlier]))
-    return len(page) if part is BULK or place < 0 else place
+def with_section(page: str, heading: Heading, marker: str, text: str) -> str:
+    """Return a page with the text in a section, which is added at its place if it is missing."""
+    begin, end = _markers(marker)
+    if begin not in page and end not in page:
+        order = list(Heading)
+        later = (page.find(f"\n## {each}\n") for each in order[order.index(heading) + 1 :])
+        place = next((each for each in later if each >= 0), len(page))
+        page = f"{page[:place]}\n## {heading}\n\n{begin}{end}\n{page[place:]}"
+    return with_block(page, marker, text)
+
+
+def with_block(page: str, marker: str, text: str) -> str:
+    """Return a page with the text between two existing markers."""
+    begin, end = _markers(marker)
+    before, _, rest = page.partition(begin)
+    _, found, after = rest.partition(end)
+    if not found:
+        raise BenchmarkError(f"the page needs {begin}, and after it {end}")
+    return f"{before}{begin}\n\n{text}\n{end}{after}"
+
+
+def _markers(name: str) -> tuple[str, str]:
+    return f"<!-- begin: {name} -->", f"<!-- end: {name} -->"

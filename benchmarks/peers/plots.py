@@ -14,11 +14,11 @@ from matplotlib.patches import Patch
 from matplotlib.ticker import LogLocator, NullLocator
 
 from benchmarks.peers.curve import RATES, work_at
-from benchmarks.peers.results import KAFKA, NATS, OTTLA, SYSTEMS, Round, counted
+from benchmarks.peers.results import KAFKA, NATS, OTTLA, SYNCED_KAFKA, SYSTEMS, Round, counted
 from benchmarks.peers.table import SIZES, short
 from benchmarks.report import percentile
 
-_COLOURS: Final = {OTTLA: "#0072b2", KAFKA: "#e69f00", NATS: "#8c8c8c"}
+_COLOURS: Final = {OTTLA: "#0072b2", KAFKA: "#e69f00", SYNCED_KAFKA: "#d55e00", NATS: "#8c8c8c"}
 _THROUGHPUT: Final = {
     "one produce": "Produce, one broker",
     "secure produce": "Produce with TLS, SCRAM, rules",
@@ -59,7 +59,7 @@ def draw(rounds: Sequence[Round], directory: Path) -> dict[str, str]:
             axes.spines[["top", "right"]].set_visible(False)
             paint(axes, of_panel[work], work)
         keys = [Patch(color=_COLOURS[system], label=system) for system in _systems(shown)]
-        picture.legend(handles=keys, loc="outside lower center", ncols=3, frameon=False)
+        picture.legend(handles=keys, loc="outside lower center", ncols=4, frameon=False)
         picture.savefig(directory / f"benchmarks-{name}.png", dpi=110)
         drawn[f"benchmarks-{name}.png"] = title
     return drawn
@@ -85,8 +85,8 @@ def _bars(axes: Axes, rounds: Sequence[Round], work: str, *, figure: str) -> Non
         for number, system in enumerate(systems):
             if found := counted(rounds, f"{work} {size}", system):
                 median = statistics.median(each.figures[figure] for each in found)
-                place = group + (number - (len(systems) - 1) / 2) * 0.27
-                bar = axes.barh(place, median, 0.25, color=_COLOURS[system])
+                place = group + (number - (len(systems) - 1) / 2) * 0.22
+                bar = axes.barh(place, median, 0.2, color=_COLOURS[system])
                 axes.bar_label(bar, [short(median) + _mark(found[0])], padding=3, fontsize=9)
     axes.set_yticks(range(len(sizes)), [SIZES[size] for size in sizes])
     axes.set(xticks=[], ylim=(len(SIZES) - 0.5, -0.5), xmargin=0.25)

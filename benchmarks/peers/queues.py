@@ -18,22 +18,21 @@ from benchmarks.systems.apache_kafka import ApacheKafka
 from benchmarks.systems.jetstream import JetStream
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
 from benchmarks.systems.ottla_brokers import Ottla
-from benchmarks.systems.system import System, addresses_of
+from benchmarks.systems.system import System, addresses_of, with_variants
 
 _SECONDS: Final = 1.5
 _KAFKA_JOINS_S: Final = 6
 """Its members get their assignments with their second heartbeat."""
-_WARM_UP_S: Final = 10
-_WARM_UP_PART: Final = 0.5
+_WARM_UP_PART: Final = 1.2
 
 
 def measure(bench: Bench) -> None:
     """Run all of it."""
-    systems = bench.systems(3, of=(KafkaProtocolSystem, JetStream))
+    systems = with_variants(bench.systems(3, of=(KafkaProtocolSystem, JetStream)))
     for system in systems:
         if isinstance(system, ApacheKafka):
             with bench.attempt(system.name):
-                flags = {"workers": 4, "rounds": 0, "warm": _WARM_UP_S}
+                flags = {"workers": 4, "rounds": 1}
                 bench.warm_up(system, partial(_jobs, bench, system, "", flags), _WARM_UP_PART)
     for count in WORKERS:
         for system in systems:
@@ -54,7 +53,8 @@ def workers(count: int, bench: Bench) -> None:
         _jobs(bench, system, f"worker {count}", {"workers": count, "client": "ottla"})
 
 
-def _jobs(bench: Bench, system: System, work: str, flags: Mapping[str, object]) -> None:
+def _jobs(bench: Bench, system: System, work: str, flags: Mapping[str, object]) -> float | None:
+    """Return the last round's jobs per second. Without a ``work``, no round is kept."""
     is_nats = isinstance(system, JetStream)
     with system.topic() as load:
         given = {
@@ -68,10 +68,10 @@ def _jobs(bench: Bench, system: System, work: str, flags: Mapping[str, object]) 
             given["brokers"] = addresses_of(system.peer_ports)
         if isinstance(system, KafkaProtocolSystem):
             system.configure_group(load.topic, {"share.auto.offset.reset": "earliest"})
-        _run(bench, system, work, given)
+        return _run(bench, system, work, given)
 
 
-def _run(bench: Bench, system: System, work: str, flags: Mapping[str, object]) -> None:
+def _run(bench: Bench, system: System, work: str, flags: Mapping[str, object]) -> float | None:
     given = {"rounds": bench.rounds, "seconds": _SECONDS * bench.scale, **flags}
     meter = bench.quiet_meter(system)
     rounds = programs.run_rounds(
@@ -79,5 +79,6 @@ def _run(bench: Bench, system: System, work: str, flags: Mapping[str, object]) -
     )
     doubts = meter.doubts()
     say(f"  {work or 'warm-up'}, {system.name}: took {meter.seconds():.0f} s")
-    for figures in rounds:
+    for figures in rounds if work else ():
         bench.record(work, system, figures, doubts)
+    return rounds[-1].get("records/s")

@@ -14,9 +14,10 @@ from typing import Final
 
 OTTLA: Final = "Ottla"
 KAFKA: Final = "Apache Kafka"
+SYNCED_KAFKA: Final = "Apache Kafka, synced"
 NATS: Final = "NATS JetStream"
 ETCD: Final = "etcd"
-SYSTEMS: Final = (OTTLA, KAFKA, NATS)
+SYSTEMS: Final = (OTTLA, KAFKA, SYNCED_KAFKA, NATS)
 LIMIT: Final = "the machine's limit"
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from benchmarks.peers.results import KAFKA, LIMIT, OTTLA, SYSTEMS, Round, counted
+from benchmarks.peers.results import KAFKA, LIMIT, NATS, OTTLA, SYSTEMS, Round, counted
 from benchmarks.systems.kafka_protocol import RULES
 
 SIZES: Final = {100: "100 B", 1_000: "1 KB", 10_000: "10 KB"}
@@ -120,8 +120,8 @@ def short(value: float) -> str:
 def _cells(row: Row, rounds: Sequence[Round], systems: Sequence[str]) -> list[str]:
     cells, medians, marks = [row.title], {}, {}
     for system in systems:
-        # The others never sync, so they have one figure for both.
-        work = row.work if system in (OTTLA, LIMIT) else row.work.replace("cached", "produce")
+        # These never sync, so they have one figure for both.
+        work = row.work.replace("cached", "produce") if system in (KAFKA, NATS) else row.work
         found = counted(rounds, work, system)
         if not found or row.figure not in found[0].figures:
             cells.append("")

@@ -9,7 +9,7 @@ from typing import Final
 from benchmarks.load.tool import BULK, Moved
 from benchmarks.peers.bench import Bench, Meter
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
-from benchmarks.systems.system import System
+from benchmarks.systems.system import System, with_variants
 
 PARTITIONS: Final = 4
 SECONDS: Final = 1.5
@@ -39,7 +39,7 @@ def secured(bench: Bench) -> None:
 
 def _compare(bench: Bench, systems: Sequence[System], sizes: Sequence[int]) -> None:
     entrants: list[tuple[System, Mapping[str, str]]] = []
-    for system in systems:
+    for system in with_variants(systems):
         with bench.attempt(system.name):
             _warm_up(bench, system)
         entrants.append((system, {}))
@@ -54,12 +54,13 @@ def _compare(bench: Bench, systems: Sequence[System], sizes: Sequence[int]) -> N
 def _warm_up(bench: Bench, system: System) -> None:
     """A JVM compiles what it has run thousands of times, so small requests come first."""
 
-    def work(settings: Mapping[str, str], seconds: float) -> None:
+    def work(settings: Mapping[str, str], seconds: float) -> float:
         with system.topic(PARTITIONS, record_bytes=200) as plain:
             load = plain.using(settings)
             produced = load.produce(seconds=seconds)
             if system.size == 1:
                 load.consume(records=produced.records, seconds=seconds)
+        return produced.records_per_s
 
     longer = min(2, system.size)  # several JVMs compile on the same cores
     bench.warm_up(system, partial(work, BULK | _SMALL_BATCHES, 2 * bench.scale), part=0.6 * longer)

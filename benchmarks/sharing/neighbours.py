@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from typing import Final, NamedTuple
 
 from benchmarks.load import programs
@@ -18,7 +19,7 @@ from benchmarks.load.tenants.process import PATIENCE_S, Tenant
 from benchmarks.load.tenants.target import Target
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers import ordinary
-from benchmarks.peers.bench import Bench
+from benchmarks.peers.bench import WORK_WARM_UP_PART, Bench
 from benchmarks.sharing import cores
 from benchmarks.sharing.catalogue import NEIGHBOURS, Cluster, Neighbour, Proof, neighbour_work
 from benchmarks.sharing.site import Site, kinds_for, started
@@ -143,13 +144,17 @@ def _turn(
         tenant = stack.enter_context(site.tenant(neighbour.work, target))
         tenant.wait_until_ready()
         if warms_up:
-            _probe(bench, site, "kafka")
+            bench.warm_up(site.system, partial(_warm_up, bench, site), WORK_WARM_UP_PART)
         found = {each: _beside(bench, site, each, tenant, neighbour.proof) for each in site.probes}
         _check_clients(site, tenant, target, neighbour.proof)
     if neighbour.proof is Proof.READERS:
         for figures, _ in found.values():
             figures["delivered %"] = 100 * figures["own rate"] / (target.count * RATE)
     return found
+
+
+def _warm_up(bench: Bench, site: Site) -> None:
+    _probe(bench, site, "kafka")
 
 
 def _beside(

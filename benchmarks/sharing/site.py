@@ -105,7 +105,9 @@ class Site:
             self._fill_archive()
         if not self.is_ottla:
             run = ordinary.franz_go(self._bench, _WARM_UP)
-            self._bench.warm_up(self.system, partial(run, self.system, self.load), 1.5)
+            self._bench.warm_up(
+                self.system, partial(ordinary.rate_of, run, self.system, self.load), 1.5
+            )
 
     def _fill_history(self) -> None:
         self.create([HISTORY], PARTITIONS, {})

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from benchmarks.load.tool import BenchmarkError
+from benchmarks.peers.results import SYNCED_KAFKA
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
 from benchmarks.systems.system import HOST, PATIENCE_S
 from compat.installation import COMPONENTS, KAFKA_VERSION, ensure
@@ -43,6 +44,9 @@ class ApacheKafka(KafkaProtocolSystem):
         ensure("java-clients")
         need_programs({"java": "default-jdk-headless"})  # the jars may outlive it
         return super().install(directory)
+
+    def variants(self) -> Sequence[SyncedKafka]:
+        return [SyncedKafka(self)]
 
     def _prepare(self) -> None:
         super()._prepare()
@@ -119,3 +123,21 @@ class ApacheKafka(KafkaProtocolSystem):
 
     def _serves(self) -> bool:
         return self._all_said(b"Kafka Server started")
+
+
+class SyncedKafka(ApacheKafka):
+    """Topics that sync every batch, on running brokers. Internal topics keep their default.
+
+    Three more JVMs would need their own minutes of warm-up, and would disturb the others' turns.
+    """
+
+    name = SYNCED_KAFKA
+    is_variant = True
+
+    def __init__(self, running: ApacheKafka) -> None:
+        self.__dict__ = running.__dict__
+
+    def _create(
+        self, topic: str, partitions: int, replicas: int, configs: Mapping[str, str]
+    ) -> None:
+        super()._create(topic, partitions, replicas, {"flush.messages": "1", **configs})

@@ -32,6 +32,8 @@ class System(ABC):
     """Whether its start and its fail-over mean anything."""
     syncs: ClassVar[bool] = False
     """Whether it acknowledges only what is synced, unless a topic has ``write.caching``."""
+    is_variant: ClassVar[bool] = False
+    """Whether its brokers are those of another system."""
     python: ClassVar[Sequence[str]] = (sys.executable,)
     """The command that runs its Python clients, and Ottla's brokers."""
 
@@ -69,6 +71,10 @@ class System(ABC):
     def pids(self) -> list[int]:
         """Of the brokers that run."""
         return [process.pid for process in self._processes.values() if process.returncode is None]
+
+    def variants(self) -> Sequence[System]:
+        """Return further entrants that use these brokers with other topic settings."""
+        return ()
 
     def pid_of(self, broker: int) -> int:
         """Return the process id of a running broker."""
@@ -189,6 +195,11 @@ class System(ABC):
     @abstractmethod
     def _reach(self, topic: str) -> tuple[str, Mapping[str, str]]:
         """Return addresses and settings for the load tool."""
+
+
+def with_variants(systems: Sequence[System]) -> list[System]:
+    """Return each system, followed by its variants."""
+    return [each for system in systems for each in (system, *system.variants())]
 
 
 def addresses_of(ports: Sequence[int]) -> str:

@@ -9,21 +9,22 @@ from benchmarks.peers.curve import summarize
 from benchmarks.peers.ordinary import SECURED_WORKS, WORKS
 from benchmarks.peers.page import (
     BULK,
-    CURVE,
+    KEYS,
     ORDINARY,
     PARTS,
     SECURED,
-    WIDE,
+    Heading,
     report,
     why_not_publishable,
     with_report,
+    with_section,
 )
 from benchmarks.peers.results import KAFKA, OTTLA, Results, Round
 from benchmarks.peers.table import SECTIONS, table
 from benchmarks.report import percentile
 from ottla.model.replacing import replace
 
-BEGIN, END = BULK.begin, BULK.end
+BEGIN, END = "<!-- begin: make bench-keys DOCS=1 -->", "<!-- end: make bench-keys DOCS=1 -->"
 
 
 def produced(rate, system=OTTLA, work="three produce 100", doubts=()):
@@ -93,35 +94,37 @@ def test_round_that_was_written_in_part_is_not_read(tmp_path):
 
 
 def test_only_what_is_between_the_markers_is_replaced():
-    page = with_report(f"above\n{BEGIN}\nold\n{END}\nbelow\n", BULK, "new\n")
+    page = with_report(f"above\n{BEGIN}\nold\n{END}\nbelow\n", KEYS, "new\n")
 
     assert page == f"above\n{BEGIN}\n\nnew\n\n{END}\nbelow\n"
 
 
 def test_page_without_markers_gets_the_report_once():
-    assert with_report(with_report("above\n", BULK, "new\n"), BULK, "new\n").count("new") == 1
+    assert with_report(with_report("above\n", KEYS, "new\n"), KEYS, "new\n").count("new") == 1
 
 
 @pytest.mark.parametrize("page", [BEGIN, END, END + BEGIN])
 def test_page_with_broken_markers_is_refused(page):
     with pytest.raises(BenchmarkError, match="the page needs"):
-        with_report(page, BULK, "new\n")
+        with_report(page, KEYS, "new\n")
 
 
-@pytest.mark.parametrize("order", list(permutations([ORDINARY, CURVE, WIDE])))
-def test_ordinary_traffic_goes_before_all_other_sections(order):
-    page = "# Title\n\nintroduction\n\n## Other\n"
-    for part in (BULK, *order):
-        page = with_report(page, part, "figures\n")
+@pytest.mark.parametrize(
+    "order", list(permutations([Heading.LATENCY, Heading.KEYS, Heading.OVERLOAD]))
+)
+def test_sections_get_their_places_in_whatever_order_they_are_written(order):
+    page = f"# Title\n\nintroduction\n\n## {Heading.BACKUPS}\n"
+    for heading in order:
+        page = with_section(page, heading, heading.name, "figures\n")
 
     headings = [line[3:] for line in page.splitlines() if line.startswith("## ")]
-    assert headings == [ORDINARY.heading, CURVE.heading, WIDE.heading, "Other", BULK.heading]
+    assert headings == [Heading.LATENCY, Heading.KEYS, Heading.OVERLOAD, Heading.BACKUPS]
 
 
 def test_new_figures_of_one_part_leave_the_other_parts():
-    page = with_report(with_report("above\n", BULK, "bulk\n"), ORDINARY, "stale\n")
+    page = with_report(with_section("above\n", Heading.BULK, "bulk", "rates\n"), KEYS, "stale\n")
 
-    assert with_report(page, ORDINARY, "fresh\n") == page.replace("stale", "fresh")
+    assert with_report(page, KEYS, "fresh\n") == page.replace("stale", "fresh")
 
 
 @pytest.mark.parametrize(("works", "own"), [(WORKS, ORDINARY), (SECURED_WORKS, SECURED)])

@@ -1,0 +1,27 @@
+"""A JVM counts as warm only when its rate is steady and its compilers are nearly idle."""
+
+import pytest
+
+from benchmarks.peers.warmth import is_warm, keeps_rising
+
+RISING = [100, 110, 120, 130, 140, 150, 160, 170]
+LEVEL = [10, 50, 100, 104, 97, 103, 96, 105]
+IDLE = [0.01] * 8
+
+
+@pytest.mark.parametrize(
+    ("rates", "compiling", "expected"),
+    [
+        pytest.param(LEVEL, IDLE, True, id="steady"),
+        pytest.param([], IDLE, True, id="fixed rate"),
+        pytest.param(RISING, IDLE, False, id="rising"),
+        pytest.param([100] * 5, IDLE[:5], False, id="too few passes"),
+        pytest.param(LEVEL, [0.3] * 7 + [0.01], False, id="one pause of the compilers"),
+    ],
+)
+def test_warm_up_ends_when_rate_and_compilers_have_settled(rates, compiling, expected):
+    assert is_warm(rates, compiling) is expected
+
+
+def test_one_fast_pass_is_not_a_rising_rate():
+    assert (keeps_rising([*LEVEL, 140]), keeps_rising(RISING)) == (False, True)
