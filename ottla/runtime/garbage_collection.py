@@ -9,7 +9,8 @@ A frozen object is still freed with its last reference, unless it is part of a c
 collection finds those. It runs when the process has half again as many allocations as expected:
 those after the previous one, adjusted for the replicas that were added or removed since. Most such
 growth is a wave of readers or connections, so it must first last a minute, unless it is very large
-or memory is short.
+or memory is short. Deleted topics and closed streams leave cycles far more slowly, and memory would
+creep for hours. So a twentieth more is enough if it lasts ten minutes.
 
 The collector counts objects, not bytes. But a rejected request usually ends in a cycle, because its
 error refers to the frames that hold the error, and a few such objects keep megabytes alive. So
@@ -41,6 +42,8 @@ PATIENCE_CHECKS: Final = 60
 
 _GROWTH: Final = 1.5
 _URGENT_GROWTH: Final = 4
+_CREEP: Final = 1.05
+_CREEP_CHECKS: Final = 600
 _CHECK_INTERVAL_S: Final = 1.0
 _OLDEST: Final = 2
 _NEVER: Final = 2**31 - 1
@@ -109,21 +112,23 @@ class FullCollections:
 
     def __init__(self, replicas: int, patience_checks: int = PATIENCE_CHECKS) -> None:
         self._patience_checks = patience_checks
-        self._grown_checks = 0
+        self._grown_checks = self._crept_checks = 0
         self._replicas = replicas
         self._blocks = sys.getallocatedblocks()
 
     def collect_if_due(self, replicas: int) -> None:
-        """Run a full collection if there are far more allocations than ``replicas`` explain."""
+        """Run a full collection if there are more allocations than ``replicas`` explain."""
         expected = self._blocks + (replicas - self._replicas) * BLOCKS_PER_REPLICA
         blocks = sys.getallocatedblocks()
         self._grown_checks = self._grown_checks + 1 if blocks > _GROWTH * expected else 0
-        if self._grown_checks and (
+        self._crept_checks = self._crept_checks + 1 if blocks > _CREEP * expected else 0
+        has_grown = self._grown_checks and (
             self._grown_checks >= self._patience_checks
             or blocks > _URGENT_GROWTH * expected
             or 2 * memory_used_bytes() > memory_budget().limit_bytes
-        ):
-            self._grown_checks = 0
+        )
+        if has_grown or self._crept_checks >= _CREEP_CHECKS:
+            self._grown_checks = self._crept_checks = 0
             gc.unfreeze()
             gc.collect()
             # Python postpones a collection in proportion to the survivors of the previous one.

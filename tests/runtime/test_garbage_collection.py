@@ -102,6 +102,23 @@ print(len(visited))
     assert printed(program) > 0
 
 
+def test_a_little_frozen_garbage_is_freed_by_one_late_collection():
+    program = """
+before = sys.getallocatedblocks()
+topics = cycles(before // 5)
+gc.freeze()
+del topics
+collected_at = []
+for check in range(1, 2_000):
+    visited.clear()
+    full.collect_if_due(0)
+    collected_at += [check] * bool(visited)
+assert collected_at == [600], collected_at
+print(sys.getallocatedblocks() / before)
+"""
+    assert printed(program) < 1.02
+
+
 def test_removed_replicas_are_freed():
     program = """
 before = sys.getallocatedblocks()
