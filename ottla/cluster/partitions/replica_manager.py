@@ -18,7 +18,7 @@ fail with the reason, and other partitions are still served. If the reason is tr
 full disk, it is retried when the directory has recovered.
 
 Only data that is known to be deleted is removed: a partition that was hosted until now, or one
-whose topic was in the previous image and is not in this one. A directory of any other topic may be
+whose topic was in an earlier image and is not in this one. A directory of any other topic may be
 good data with a damaged ``partition.metadata``, so it is set aside as a stray. If it has records
 and a partition of that name belongs here, it stays in place until other replicas have the
 partition's records, and the partition is offline meanwhile.
@@ -137,6 +137,7 @@ class ReplicaManager:
         self._leaderless: set[TopicPartition] = set()
         self._settings = TopicSettingsCache(settings_of)
         self._latest: ClusterImage | None = None
+        self._deleted_earlier: set[TopicId] = set()
         self._carrying_out = False
         self._arrived = asyncio.Event()
 
@@ -227,6 +228,9 @@ class ReplicaManager:
         if not self._carrying_out and self._latest is None and same_partitions(done, image):
             self._metadata.publish(image)
             return
+        if self._is_first and self._latest is not None:
+            # Only images that are skipped still have the topics deleted while this broker was down.
+            self._deleted_earlier |= self._latest.topic_names.keys() - image.topic_names.keys()
         self._latest = image
         self._arrived.set()
 
@@ -265,6 +269,7 @@ class ReplicaManager:
             offline=self._offline,
             logs=self._logs,
             retried=retried,
+            deleted_earlier=frozenset(self._deleted_earlier),
         )
         change = comparison.change()
         await self._remove(change.gone, image)
@@ -278,6 +283,7 @@ class ReplicaManager:
         changed = dict.fromkeys([*comparison.touched(), *unrestarted])
         await self._give_roles(image, changed, slice_s=ROLES_SLICE_S)
         self._is_first = False
+        self._deleted_earlier.clear()
 
     async def _compare_incarnation(self, me: BrokerImage | None) -> None:
         if me is None or self._is_known:

@@ -291,6 +291,19 @@ async def test_log_of_a_topic_unknown_here_is_set_aside_and_kept(restarted: Worl
     assert [name[:6] for name in names if name.endswith("-stray")] == ["web-0.", "web-1."]
 
 
+async def test_log_of_a_topic_deleted_while_the_broker_was_down_is_removed(
+    restarted: World,
+) -> None:
+    restarted.replicas.image_applied(restarted.image)  # from its own metadata log
+    restarted.image = replace(restarted.image, topics={}, topic_names={})
+
+    await restarted.start()
+    restarted.clock.passed_ms += 3_600_000
+    await restarted.maintenance.run_due()
+
+    assert not [name for name in restarted.disk.list(DIRECTORY) if name.startswith("web-")]
+
+
 async def with_another_topic_id(world: World) -> TopicId:
     web = replace(world.image.topics["web"], topic_id=TopicId(UUID(int=777)))
     world.image = replace(world.image, topics={"web": web}, topic_names={web.topic_id: "web"})
