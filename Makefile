@@ -224,6 +224,10 @@ simulate: $(READY)   ## whole clusters in simulated time; SEEDS=1-200 PROFILE=us
 chaos: $(READY)      ## hurt three brokers under plain and transactional load, in containers where an engine runs; ROUNDS=12
 	@$(PY) -m tests.chaos --rounds $(or $(ROUNDS),12) $(if $(SEED),--seed $(SEED)) $(if $(ON),--on $(ON))
 
+.PHONY: soak
+soak: $(BENCH)       ## all features on three secured brokers; memory, descriptors, threads and disk must level off; MINUTES=120
+	@$(PY) -m tests.soak $(if $(MINUTES),--minutes $(MINUTES))
+
 .PHONY: linearizability
 linearizability: $(READY) ## histories of keys on three brokers under faults, judged by Porcupine; needs Go; HISTORIES=10 SEED=1 FAULT=ignored-tail
 	@$(PY) -m tests.chaos.keys $(if $(HISTORIES),--histories $(HISTORIES)) $(if $(SEED),--seed $(SEED)) $(if $(FAULT),--fault $(FAULT))

@@ -1,0 +1,89 @@
+"""Run all features on three secured brokers, account for every record, and check for growth.
+
+Broker 0 stays up, while the others restart. The plot, the samples and the brokers' logs are written
+to build/soak; after a failure, the data stays there too. A run that is too short to judge growth
+exits with status 77.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import os
+import shutil
+import signal
+import sys
+import time
+from pathlib import Path
+from typing import Final
+
+from benchmarks.processes import family_cpu_s
+from compat.verdict import conclude
+from ottla.testing.broker_process import spawn
+from ottla.testing.cluster_processes import ClusterProcesses
+from tests.soak.deployment import SHORTENED, prepare
+from tests.soak.measurements import judge
+from tests.soak.plot import plot
+from tests.soak.run import Run
+
+OUTPUT: Final = Path(__file__).resolve().parents[2] / "build" / "soak"
+MINUTES_MIN: Final = 3
+"""Every feature has had a turn by then."""
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="python -m tests.soak", description=__doc__)
+    parser.add_argument("--minutes", type=int, default=120)
+    minutes = parser.parse_args().minutes
+    if minutes < MINUTES_MIN:
+        parser.error(f"--minutes must be at least {MINUTES_MIN}")
+    if sys.platform != "linux":
+        return conclude(has_failed=False, not_run=["the soak test needs Linux, for /proc"])
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    data = OUTPUT / "data"
+    shutil.rmtree(OUTPUT, ignore_errors=True)
+    data.mkdir(parents=True)
+    print(f"soak: {minutes} minutes, in {OUTPUT}. So that state expires within the run:")
+    print(*(f"  {key}={value}" for key, value in SHORTENED.items()), sep="\n", flush=True)
+    cluster = ClusterProcesses(
+        data_directory=data,
+        settings=prepare(data),
+        certificates=data / "certs",
+        start_timeout_s=180,
+        launcher=_launch,
+    )
+    began_s = time.monotonic()
+    with cluster, (OUTPUT / "samples.csv").open("w") as samples:
+        run = Run(cluster, samples)
+        try:
+            asyncio.run(run.run(minutes))
+        finally:
+            for kind, count in sorted(run.site.errors.items()):
+                print(f"{count:12,} retries of {kind}")
+            for feature, count in sorted(run.work.items()):
+                print(f"{count:12,} {feature}")
+            print(f"{family_cpu_s([os.getpid()]) / (time.monotonic() - began_s):12.2f} cores")
+            plot(run.series, minutes, OUTPUT / "soak.png")
+    print(f"every record is accounted for; the plot is {OUTPUT / 'soak.png'}")
+    status = judge(run.series, minutes)
+    for log in sorted(OUTPUT.glob("*.log")):
+        if "Traceback (most recent call last)" in log.read_text(errors="replace"):
+            print(f"FAILED: {log} has a traceback")
+            status = 1
+    if status != 1:
+        shutil.rmtree(data)
+    return status
+
+
+def _launch(arguments, environment, _stderr):
+    """Start a broker with a log that can be read during the run, and after a failed start."""
+    (node,) = (each for each in arguments if each.startswith("node.id="))
+    with (OUTPUT / f"broker-{node.removeprefix('node.id=')}.log").open("ab") as log:
+        return spawn(arguments, environment, log)
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main())
+    except KeyboardInterrupt:
+        sys.exit(130)
