@@ -160,6 +160,7 @@ class KeyWorkload:
             return moving
         if self._has_last_clients:
             return None
+        self._check_histories()  # An earlier violation says more than their failure would.
         self._start_last_clients()
         return "the last clients have just started"
 
@@ -182,15 +183,19 @@ class KeyWorkload:
     def check(self, values: Mapping[TopicPartition, Mapping[Offset, bytes]]) -> None:
         self._world.counts.update(self._recorder.counts)
         logs = {p: self._plan.invariants.ledger(p).committed_batches for p in self._partitions}
-        for partition, batches in logs.items():
-            history = self._recorder.finish(partition.partition, committed_entries(batches))
-            check_linearizable(history)
+        self._check_histories()
+        for partition, history in zip(self._partitions, self._recorder.histories, strict=True):
             for write in history.operations:
                 if isinstance(write, Write) and write.outcome is Outcome.WRITTEN:
                     self._add_to_summary(partition, write)
         self._changes.history.transactions.check({p: committed_values(logs[p]) for p in logs})
         if self._moves:
             self._moves.check(values)
+
+    def _check_histories(self) -> None:
+        for partition in self._partitions:
+            log = committed_entries(self._plan.invariants.ledger(partition).committed_batches)
+            check_linearizable(self._recorder.finish(partition.partition, log))
 
     def _add_to_summary(self, partition: TopicPartition, write: Write) -> None:
         for offset, change in enumerate(write.changes, write.offset):

@@ -1,4 +1,4 @@
-"""The planted faults of keys. The unchanged profile finds each of them."""
+"""The planted faults of keys, each with the invariant that finds it."""
 
 from __future__ import annotations
 
@@ -11,12 +11,16 @@ from ottla.simulation.planted_fault import PlantedFault
 from ottla.simulation.planted_in_keys import FAULTY_LEADERS
 from ottla.simulation.scenario import KEYS
 
+_FAILOVERS: Final = replace(
+    KEYS, weights={"deposed leader": 1}, replication_factors=(3,), duration_ms=(7_000, 7_000)
+)
+
 KEY_FAULTS: Final[Mapping[str, PlantedFault]] = {
     name: PlantedFault(
         what=what,
-        profile=replace(KEYS, machinery=Machinery(key_leader=FAULTY_LEADERS[name])),
+        profile=replace(_FAILOVERS, machinery=Machinery(key_leader=FAULTY_LEADERS[name])),
         found_by=frozenset({invariant}),
-        seeds_max=100,
+        seeds_max=20,
     )
     for name, what, invariant in (
         ("unconfirmed-leader", "a deposed leader responds to reads by key", "Linearizable"),
