@@ -521,7 +521,8 @@ class Nemesis:
             return False
         for ledger in self._invariants.ledgers.values():
             image = ledger.image
-            assert image is not None, ledger
+            if image is None:
+                continue  # a restore has not created its topic yet
             holders = ledger.holders
             if machine.id in image.replicas and ledger.lossy:
                 return False
