@@ -4,7 +4,8 @@
 
 They come from the source distribution of the installed Celery, and run in a temporary directory.
 Many skip unless the backend is Redis, which they need only for notes or for native chords. They get
-a Redis for their notes, and their checks are changed to accept Ottla.
+a Redis for their notes, and their checks are changed to accept Ottla. Keep the machine idle: some
+allow two seconds for fifty tasks.
 """
 
 import os
@@ -23,23 +24,36 @@ from ottla.testing.cluster_processes import ClusterProcesses
 from tests.comparison import brokers
 from tests.comparison.playing import ROOT
 
-LIBRARIES = ("pytest-rerunfailures", "django", "asgiref", "sqlparse", "psutil")
+LIBRARIES = ("pytest-rerunfailures", "django", "asgiref", "sqlparse", "psutil", "tblib")
 
+_CHANNELS = "counts the channels that the backend has subscribed to in Redis"
 SKIPPED = {
     "test_run_worker": "connects to a fixed RabbitMQ address, and never to Ottla",
     "test_request_backend_down.py": "connects to a fixed Redis address, and never to Ottla",
+    "test_ignoring_result_no_subscriptions": _CHANNELS,
+    "test_asyncresult_forget_cancels_subscription": _CHANNELS,
+    "test_asyncresult_get_cancels_subscription": _CHANNELS,
+    "test_redis_subscribed_channels_leak": _CHANNELS,
+    "test_chord_header_id_duplicated_on_rabbitmq_msg_duplication": (
+        "its duplicate has a property that is not JSON, which only RabbitMQ's transport ignores"
+    ),
 }
 AZURE_ONLY = "t/integration/test_backend.py"
 """It tests another backend, and cannot be imported without Azure's libraries."""
-FAILING = {}
+FAILING = {
+    "test_chord_on_error": "its last step reads the chord's sorted set from Redis",
+    "test_scheduled": "a documented difference: tasks with an ETA wait in the brokers",
+}
 
 _REDIS_CHECK = re.compile(r"(if not [\w.]+result_backend\.startswith\(\(?['\"])redis")
 
 
 def pytest_collection_modifyitems(items):
-    """This module is also a plugin of that run. A listed test that passes is an error."""
+    """This module is also a plugin of that run. A test in `FAILING` that passes is an error."""
+    # These create a worker in the tests' own process, after which Celery forbids `get` there.
+    items.sort(key=lambda item: item.name.startswith("test_django_fixup"))
     for item in items:
-        for name in (item.name, item.path.name):
+        for name in (item.originalname, item.path.name):
             if name in SKIPPED:
                 item.add_marker(pytest.mark.skip(reason=SKIPPED[name]))
             if name in FAILING:
@@ -83,6 +97,7 @@ def main(arguments):
             "REDIS_HOST": "127.0.0.1",
             "REDIS_PORT": str(urlsplit(redis.url).port),
             "OTTLA_PROFILE": "",
+            "WORKER_LOGLEVEL": "INFO",  # some tests read the log
             "C_FORCE_ROOT": "1",
             "PYTHONPATH": f"{directory}:{ROOT}",
             "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
