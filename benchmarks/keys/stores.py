@@ -5,12 +5,15 @@ from __future__ import annotations
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import suppress
+from functools import partial
 from itertools import islice
 from typing import Final
 
 import aetcd
 import confluent_kafka
 import nats
+import nats.js.errors
 
 from ottla.client import ABSENT, Keys, Producer
 
@@ -18,6 +21,9 @@ FILL_BATCH_RECORDS: Final = 100
 """Ottla reads a whole batch for one key, and etcd allows 128 operations in a transaction."""
 
 _FILL_BATCHES_IN_FLIGHT: Final = 16
+
+_NATS_RETRIES_MAX: Final = 100
+"""NATS sometimes rejects the revision that it has just acknowledged, with error 10164."""
 
 
 class Store(ABC):
@@ -146,7 +152,11 @@ class NatsStore(Store):
         await self._bucket.put(key.decode(), value)
 
     async def write_if(self, key: bytes, value: bytes, revision: int | None) -> int:
-        return await self._bucket.update(key.decode(), value, last=revision or 0)
+        update = partial(self._bucket.update, key.decode(), value, last=revision or 0)
+        for _ in range(_NATS_RETRIES_MAX):
+            with suppress(nats.js.errors.KeyWrongLastSequenceError):
+                return await update()
+        return await update()
 
     async def read(self, key: bytes) -> bytes:
         return (await self._bucket.get(key.decode())).value

@@ -132,5 +132,5 @@ def _output_of(command: Sequence[str], timeout_s: float = _TIMEOUT_S) -> Iterato
             kill()
         if process.returncode:
             errors.seek(0)
-            said = errors.read()[-1_000:].strip() or f"killed, or timed out after {timeout_s:g} s"
+            said = errors.read()[-4_000:].strip() or f"killed, or timed out after {timeout_s:g} s"
             raise BenchmarkError(f"the load ended with status {process.returncode}: {said}")
