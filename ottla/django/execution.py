@@ -73,7 +73,7 @@ class _Attempt:
             self._results.save(structs.replace(self.state, **changes))
 
     def save_success(self, value: object) -> None:
-        """A value that cannot be stored fails the task for good, because its work is done."""
+        """Store the return value. If it is invalid or too large, fail the task without a retry."""
         try:
             plain = self._results and normalize_json(value)
             self.save(status="SUCCESSFUL", finished_at=timezone.now(), return_value=plain)
