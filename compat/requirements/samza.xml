@@ -31,10 +31,5 @@
       <artifactId>samza-kv-rocksdb_2.12</artifactId>
       <version>1.8.0</version>
     </dependency>
-    <dependency>
-      <groupId>org.slf4j</groupId>
-      <artifactId>slf4j-simple</artifactId>
-      <version>1.7.36</version>
-    </dependency>
   </dependencies>
 </project>

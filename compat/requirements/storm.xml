@@ -21,5 +21,10 @@
       <artifactId>kafka-clients</artifactId>
       <version>3.9.0</version>
     </dependency>
+    <dependency>
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-simple</artifactId>
+      <version>1.7.36</version>
+    </dependency>
   </dependencies>
 </project>

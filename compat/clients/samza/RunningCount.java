@@ -11,6 +11,9 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Properties;
+import org.apache.log4j.BasicConfigurator;
+import org.apache.log4j.Level;
+import org.apache.log4j.Logger;
 import org.apache.samza.application.TaskApplication;
 import org.apache.samza.application.descriptors.TaskApplicationDescriptor;
 import org.apache.samza.config.MapConfig;
@@ -63,6 +66,9 @@ public record RunningCount(String source, String target) implements TaskApplicat
         """;
 
     public static void main(String[] arguments) throws IOException {
+        BasicConfigurator.configure();
+        Logger.getRootLogger().setLevel(Level.WARN);
+
         String text = SETTINGS.formatted(arguments[0], arguments[1], Files.createTempDirectory("state"));
         Properties properties = new Properties();
         properties.load(new StringReader(text));

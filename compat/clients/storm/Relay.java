@@ -17,6 +17,7 @@ import org.apache.storm.topology.TopologyBuilder;
 
 public class Relay {
     public static void main(String[] arguments) throws Exception {
+        System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "warn");
         String bootstrap = arguments[0], name = arguments[1];
         TopologyBuilder builder = new TopologyBuilder();
         builder.setSpout("source", spout(bootstrap, name, arguments[2]));
