@@ -134,7 +134,7 @@ def written(release: Release, size: int, folder: Path) -> dict[str, Left]:
         cluster.stop()
         shutil.copytree(directory / "killed", stopped.directory)
         cluster.start()
-        wait_in_sync(cluster)
+        wait_in_sync(cluster, is_throttled=True)
         killed = Left(directory / "killed", *write(release, cluster, stopped.noted["next"]))
         cluster.kill()
     return {"stopped": stopped, "killed": killed}
@@ -149,7 +149,7 @@ def opened(
 ) -> Iterator[Opened]:
     left = written(release, size, tmp_path_factory.getbasetemp())[request.param]
     with cluster_of(NEW, release, size, left.directory) as cluster:
-        wait_in_sync(cluster)
+        wait_in_sync(cluster, is_throttled=True)
         state = read(NEW, release, cluster)
         yield Opened(cluster, left.state, state, left.noted, request.param == "killed")
 
@@ -298,7 +298,7 @@ def test_release_opens_what_this_version_wrote_before_the_upgrade_was_finished(
     for broker in cluster.brokers:
         broker.launcher = release.launch
     cluster.start()
-    wait_in_sync(cluster)
+    wait_in_sync(cluster, is_throttled=True)
 
     assert versions_in(cluster) == {release.version}
     assert differences(before, read(Version.of(release), release, cluster)) == {}

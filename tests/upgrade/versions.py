@@ -98,19 +98,25 @@ def cluster_of(version: Version, release: Release, size: int, directory: Path) -
     )
 
 
-def wait_in_sync(cluster: ClusterProcesses) -> None:
-    """Wait until every partition, internal ones too, has a leader and all its replicas in sync."""
+def wait_in_sync(cluster: ClusterProcesses, *, is_throttled: bool = False) -> None:
+    """Wait until every partition, internal ones too, has a leader and all its replicas in sync.
 
-    def is_healed(part: PartitionDescription) -> bool:
-        return part.leader >= 0 and {*part.in_sync_replicas, *part.adding_replicas} >= {
-            *part.replicas
-        }
+    Coordinators can write while a cluster stops or starts. If catching up ``is_throttled``, the
+    replica that missed such a write stays behind, so each internal partition may lack one.
+    """
+
+    def is_healed(topic: str, part: PartitionDescription) -> bool:
+        behind = {*part.replicas} - {*part.in_sync_replicas, *part.adding_replicas}
+        tolerated = 1 if is_throttled and topic.startswith("__") else 0
+        return part.leader >= 0 and len(behind) <= tolerated
 
     async def wait() -> None:
         async with Admin(cluster.bootstrap) as admin, asyncio.timeout(PROGRAM_TIMEOUT_S):
             while True:
                 topics = await admin.describe_topics(include_internal=True)
-                if all(is_healed(part) for topic in topics for part in topic.partitions):
+                if all(
+                    is_healed(topic.name, part) for topic in topics for part in topic.partitions
+                ):
                     return
                 await asyncio.sleep(0.1)
 
