@@ -186,14 +186,15 @@ class Invariants:
             ledger.durable[broker] = Offset(end_offset)
 
     def truncating(
-        self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog, offset: Offset
+        self, broker: BrokerId, log: PartitionLog, offset: Offset, followed: LeaderEpoch | None
     ) -> None:
         """Nothing that is committed is cut off."""
-        ledger = self.ledger(topic_partition)
-        if ledger.would_lose(log, offset):
+        ledger = self.ledger(log.topic_partition)
+        is_left_behind = followed is not None and ledger.is_left_behind(broker, followed)
+        if ledger.would_lose(log, offset) and not is_left_behind:
             raise Violation(
                 "CommittedIsKept",
-                f"broker {broker} cuts {topic_partition} to {offset}, and everything below "
+                f"broker {broker} cuts {log.topic_partition} to {offset}, and everything below "
                 f"{ledger.committed_end} is committed",
             )
         # It may die in the midst of it.

@@ -236,5 +236,15 @@ class Ledger:
             return False
         return log.leader_epochs.epoch_at(offset) == self._epoch_at(offset)
 
+    def is_left_behind(self, broker: BrokerId, leader_epoch: LeaderEpoch) -> bool:
+        """Whether a replica is in an epoch that has ended, and the controller does not count on it.
+
+        Its deposed leader may lack records that a later leader has committed without either.
+        """
+        image = self.image
+        assert image is not None, self
+        counted = {*image.in_sync_replicas, *image.eligible_leader_replicas, *self.proposed}
+        return leader_epoch < image.leader_epoch and broker not in counted
+
     def _epoch_at(self, offset: int) -> LeaderEpoch:
         return self._committed_epochs[bisect_right(self._committed_starts, offset) - 1]

@@ -74,7 +74,7 @@ class WatchedFollowing(Following):
             machine.watcher.rebuilding(machine.id, self.topic_partition)
         else:
             offset = effect.offset if is_end else log.log_start_offset
-            machine.watcher.truncating(machine.id, self.topic_partition, log, offset)
+            machine.watcher.truncating(machine.id, log, offset, self.leader_epoch)
         super()._truncate(effect)
 
     def _truncated(self, error: StorageError | None) -> None:
@@ -129,7 +129,7 @@ class WatchedPartition(Partition):
 
     async def restart_at(self, offset: Offset) -> None:
         machine, name = self.machine, self.topic_partition
-        machine.watcher.truncating(machine.id, name, self.log, offset)
+        machine.watcher.truncating(machine.id, self.log, offset, followed=None)
         machine.watcher.rebuilding(machine.id, name)
         await super().restart_at(offset)
         machine.watcher.truncated(machine.id, name, self.log)

@@ -78,9 +78,9 @@ class Watcher(Protocol):
         """A leader appended a new batch at ``base_offset``."""
 
     def truncating(
-        self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog, offset: Offset
+        self, broker: BrokerId, log: PartitionLog, offset: Offset, followed: LeaderEpoch | None
     ) -> None:
-        """A follower is about to cut its log."""
+        """A replica is about to truncate its log, as a follower or as the next leader."""
 
     def truncated(
         self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog

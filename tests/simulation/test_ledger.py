@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from ottla.model.ids import TopicPartition
 from ottla.model.image import PartitionImage
 from ottla.simulation.ledger import Ledger
@@ -38,3 +40,14 @@ def test_holders_are_lost_only_if_every_in_sync_and_eligible_replica_is_lossy():
     ledger.lossy.add(1)
 
     assert ledger.has_lost_holders
+
+
+@pytest.mark.parametrize(
+    ("broker", "leader_epoch", "expected"),
+    [(2, 1, True), (2, 2, False), (0, 1, False), (1, 1, False)],
+    ids=["out of sync in an old epoch", "in the current epoch", "in sync", "eligible"],
+)
+def test_only_an_uncounted_replica_in_an_old_epoch_is_left_behind(broker, leader_epoch, expected):
+    ledger = ledger_with_shortened_replica(durable_end=5)
+
+    assert ledger.is_left_behind(broker, leader_epoch) is expected
