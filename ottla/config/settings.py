@@ -267,7 +267,7 @@ _OWN_ROWS: Final = (
         section=Section.LISTENERS,
         kind=SecretUrls(),
         default="",
-        documentation="URL of a [schema registry](schemas.md#commands-and-console) that the "
+        documentation="URL of a [schema registry](schemas.md#using-another-registry) that the "
         "console uses instead of the cluster's. It may include `USER:PASSWORD@`, and is "
         "never shown.",
     ),
