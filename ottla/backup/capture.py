@@ -5,11 +5,15 @@ A *round* takes a consistent cut (:mod:`ottla.backup.cut`), and copies its offse
 retention, compaction, a deletion or an unclean election. Their replacements lie beyond the cut, so
 another round follows, which copies only what has changed. Logs that are likely to lose records are
 copied first. The archive also removes records, but only aborted ones, which nothing replaces.
+
+Requests name topics, so a copy is valid only if the metadata still has the same topic afterwards.
+New topics are copied and validated before the others. Otherwise a cluster whose temporary topics
+come and go would lose one of them in every round.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing
 from functools import partial
 from typing import ClassVar, Final
@@ -74,6 +78,9 @@ class Capture:
         """The latest copy of each log: from the previous backup, or from a round of this one."""
         self._changed: set[TopicPartition] = set()
         """Partitions whose copy in this round is not of its cut."""
+        self._ever_changed: set[TopicPartition] = set()
+        self._established: set[UUID] = set()
+        """The topics of the previous backup, or else those that existed when this one began."""
         self._thinned: set[TopicPartition] = set()
         """Partitions whose copy in this round may lack records that the cut had."""
         self._with_gaps: set[TopicPartition] = set()
@@ -92,6 +99,8 @@ class Capture:
             previous = await files.run(partial(attempt.begin, metadata.image.cluster_id))
             for topic in previous.topics if previous and not full else ():
                 self._copies |= {(topic.topic_id, n): p for n, p in enumerate(topic.partitions)}
+            established = previous.topics if previous else metadata.topics()
+            self._established = {topic.topic_id for topic in established}
             cut = await self._copy_a_cut(metadata, files)
             manifest = self._manifest(attempt.number, cut, await _stored(cut.metadata, files))
             await files.run(partial(attempt.commit, manifest))
@@ -113,9 +122,7 @@ class Capture:
     async def _copy_a_cut(self, metadata: Metadata, files: BackupFiles) -> ClusterCut:
         for _ in range(ROUNDS_MAX):
             cut = await self._cutter.cut(metadata, self._with_gaps)
-            await self._round(cut, files)
-            metadata = await self._cutter.export()
-            self._discard_other_histories(cut, metadata.image)
+            metadata = await self._round(cut, files)
             compacted = {p for p in self._thinned if not _stayed_archived(p, cut, metadata)}
             self._with_gaps |= compacted
             self._changed |= compacted
@@ -127,10 +134,21 @@ class Capture:
             "raise min.compaction.lag.ms above the duration of a backup"
         )
 
-    async def _round(self, cut: ClusterCut, files: BackupFiles) -> None:
-        urgent = self._changed | cut.counts.keys()
+    async def _round(self, cut: ClusterCut, files: BackupFiles) -> Metadata:
+        """Copy a cut, and return the metadata after that."""
+        self._ever_changed |= self._changed
         self._changed, self._thinned = set(), set()
+        for partition, reason in cut.metadata.unavailable.items():
+            copier = self._copier(self._wanted(cut, partition), files)
+            self._copies[_key(cut, partition)] = await copier.carry_over(reason)
+        new = {each for each in cut.offsets if _key(cut, each)[0] not in self._established}
+        if new:
+            await self._copy_and_validate(cut, new, files)
+        return await self._copy_and_validate(cut, cut.offsets.keys() - new, files)
 
+    async def _copy_and_validate(
+        self, cut: ClusterCut, partitions: Collection[TopicPartition], files: BackupFiles
+    ) -> Metadata:
         async def copy(partition: TopicPartition) -> None:
             key = _key(cut, partition)
             try:
@@ -145,11 +163,12 @@ class Capture:
                 if key[0] in now.image.topic_names and partition not in self._changed:
                     raise BackupError(f"cannot back up {partition}: {error}") from error
 
-        urgent_first = sorted(cut.offsets, key=lambda each: each not in urgent)
+        urgent = self._ever_changed | cut.counts.keys()
+        urgent_first = sorted(partitions, key=lambda each: (each not in urgent, each))
         await for_each(urgent_first, copy, at_once=PARTITIONS_AT_ONCE)
-        for partition, reason in cut.metadata.unavailable.items():
-            copier = self._copier(self._wanted(cut, partition), files)
-            self._copies[_key(cut, partition)] = await copier.carry_over(reason)
+        after = await self._cutter.export()
+        self._discard_other_histories(cut, partitions, after.image)
+        return after
 
     def _wanted(self, cut: ClusterCut, partition: TopicPartition) -> Wanted:
         return Wanted(
@@ -182,13 +201,16 @@ class Capture:
                     self._thinned.add(partition)
                 return
 
-    def _discard_other_histories(self, cut: ClusterCut, now: ClusterImage) -> None:
+    def _discard_other_histories(
+        self, cut: ClusterCut, partitions: Collection[TopicPartition], now: ClusterImage
+    ) -> None:
         """Discard copies that may have come from another topic, or from a truncated log."""
-        for partition, offsets in cut.offsets.items():
+        for partition in partitions:
             was, key = cut.metadata.image.partition(partition), _key(cut, partition)
             current = now.partition(partition) if key[0] in now.topic_names else None
             assert was is not None, partition
-            if offsets and (current is None or current.unclean_epoch != was.unclean_epoch):
+            is_other = current is None or current.unclean_epoch != was.unclean_epoch
+            if is_other and cut.offsets[partition]:
                 self._copies.pop(key, None)
                 self._changed.add(partition)
 

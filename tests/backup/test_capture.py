@@ -351,6 +351,60 @@ async def test_topic_that_is_deleted_during_its_copy_is_left_out():
     assert now_ms() == UNKNOWN_TOPIC_WAIT_MS
 
 
+@pytest.mark.parametrize("has_previous", [False, True])
+@in_virtual_time
+async def test_backup_finishes_although_a_topic_is_deleted_in_every_round(has_previous):
+    def replace_temporary_topic():
+        cluster.create("temporary")
+        cluster.write(7, where=("temporary", 0))
+
+    def before(kind, request):
+        if kind == "fetch" and request.partitions[0].topic == "web":
+            replace_temporary_topic()
+
+    cluster = with_records(1)
+    if has_previous:
+        await cluster.back_up()
+    replace_temporary_topic()
+    cluster.before = before
+
+    manifest = await cluster.back_up()
+
+    assert (cluster.backed_up(manifest), cluster.backed_up(manifest, "temporary")) == ([1], [7])
+
+
+@in_virtual_time
+async def test_new_topic_that_is_recreated_before_its_copy_is_copied_again():
+    cluster = with_records(1)
+    await cluster.back_up()
+    cluster.create("new")
+    cluster.write(7, where=("new", 0))
+    cluster.once("fetch", lambda: (cluster.create("new"), cluster.write(8, 9, where=("new", 0))))
+
+    assert cluster.backed_up(await cluster.back_up(), "new") == [8, 9]
+
+
+@in_virtual_time
+async def test_backup_finishes_although_two_logs_expire_in_the_middle_of_its_rounds():
+    def before(kind, request):
+        if kind == "fetch" and request.partitions[0].partition == 15:
+            for where in expiring:
+                cluster.starts[where] = cluster.end(where)
+                cluster.write(1, where=where)
+            expiring.add(("short", 0))
+
+    cluster, expiring = with_records(1), {WEB}
+    cluster.create("calm", 30)
+    cluster.create("short")
+    for where in cluster.logs_by_partition.keys() - {WEB}:
+        cluster.write(1, where=where)
+    cluster.before = before
+
+    manifest = await cluster.back_up()
+
+    assert (cluster.backed_up(manifest), cluster.backed_up(manifest, "short")) == ([1], [1])
+
+
 @in_virtual_time
 async def test_log_that_loses_records_in_every_round_fails_the_backup():
     cluster = with_records(1)
