@@ -24,6 +24,9 @@ LIVE_KEYS: Final = 50
 RECORDS_PER_S: Final = 25
 BURST_RECORDS_MAX: Final = 500
 PAUSE_S: Final = 0.5
+STAY_S: Final = 10
+"""A reader that comes and goes catches up, and also reads what is written in this time."""
+
 DRAIN_TIMEOUT_S: Final = 180
 
 _BY_SIZE: Final = {"retention.bytes": str(MIB // 2)}
@@ -176,8 +179,9 @@ class Residents:
         """Rebalance a group; or, as its only member, read what has left the brokers' disks."""
         while True:
             await asyncio.sleep(45)
+            due = ledger.received + len(ledger.missing) + STAY_S * RECORDS_PER_S
             async with member(ledger.topic, self._login) as consumer:
-                for _ in range(30):
+                while ledger.received < due:
                     await receive(consumer, ledger)
 
     async def _work(self) -> None:
