@@ -125,7 +125,8 @@ public final class ShareScenario {
     try (var slow = consumer(RECORDS);
         var other = consumer(RECORDS)) {
       var held = poll(slow, RECORDS);
-      poll(other, RECORDS);
+      // If the slow one has already sent its next fetch, the two share the records.
+      await(() -> !other.poll(POLL).isEmpty(), "no record was delivered again");
       held.forEach(slow::acknowledge);
       var error = slow.commitSync().values().iterator().next().orElse(null);
       check(error instanceof InvalidRecordStateException, "the late acknowledgement got " + error);
