@@ -13,6 +13,7 @@ import socket
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
@@ -84,25 +85,25 @@ def commands() -> list[str]:
     return [command for command in dict.fromkeys(shown) if command not in INSTALL]
 
 
-def free_row() -> int:
-    """Return the first of three ports that follow each other and were free a moment ago."""
+def reserve_ports(count: int, held: ExitStack) -> range:
+    """Return consecutive ports that no other test can take until ``held`` is closed."""
     while True:
         first = free_port()
-        try:
-            for port in range(first, first + 3):
-                with socket.socket() as probe:
-                    probe.bind(("127.0.0.1", port))
-        except OSError:
-            continue
-        return first
+        with suppress(OSError), ExitStack() as holders:
+            for port in range(first, first + count):
+                holder = holders.enter_context(socket.socket())
+                holder.bind(("127.0.0.1", port))
+                holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            held.push(holders.pop_all())
+            return range(first, first + count)
 
 
 class Newcomer:
     """Types commands into shells that have a home of their own."""
 
-    def __init__(self, home: Path) -> None:
+    def __init__(self, home: Path, ports: range) -> None:
         self.home = home
-        grpc, kafka, self.http = free_row(), free_row(), free_row()
+        grpc, kafka, self.http = ports[::3]
         self.environment = {
             "HOME": str(home),
             "PATH": f"{ROOT / '.venv' / 'bin'}:{os.environ['PATH']}",
@@ -160,9 +161,10 @@ class Newcomer:
 
 @pytest.fixture(scope="module")
 def newcomer(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Newcomer]:
-    newcomer = Newcomer(tmp_path_factory.mktemp("home"))
-    yield newcomer
-    newcomer.leave()
+    with ExitStack() as held:
+        newcomer = Newcomer(tmp_path_factory.mktemp("home"), reserve_ports(9, held))
+        yield newcomer
+        newcomer.leave()
 
 
 def test_the_tour_has_the_commands_that_are_tried() -> None:
