@@ -106,7 +106,7 @@ def archive_objects(config: BrokerConfig, control: ControlParts) -> ArchiveObjec
         store = control.surroundings.object_store(location) if location else None
     except StoreError as error:
         raise InvalidConfigError(f"{ARCHIVE_LOCATION} cannot be used: {error}") from error
-    return ArchiveObjects(store, control.metadata)
+    return ArchiveObjects(store, control.metadata, control.surroundings.clock)
 
 
 def archive_reader(

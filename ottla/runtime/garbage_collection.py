@@ -15,18 +15,22 @@ creep for hours. So a twentieth more is enough if it lasts ten minutes.
 The collector counts objects, not bytes. But a rejected request usually ends in a cycle, because its
 error refers to the frames that hold the error, and a few such objects keep megabytes alive. So
 large requests also start collections (:class:`RequestGarbage`).
+
+The C allocator returns only the ends of its heaps to the kernel. Freed pages in between would stay
+resident, and add up over hours, so they are returned once per minute.
 """
 
 from __future__ import annotations
 
 import asyncio
 import gc
+import itertools
 import sys
 from collections.abc import Callable, Mapping
 from typing import Final
 
 from ottla.model.limits import MIB
-from ottla.runtime.memory import memory_budget, memory_used_bytes
+from ottla.runtime.memory import memory_budget, memory_used_bytes, return_freed_memory
 
 OLD_OBJECTS_MAX: Final = 4_000
 """Collecting that many takes about a millisecond."""
@@ -39,6 +43,9 @@ REQUEST_GARBAGE_BYTES: Final = 16 * MIB
 
 PATIENCE_CHECKS: Final = 60
 """Consecutive checks that must find growth."""
+
+TRIM_CHECKS: Final = 60
+"""Checks between two returns of freed memory: a busy broker hardly notices the page faults."""
 
 _GROWTH: Final = 1.5
 _URGENT_GROWTH: Final = 4
@@ -136,9 +143,13 @@ class FullCollections:
             self._replicas, self._blocks = replicas, sys.getallocatedblocks()
 
 
-async def collect_after_growth(replicas: Callable[[], int]) -> None:
-    """Run full collections until cancelled. Start it when the broker has started."""
+async def collect_after_growth(
+    replicas: Callable[[], int], trim: Callable[[], None] = return_freed_memory
+) -> None:
+    """Run full collections and return freed memory until cancelled, once the broker has started."""
     collections = FullCollections(replicas())
-    while True:
+    for checks in itertools.count(1):
         await asyncio.sleep(_CHECK_INTERVAL_S)
         collections.collect_if_due(replicas())
+        if checks % TRIM_CHECKS == 0:
+            trim()

@@ -42,7 +42,7 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.record.batch import read_header
 from ottla.runtime.bounded_map import for_each
-from ottla.schemas.cache import Cache
+from ottla.runtime.cache import Cache
 from ottla.schemas.codec.framing import SchemaId
 from ottla.schemas.model import ResolvedSchema
 from ottla.tables.errors import TableError

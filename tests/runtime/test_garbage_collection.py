@@ -1,11 +1,20 @@
 """A collection visits few objects, however many there are, and garbage does not accumulate."""
 
+import asyncio
+import itertools
 import subprocess
 import sys
+from contextlib import suppress
 
 import pytest
 
-from ottla.runtime.garbage_collection import OLD_OBJECTS_MAX, REQUEST_GARBAGE_BYTES, RequestGarbage
+from ottla.runtime.garbage_collection import (
+    OLD_OBJECTS_MAX,
+    REQUEST_GARBAGE_BYTES,
+    RequestGarbage,
+    collect_after_growth,
+)
+from tests.virtual_time import in_virtual_time
 
 pytestmark = pytest.mark.skipif(
     (3, 14) <= sys.version_info < (3, 14, 5), reason="this Python collects incrementally"
@@ -141,3 +150,17 @@ for _ in range(40):
 print(most / before)
 """
     assert printed(program) < 2  # without full collections, about 5
+
+
+@in_virtual_time
+async def test_freed_memory_is_returned_once_per_minute():
+    loop, returned_s = asyncio.get_running_loop(), []
+    began_s = loop.time()
+
+    with suppress(TimeoutError):
+        async with asyncio.timeout(150):
+            # So many replicas explain any growth, so this process is not collected.
+            replicas = itertools.count(step=1_000_000).__next__
+            await collect_after_growth(replicas, lambda: returned_s.append(loop.time() - began_s))
+
+    assert returned_s == pytest.approx([60, 120])

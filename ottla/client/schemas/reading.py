@@ -30,8 +30,8 @@ from ottla.client.settings import (
 )
 from ottla.model.errors import OttlaError
 from ottla.record.builder import Headers
+from ottla.runtime.cache import Cache
 from ottla.runtime.futures import may_go_unretrieved, shield
-from ottla.schemas.cache import Cache
 from ottla.schemas.codec.base import Codec, Read, SchemaMismatchError, VersionsNeededError
 from ottla.schemas.codec.framing import (
     Part,

@@ -27,7 +27,7 @@ from ottla.client.schemas.reading import registry_of
 from ottla.client.serialization import protobuf_class
 from ottla.client.settings import ProducerSettings
 from ottla.model.errors import InvalidConfigError
-from ottla.schemas.cache import Cache
+from ottla.runtime.cache import Cache
 from ottla.schemas.codec.base import Codec, SchemaMismatchError
 from ottla.schemas.codec.formats import codec_for
 from ottla.schemas.codec.framing import Part, encode_message_path, prefix_of

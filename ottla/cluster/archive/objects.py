@@ -6,7 +6,6 @@ Pages are immutable, so they are cached, and concurrent readers of one share a d
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -18,6 +17,8 @@ from ottla.cluster.metadata_cache import MetadataCache
 from ottla.config.archive_settings import ARCHIVE_LOCATION
 from ottla.model.archive import Archive, ArchiveEntry
 from ottla.model.ids import TopicId, TopicPartition
+from ottla.runtime.cache import ExpiringCache
+from ottla.runtime.clock import Clock
 from ottla.runtime.futures import may_go_unretrieved, shield
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.objects import (
@@ -54,15 +55,16 @@ class ArchivedPartition(Protocol):
 class ArchiveObjects:
     """Used on one event loop. Every method raises :exc:`StoreError` if the store fails."""
 
-    def __init__(self, store: ObjectStore | None, metadata: MetadataCache) -> None:
+    def __init__(self, store: ObjectStore | None, metadata: MetadataCache, clock: Clock) -> None:
         """``store`` is ``None`` on a broker without one."""
         self.has_store: Final = store is not None
         self.on_fault: Callable[[ArchivedPartition, ArchiveEntry], None] = lambda _p, _entry: None
         """Called when an object is missing, damaged or denied."""
         self._store = store
         self._metadata = metadata
-        self._pages: OrderedDict[str, Sequence[ArchiveEntry]] = OrderedDict()
-        self._cached_entries = 0
+        self._pages: ExpiringCache[str, Sequence[ArchiveEntry]] = ExpiringCache(
+            CACHED_ENTRIES_MAX, clock
+        )
         self._downloads: dict[str, asyncio.Task[Sequence[ArchiveEntry]]] = {}
 
     @property
@@ -168,12 +170,8 @@ class ArchiveObjects:
     def remember(
         self, partition: ArchivedPartition, page: ArchiveEntry, entries: Sequence[ArchiveEntry]
     ) -> None:
-        """Cache the entries of a page."""
-        name = f"{self.directory(partition)}/{page.name}"
-        self._cached_entries += len(entries) - len(self._pages.get(name, ()))
-        self._pages[name] = entries
-        while self._cached_entries > CACHED_ENTRIES_MAX:
-            self._cached_entries -= len(self._pages.popitem(last=False)[1])
+        """Cache the entries of a page. Every change of an archive makes its old root obsolete."""
+        self._pages.put(f"{self.directory(partition)}/{page.name}", entries, len(entries))
 
     def close(self) -> None:
         """Give up the downloads, and release the store."""
@@ -212,7 +210,6 @@ class ArchiveObjects:
     ) -> Sequence[ArchiveEntry]:
         name = f"{self.directory(partition)}/{page.name}"
         if (entries := self._pages.get(name)) is not None:
-            self._pages.move_to_end(name)
             return entries
         if name not in self._downloads:
             download = asyncio.ensure_future(self._download(partition, page))

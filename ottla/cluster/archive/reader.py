@@ -184,13 +184,16 @@ class ArchiveReader:
             with suppress(ArchiveReadError):
                 while len(found) < LOCATED_AT_ONCE and (entry := await anext(chunks, None)):
                     found.append(entry)
-            self._keep(partition, found)
+            self._keep(partition, found, root.start_offset)
             self._located_in.setdefault(_log_of(partition), root)
             del self._work[key]
 
         return self._shared(key, search)
 
-    def _keep(self, partition: ReadablePartition, found: Sequence[ArchiveEntry]) -> None:
+    def _keep(
+        self, partition: ReadablePartition, found: Sequence[ArchiveEntry], start_offset: int
+    ) -> None:
+        """Add located entries, and drop those that have expired before ``start_offset``."""
         if self._located_count >= LOCATED_MAX:
             self._located.clear()
             self._located_in.clear()
@@ -198,8 +201,10 @@ class ArchiveReader:
         entries = self._located.setdefault(_log_of(partition), [])
         first = bisect_right(entries, found[0].start_offset, key=_END_OFFSET)
         last = bisect_right(entries, found[-1].end_offset, key=_END_OFFSET)
+        expired = min(first, bisect_right(entries, start_offset, key=_END_OFFSET))
         entries[first:last] = found
-        self._located_count += len(found) - (last - first)
+        del entries[:expired]
+        self._located_count += len(found) - (last - first) - expired
 
     # --- Lookups; the offsets must be in the archive ---
 

@@ -8,7 +8,6 @@ time is reported as a number of offsets.
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final, NamedTuple
@@ -20,6 +19,7 @@ from ottla.model.errors import OttlaError
 from ottla.model.ids import LeaderEpoch, Offset, TopicId
 from ottla.model.limits import GROUP_LAG_SERIES_MAX, LAG_READING_MAX_MS
 from ottla.model.log_history import first_divergence, history_up_to, leader_history
+from ottla.runtime.cache import ExpiringCache
 from ottla.runtime.clock import Clock
 from ottla.runtime.futures import shield
 from ottla.runtime.scheduler import paced
@@ -91,8 +91,10 @@ class LagMeter:
         """``find`` returns a partition of this broker."""
         self._find = find
         self._clock = clock
-        self._counts: OrderedDict[_Range, RecordCount] = OrderedDict()
-        self._written_ms: OrderedDict[_Record, int] = OrderedDict()
+        self._counts: ExpiringCache[_Range, RecordCount] = ExpiringCache(
+            GROUP_LAG_SERIES_MAX, clock
+        )
+        self._written_ms: ExpiringCache[_Record, int] = ExpiringCache(GROUP_LAG_SERIES_MAX, clock)
         self._reading: asyncio.Future[_Read] | None = None
 
     async def measure(self, positions: Sequence[Position]) -> dict[Position, Lag]:
@@ -113,9 +115,8 @@ class LagMeter:
             lags.update(zip(older, await asyncio.gather(*added), strict=True))
         for position in [each for each in lags if each.log_epoch is not None]:
             lags[position] = lags[position]._replace(valid_offset=self._valid_offset(position))
-        for cache in (self._counts, self._written_ms):
-            while len(cache) > GROUP_LAG_SERIES_MAX:
-                cache.popitem(last=False)
+        async for each in paced(unknown):
+            self._remember(each, read)
         return lags
 
     async def _with_archived(self, backlog: _Backlog, local: Lag) -> Lag:
@@ -151,31 +152,36 @@ class LagMeter:
             return True
         count = self._counts.get(backlog.key)
         return count is not None and (
-            count.first_offset is None or backlog.record_at(count.first_offset) in self._written_ms
+            count.first_offset is None
+            or self._written_ms.get(backlog.record_at(count.first_offset)) is not None
         )
 
     def _lag(self, backlog: _Backlog, read: _Read) -> Lag:
-        """Return a lag from ``read`` and the caches, and update the caches."""
+        """Return a lag from ``read`` and the caches."""
         offsets = backlog.offsets
         if not offsets:
             return Lag(0, 0)
         count = read.counts.get(backlog.key) or self._counts.get(backlog.key)
         if count is None:
             count = RecordCount(len(offsets), offsets.start, is_exact=False)
-        # Compaction can lower a count while its offsets stay the same.
-        if count.is_exact and not (count.records and backlog.log.config.compaction):
-            self._counts[backlog.key] = count
-            self._counts.move_to_end(backlog.key)
         if count.first_offset is None:
             return Lag(0, 0)
         first = backlog.record_at(count.first_offset)
         written_ms = read.written_ms.get(first, self._written_ms.get(first))
         if written_ms is None:
             return Lag(count.records, None)
-        if not backlog.log.config.compaction:
-            self._written_ms[first] = written_ms
-            self._written_ms.move_to_end(first)
         return Lag(count.records, age_seconds(written_ms, now_ms=self._clock.wall_ms()))
+
+    def _remember(self, backlog: _Backlog, read: _Read) -> None:
+        """Compaction can lower a count, and remove its first record, while the offsets stay."""
+        count, is_compacted = read.counts.get(backlog.key), bool(backlog.log.config.compaction)
+        if count is not None and count.is_exact and not (count.records and is_compacted):
+            self._counts.put(backlog.key, count)
+        offset = backlog.offsets.start if count is None else count.first_offset
+        if offset is not None and not is_compacted:
+            first = backlog.record_at(offset)
+            if first in read.written_ms:
+                self._written_ms.put(first, read.written_ms[first])
 
     async def _read_in_turn(self, backlogs: Sequence[_Backlog]) -> _Read:
         """A stalled disk blocks one thread, however many callers time out."""
@@ -201,7 +207,7 @@ class LagMeter:
         for each in reversed(ordered):
             count = read.counts.get(each.key)
             offset = each.offsets.start if count is None else count.first_offset
-            if offset is None or each.record_at(offset) in self._written_ms:
+            if offset is None or self._written_ms.get(each.record_at(offset)) is not None:
                 continue
             with suppress(OttlaError):
                 record = each.log.first_record_from(Offset(offset), end_offset=each.end_offset)

@@ -19,7 +19,6 @@ from ottla.client import (
 from ottla.client.schemas.errors import UnknownRouteError
 from ottla.client.schemas.transport import RESPONSE_BYTES_MAX
 from ottla.model.errors import InvalidConfigError, InvalidRequestError
-from ottla.schemas.cache import Cache
 from ottla.security.tls import server_context
 from tests.client.schemas.fake_registry import ANN, USER, FakeRegistry
 from tests.security.test_tls import Authority
@@ -188,14 +187,3 @@ async def test_tls_verifies_the_registry_and_presents_the_client_certificate(tmp
         assert await SchemaRegistry(secure.url, ssl_ca_location=ca, **files).subjects() == []
         with pytest.raises(SchemaRegistryError, match="is not trusted"):
             await SchemaRegistry(secure.url, **files).subjects()
-
-
-def test_cache_evicts_the_least_recently_used_entries_by_weight():
-    cache = Cache(10)
-    for key in "abc":
-        cache.put(key, key, 3)
-    cache.get("a")
-
-    cache.put("d", "d", 5)
-
-    assert [cache.get(key) for key in "abcd"] == ["a", None, None, "d"]

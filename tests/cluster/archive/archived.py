@@ -58,7 +58,7 @@ class Archived(Sharing):
         self.bucket.put(identity_name("cluster"), b"")
         self.held = HeldStore(self.bucket.client())
         self.chunk_cache = ChunkCache(
-            ArchiveObjects(self.held, self.metadata),
+            ArchiveObjects(self.held, self.metadata, self.clock),
             directory=self.directory,
             file_system=self.disk,
             threads=lambda: ThreadPoolExecutor(1),

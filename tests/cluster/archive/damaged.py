@@ -122,7 +122,10 @@ class Damaged(Archiving):
 
     async def read(self):
         """Return the records that a broker without caches reads, and the offsets that fail."""
-        objects, partition = ArchiveObjects(self.bucket.client(), self.metadata), self.partition()
+        objects, partition = (
+            ArchiveObjects(self.bucket.client(), self.metadata, self.clock),
+            self.partition(),
+        )
         found, failed = {}, []
         for offset in self.archived:
             try:

@@ -26,7 +26,7 @@ class Keeping:
         self.bucket, self.requests = bucket or SimulatedStore(), []
         self.has_controller, self.unseen = True, {}
         """Changes of the metadata that this broker learns when it catches up."""
-        self.objects = ArchiveObjects(self.bucket.client(), self.metadata)
+        self.objects = ArchiveObjects(self.bucket.client(), self.metadata, self.clock)
         catch_up, self._serials = MetadataCatchUp(self, self.metadata), count()
         self.claims = Claims(
             self.objects,

@@ -61,7 +61,7 @@ class Site:
         self.disk.make_directory(CACHE / "left")
         image = ClusterImage(cluster_id="c", archive=ClusterArchive(prefix="c"))
         self.cache = ChunkCache(
-            ArchiveObjects(self.bucket.client(), MetadataCache(image)),
+            ArchiveObjects(self.bucket.client(), MetadataCache(image), self.clock),
             directory=self.directory,
             file_system=self.disk,
             threads=lambda: self.threads,

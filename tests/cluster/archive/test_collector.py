@@ -490,7 +490,7 @@ async def test_unreadable_object_is_told_from_a_wrong_store():
 @in_virtual_time
 async def test_broker_without_a_store_is_idle_until_its_cluster_has_an_archive():
     site = Site()
-    objects = ArchiveObjects(None, site.metadata)
+    objects = ArchiveObjects(None, site.metadata, site.clock)
     waiting = asyncio.create_task(objects.wait_until_used())
     await objects.check()
     await let_pass(1)

@@ -10,6 +10,7 @@ from ottla.cluster.archive.collector import ROUNDS_PER_DELAY, WAITING_MAX, Colle
 from ottla.cluster.archive.objects import CACHED_ENTRIES_MAX, ArchiveObjects
 from ottla.cluster.controller.catch_up import MetadataCatchUp
 from ottla.model.ids import TopicPartition
+from ottla.runtime.cache import IDLE_MS
 from ottla.simulation.loop import let_pass, now_ms
 from tests.cluster.archive.keeping import DELAY_MS
 from tests.cluster.archive.test_collector import WEB_ID, Site, created
@@ -184,6 +185,18 @@ async def test_cached_pages_stay_within_their_limit_after_several_evictions():
 
 
 @in_virtual_time
+async def test_replaced_root_leaves_the_cache_of_pages():
+    site = await created()
+    old, new = site.page(chunk := site.chunk()), site.page(chunk)
+    site.objects.remember(site.web, old, [chunk])
+    site.clock.passed_ms += IDLE_MS
+
+    site.objects.remember(site.web, new, [chunk])
+
+    assert [site.objects.cached(site.web, page) for page in (old, new)] == [None, [chunk]]
+
+
+@in_virtual_time
 async def test_broker_with_a_store_does_not_wait_for_the_archive_to_be_created():
     waiting = asyncio.create_task(Site().objects.wait_until_used())
 
@@ -194,8 +207,8 @@ async def test_broker_with_a_store_does_not_wait_for_the_archive_to_be_created()
 
 @in_virtual_time
 async def test_closing_releases_the_store():
-    closed = asyncio.Event()
+    site, closed = Site(), asyncio.Event()
 
-    ArchiveObjects(SimpleNamespace(close=closed.set), Site().metadata).close()
+    ArchiveObjects(SimpleNamespace(close=closed.set), site.metadata, site.clock).close()
 
     assert closed.is_set()

@@ -192,6 +192,18 @@ async def test_located_chunks_are_forgotten_each_time_that_they_reach_their_limi
 
 
 @in_virtual_time
+async def test_located_chunks_that_have_expired_are_dropped_by_the_next_search():
+    site = Manifests()
+    web = site.partition(200)
+    await site.is_located(web)
+    web.archive = replace(web.archive, manifest=replace(web.archive.manifest, start_offset=10))
+
+    await site.is_located(web, 100)
+
+    assert [await site.is_located(web, offset) for offset in (9, 10, 100)] == [False, True, True]
+
+
+@in_virtual_time
 async def test_searches_are_bounded_and_the_least_recently_used_result_gives_way():
     site = Manifests()
     slow, missing = site.partition(WANTED_MAX + 1, "slow"), site.partition(2, "missing")

@@ -14,6 +14,7 @@ from ottla.coordinator.requests import JoinGroup, MemberProtocol
 from ottla.coordinator.shard import GroupShard
 from ottla.metrics.samples import GroupLagSample, GroupSample
 from ottla.model.limits import LAG_READING_MAX_MS
+from ottla.runtime.cache import IDLE_MS
 from tests.batches import batch
 from tests.cluster.coordinator.group_world import GroupWorld
 from tests.cluster.world import ME, OTHER, START_MS
@@ -23,14 +24,14 @@ class Clock:
     """A minute after the first record; each look at it takes ``step_ms``."""
 
     def __init__(self, step_ms=0):
-        self._now_ms, self._step_ms = 0, step_ms
+        self.passed_ms, self._step_ms = 0, step_ms
 
     def wall_ms(self):
         return START_MS + 60_000
 
     def now_ms(self):
-        self._now_ms += self._step_ms
-        return self._now_ms
+        self.passed_ms += self._step_ms
+        return self.passed_ms
 
 
 @pytest.fixture
@@ -135,3 +136,20 @@ async def test_slow_disk_gives_the_largest_lag_first_and_the_next_at_the_next_sc
 
     assert [lag.seconds for lag in first.lags] == [None, 58]
     assert [lag.seconds for lag in second.lags] == [52, 58]
+
+
+async def test_reading_that_no_scrape_needs_any_more_is_forgotten(world):
+    await world.commit(8, group_id="a")
+    await world.commit(2, group_id="b")
+    meter = LagMeter(world.replicas.by_topic_id, clock := Clock(step_ms=LAG_READING_MAX_MS))
+    await sample(world, meter)
+    await sample(world, meter)
+    clock.passed_ms += IDLE_MS
+    await world.commit(2, group_id="a")
+    await world.commit(1, group_id="b")
+    await sample(world, meter)
+
+    await world.commit(8, group_id="a")
+    await world.commit(0, group_id="b")
+
+    assert [lag.seconds for lag in (await sample(world, meter)).lags] == [None, 60]

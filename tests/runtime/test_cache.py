@@ -1,0 +1,50 @@
+"""A cache stays within its weight, and an expiring one does not fill up with obsolete entries."""
+
+from ottla.runtime.cache import EXPIRED_PER_PUT_MAX, IDLE_MS, Cache, ExpiringCache
+from tests.cluster.world import ManualClock
+
+
+def test_cache_evicts_the_least_recently_used_entries_by_weight():
+    cache = Cache(10)
+    for key in "abc":
+        cache.put(key, key, 3)
+    cache.get("a")
+
+    cache.put("d", "d", 5)
+
+    assert [cache.get(key) for key in "abcd"] == ["a", None, None, "d"]
+
+
+def test_new_entry_displaces_only_those_that_were_idle_long_enough():
+    cache = ExpiringCache(10, clock := ManualClock())
+    for key in ("used", "idle"):
+        cache.put(key, key)
+    clock.passed_ms += 1
+    cache.get("used")
+    clock.passed_ms += IDLE_MS - 1
+
+    cache.put("new", "new")
+
+    assert [cache.get(key) for key in ("used", "idle", "new")] == ["used", None, "new"]
+
+
+def test_new_entry_displaces_only_a_few_idle_ones():
+    cache, keys = ExpiringCache(100, clock := ManualClock()), range(EXPIRED_PER_PUT_MAX + 1)
+    for key in keys:
+        cache.put(key, key)
+    clock.passed_ms += IDLE_MS
+
+    cache.put("new", "new")
+
+    assert [key for key in keys if cache.get(key) is not None] == [EXPIRED_PER_PUT_MAX]
+
+
+def test_expired_entry_frees_its_weight():
+    cache = ExpiringCache(10, clock := ManualClock())
+    cache.put("idle", "idle", 10)
+    clock.passed_ms += IDLE_MS
+
+    for key in "ab":
+        cache.put(key, key, 5)
+
+    assert [cache.get(key) for key in "ab"] == ["a", "b"]
