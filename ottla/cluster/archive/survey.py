@@ -227,8 +227,9 @@ class Survey:
         if root is not None and root.end_offset > start:
             entries, start, offset = [root], max(start, root.start_offset), root.end_offset
             *before, final = decode_page(await self.read(root))
-            if await self._is_superseded(final, later):
-                entries, offset = before, final.start_offset
+            retried = max(start, final.start_offset)
+            if await self._is_superseded(final, retried, later):
+                entries, offset = before if retried == final.start_offset else [], retried
         rest = [each for each in later if each.offset >= offset]
         if found := [it for each in rest if (it := await self._candidate(each, ()))]:
             offset = offset if entries or after else found[0].named_offset
@@ -246,34 +247,47 @@ class Survey:
             manifest=top,
         )
 
-    async def _is_superseded(self, final: ArchiveEntry, later: Sequence[Listed]) -> bool:
+    async def _is_superseded(
+        self, final: ArchiveEntry, retried: int, later: Sequence[Listed]
+    ) -> bool:
         """Whether a root's last chunk has a longer rival, and no upload continues that root.
 
-        Then it may be of a failed attempt, and the root of the retry may be lost.
+        Then it may be of a failed attempt, and the root of the retry may be lost. The retry begins
+        at ``retried``, which is inside the chunk if records were deleted meanwhile.
         """
         if final.height or all(each.name != final.name for each in later):
             return False
         if any(it.offset == final.end_offset for it in later):
             return False
         for each in later:
-            if each.offset == final.start_offset and each.size_bytes > final.size_bytes:
+            may_be_longer = retried > final.start_offset or each.size_bytes > final.size_bytes
+            if each.offset == retried and may_be_longer:
                 rival = await self._candidate(each, ())
                 if rival and rival.entry.end_offset > final.end_offset:
                     return True
         return False
 
     async def _newest_root(self, listed: Sequence[Listed], new_from: int) -> ArchiveEntry | None:
-        """Only a root has fewer entries than a full page; an attempt writes it last."""
+        """Only a root has fewer entries than a full page; an attempt writes it last.
+
+        Several attempts can have one version. The root that reaches furthest has their records.
+        """
         pages = [each for each in listed if each.name.endswith(".page")]
+        roots: list[ArchiveEntry] = []
+        version = None
         for each in sorted(
             pages, key=lambda it: (-it.version, it.offset, -names.serial_of(it.name))
         ):
+            if roots and each.version != version:
+                break
+            version = each.version
             if (entries := await self._page(each)) and not self._is_full(entries):
                 new = [it for it in entries if it.end_offset > new_from and not it.height]
-                if not [it for it in new if await self._is_misstated(it)]:
-                    return encode_page(each.name, entries)[0]
-                self._misstating.add(each.name)
-        return None
+                if [it for it in new if await self._is_misstated(it)]:
+                    self._misstating.add(each.name)
+                else:
+                    roots.append(encode_page(each.name, entries)[0])
+        return max(roots, key=attrgetter("end_offset"), default=None)
 
     async def _is_misstated(self, entry: ArchiveEntry) -> bool:
         """Whether a valid chunk differs from its entry in one respect, so the page is damaged."""

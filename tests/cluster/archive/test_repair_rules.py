@@ -4,6 +4,7 @@ import pytest
 
 from ottla.cluster.archive.inspection import LISTINGS_MAX, SPARES_MAX
 from ottla.cluster.archive.repair import Repair
+from ottla.model.archive import Archive
 from ottla.model.archive_repair import ArchiveCheck, Piece
 from ottla.storage.chunks.names import VERSIONS_PER_FOLDER, ObjectNames, marker_of
 from ottla.storage.chunks.rebuilding import placeholder
@@ -137,6 +138,29 @@ async def test_root_of_a_failed_attempt_does_not_hide_the_longer_retry(web):
     web.chunk(0, 4)
 
     assert (await web.survey().latest(None)).end_offset == 4
+
+
+async def restored_after_a_deletion(web, described_start):
+    survey = web.survey()
+    known = Archive(start_offset=described_start, end_offset=described_start)
+    return [each async for each in survey.chunks(await survey.latest(known))]
+
+
+@pytest.mark.parametrize("described_start", [0, 2])
+async def test_root_of_a_failed_attempt_does_not_hide_a_retry_after_a_deletion(
+    web, described_start
+):
+    web.page(web.chunk(0, 3))
+    web.page(*(retry := [web.chunk(2, 5), web.chunk(5, 6)]))
+
+    assert await restored_after_a_deletion(web, described_start) == retry
+
+
+async def test_retry_after_a_deletion_is_restored_without_its_root(web):
+    web.page(web.chunk(0, 3))
+    retry = [web.chunk(2, 4), web.chunk(4, 5)]
+
+    assert await restored_after_a_deletion(web, 2) == retry
 
 
 async def test_chunks_of_another_size_or_offset_are_not_read_as_spares(web):
