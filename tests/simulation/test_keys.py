@@ -1,9 +1,5 @@
 """Reads by key and conditional appends stay linearizable through the faults of a few seeds."""
 
-import os
-import subprocess
-import sys
-
 import pytest
 
 from ottla.model.replacing import replace
@@ -45,20 +41,3 @@ def test_run_without_requests_fails():
     outcome = run_seed(1, replace(KEYS, services=((1.0, _Idle),)))
 
     assert outcome.violation.invariant == "ProvesEnough"
-
-
-@pytest.mark.slow
-def test_seed_has_the_same_history_in_another_process():
-    command = [
-        sys.executable,
-        "-m",
-        "ottla",
-        "simulate",
-        "--profile=keys",
-        "--seeds=2",
-        "--verbose",
-    ]
-
-    printed = subprocess.check_output(command, env=os.environ | {"PYTHONHASHSEED": "1"}, text=True)
-
-    assert f"digest {run_seed(2, KEYS).digest:08x}" in printed

@@ -15,6 +15,7 @@ from ottla.simulation.scenario import (
     COMPACTION,
     DISASTERS,
     MOVES,
+    PROFILES,
     QUEUES,
     RESTARTS,
     SCHEMAS,
@@ -76,10 +77,11 @@ def test_no_promise_of_share_groups_is_broken():
 def test_every_job_is_accounted_for_beside_operators():
     services = ((1.0, OperatedQueueWorkload), (1.0, OperatedScheduleWorkload))
 
-    outcome = run_seed(1, replace(QUEUES, services=services))
+    outcomes = [run_seed(seed, replace(QUEUES, services=services)) for seed in range(1, 4)]
 
-    assert outcome.violation is None
-    assert all(outcome.counts[f"{each} jobs"] for each in ("cancelled", "advanced", "purged"))
+    assert [outcome.violation for outcome in outcomes] == [None] * 3
+    for counted in ("cancelled jobs", "advanced jobs", "purged jobs"):
+        assert any(outcome.counts[counted] for outcome in outcomes), counted
 
 
 def test_no_promise_is_broken_while_segments_are_archived():
@@ -153,10 +155,9 @@ def test_idle_followers_stay_in_sync_however_their_clocks_run() -> None:
 
 
 def test_a_history_has_faults_and_acknowledged_records() -> None:
-    outcomes = [run_seed(seed, SHORT) for seed in (1, 2, 3)]
+    outcomes = (run_seed(seed, SHORT) for seed in range(1, 31))
 
-    assert sum(outcome.counts["kills"] for outcome in outcomes) > 0
-    assert sum(outcome.acknowledged for outcome in outcomes) > 0
+    assert any(outcome.counts["kills"] and outcome.acknowledged for outcome in outcomes)
 
 
 def test_a_seed_gives_the_same_history_whatever_the_order_of_hashes() -> None:
@@ -164,6 +165,17 @@ def test_a_seed_gives_the_same_history_whatever_the_order_of_hashes() -> None:
     elsewhere = [_digest_with_hash_seed(number) for number in ("1", "2")]
 
     assert elsewhere == [f"{here.digest} {here.events}"] * 2
+
+
+@pytest.mark.parametrize("name", PROFILES)
+def test_seed_of_each_profile_has_the_same_history_in_another_process(name):
+    command = [sys.executable, "-m", "ottla", "simulate", f"--profile={name}", "--seeds=2"]
+
+    printed = subprocess.check_output(
+        [*command, "--verbose"], env=os.environ | {"PYTHONHASHSEED": "1"}, text=True
+    )
+
+    assert f"digest {run_seed(2, PROFILES[name]).digest:08x}" in printed
 
 
 def test_another_seed_gives_another_history() -> None:

@@ -49,7 +49,8 @@ class MetadataWatches:
     ) -> None:
         self._metadata = metadata
         self._describe: Describe = partial(_described, why_offline, max_message_bytes)
-        self._watches: set[_Watch] = set()
+        self._watches: dict[_Watch, None] = {}
+        """Ordered, so that a seed of the simulation wakes them in the same order."""
         self._compared = metadata.image
         """What the watches know of, but for what they have noted."""
         self._round: asyncio.TimerHandle | None = None
@@ -64,7 +65,7 @@ class MetadataWatches:
         if not self._watches:
             self._compared = self._metadata.image
         watch = _Watch(names, self._describe)
-        self._watches.add(watch)
+        self._watches[watch] = None
         try:
             image = self._metadata.image
             known = watch.names or _public(image)
@@ -74,7 +75,7 @@ class MetadataWatches:
                 await watch.woken.wait()
                 yield watch.take(self._metadata.image)
         finally:
-            self._watches.discard(watch)
+            del self._watches[watch]
 
     def _published(self, image: ClusterImage) -> None:
         del image
