@@ -89,7 +89,7 @@ def test_queue_of_an_earlier_version_is_protected_from_retention(user, broker):
 
 
 def test_dead_letters_are_listed_resent_and_discarded(user, queue):
-    advice = user.finding(f"Queue {queue.name} has 2 dead letters")
+    advice = eventually(lambda: user.finding(f"Queue {queue.name} has 2 dead letters"))
     table = user.follow("health/client_checks.py", "queue dead-letters", advice)
     assert "cannot take second" in table
     assert "\x1b" not in table

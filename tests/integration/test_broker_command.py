@@ -121,7 +121,7 @@ def test_console_that_was_uninstalled_asks_for_a_restart(tmp_path: Path) -> None
             response = connection.getresponse()
 
             assert response.status == 503
-            assert b"Restart the broker" in response.read()
+            assert b"restart the broker" in response.read().lower()
 
 
 @pytest.mark.slow

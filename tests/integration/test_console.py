@@ -5,17 +5,14 @@ from __future__ import annotations
 import base64
 import html
 import re
-import shutil
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
-from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import quote, urlencode
 
 import pytest
 
-import ottla
 from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.sandbox import OttlaBroker
@@ -221,12 +218,3 @@ def test_wrong_password_is_refused(closed: BrokerProcess) -> None:
 
 def test_login_asks_for_a_user(closed: BrokerProcess) -> None:
     assert Browser(f"http://{closed.ready_line['http']}").get("/login").status == 401
-
-
-def test_console_that_was_uninstalled_asks_for_a_restart(tmp_path: Path) -> None:
-    shutil.copytree(Path(ottla.__file__).parent, tmp_path / "ottla")
-    with BrokerProcess(environment={"PYTHONPATH": str(tmp_path), "PYTHONSAFEPATH": "1"}) as broker:
-        shutil.rmtree(tmp_path / "ottla" / "console")
-        answer = Browser(broker.http_url).get("/")
-
-    assert (answer.status, "Restart the broker" in answer.text) == (503, True)

@@ -17,6 +17,7 @@ from ottla.client.admin.values import NewTopic
 from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.model.errors import OttlaError, StorageError
 from ottla.model.ids import TopicPartition
+from ottla.storage.log import restart_point
 from ottla.testing.broker_process import BrokerProcess
 from tests.commands import run_ottla
 
@@ -64,7 +65,9 @@ class Damaged:
         (self.partition / name).write_bytes(content)
 
     def forget_the_clean_stop(self) -> None:
+        """The stop also wrote a restart point, before which recovery would check no batch."""
         (self.directory / ".kafka_cleanshutdown").unlink()
+        (self.partition / restart_point.FILE_NAME).unlink()
 
     def read(self, topic: str, *, offset: int = 0) -> tuple[list[bytes], OttlaError | None]:
         """Read to the end; return the values, and the error that came before the end."""
