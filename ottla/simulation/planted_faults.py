@@ -179,13 +179,13 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         profile=replace(
             SMALL,
             machinery=Machinery(leader=AcceptsStaleEpochs, partition=ServesStaleEpochs),
-            weights=_CHANGING_LEADERS,
+            weights={"reassignment": 4, "lost controller": 3},
             replication_factors=(2,),
             interval_ms=(300, 500),
-            duration_ms=(16_000, 16_000),
+            duration_ms=(8_000, 8_000),
         ),
         found_by=frozenset({"EpochsOfTheFollowed", "AcknowledgedIsDurable", "CommittedIsKept"}),
-        seeds_max=60,
+        seeds_max=100,
     ),
     "shrink-not-awaited": PlantedFault(
         what="a leader goes on without a follower before the controller has agreed",
