@@ -266,10 +266,16 @@ class Invariants:
             ledger.last_durable[broker] = end_offset, epoch
 
     def journaled(self, broker: BrokerId, topic_partition: TopicPartition, part: Part) -> None:
-        """Know what is safe in the journal alone."""
+        """Know what is safe in the journal alone; replay cannot bridge a gap before it."""
         ledger = self.ledger(topic_partition)
         if ledger.write_caching:
             return
+        if (durable := ledger.durable.get(broker, 0)) < part.base_offset:
+            raise Violation(
+                "AcknowledgedIsDurable",
+                f"broker {broker} acknowledges a round of {topic_partition} from "
+                f"{part.base_offset}, but its log is durable only below {durable}",
+            )
         ledger.durable[broker] = ledger.journaled[broker] = end_offset = Offset(part.end_offset)
         ledger.last_durable[broker] = end_offset, LeaderEpoch(part.last_epoch)
 
