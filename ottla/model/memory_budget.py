@@ -138,5 +138,8 @@ class MemoryBudget(Struct, frozen=True):
 
     @property
     def arenas(self) -> int:
-        """Heaps of the allocator. Each keeps freed memory, and reserves 64 MiB of addresses."""
-        return max(1, self.limit_bytes // (512 * MIB))
+        """Heaps of the allocator. Each keeps freed memory, and reserves 64 MiB of addresses.
+
+        With one per thread, a broker would grow for hours, until each had held a large buffer.
+        """
+        return 1 if self.limit_bytes < 1024 * MIB else 2

@@ -24,8 +24,6 @@ from ottla.model.memory_budget import MemoryBudget
 _M_TRIM_THRESHOLD: Final = -1
 _M_MMAP_THRESHOLD: Final = -3
 _M_ARENA_MAX: Final = -8
-_ARENAS_PER_CORE: Final = 8
-"""The default of glibc."""
 
 
 def keep_freed_memory(library: object | None = None) -> bool:
@@ -40,8 +38,7 @@ def keep_freed_memory(library: object | None = None) -> bool:
     if mallopt is None:
         return False  # musl knows the name above, and has no such function
     budget = memory_budget()
-    if budget.arenas < _ARENAS_PER_CORE * (os.cpu_count() or 1):
-        mallopt(_M_ARENA_MAX, budget.arenas)
+    mallopt(_M_ARENA_MAX, budget.arenas)
     return bool(
         mallopt(_M_TRIM_THRESHOLD, budget.kept_bytes)
         and mallopt(_M_MMAP_THRESHOLD, budget.mapped_bytes)

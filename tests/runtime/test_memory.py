@@ -38,6 +38,32 @@ def test_a_buffer_that_was_freed_is_used_again_without_page_faults() -> None:
     assert int(output) < pages / 100
 
 
+KEPT_AFTER_A_BUFFER_IN_EACH_THREAD = """
+import threading
+from ottla.runtime.memory import keep_freed_memory, memory_used_bytes, return_freed_memory
+assert keep_freed_memory()
+used, ended = threading.Semaphore(0), threading.Event()
+def use():
+    b"x" * size_bytes
+    used.release()
+    ended.wait()
+size_bytes, before = 2 << 20, memory_used_bytes()
+for _ in range(7):
+    threading.Thread(target=use).start()
+    used.acquire()
+return_freed_memory()
+print((memory_used_bytes() - before) / size_bytes)
+ended.set()
+"""
+
+
+@pytest.mark.skipif("CS_GNU_LIBC_VERSION" not in os.confstr_names, reason="is about glibc")
+def test_threads_do_not_each_keep_the_memory_that_they_have_freed():
+    kept = subprocess.check_output([sys.executable, "-c", KEPT_AFTER_A_BUFFER_IN_EACH_THREAD])
+
+    assert float(kept) < 3
+
+
 class Musl:
     """The C library of Alpine, as far as it matters: it has no ``mallopt``."""
 
