@@ -34,7 +34,8 @@ def test_long_and_short_jobs_run_once(cluster, caplog):
             producer.send("jobs", number, partition=number % PARTITIONS)
 
     def is_in_sync():
-        partitions = admin.describe_topics(["jobs"])[0].partitions
+        topics = admin.describe_topics(include_internal=True)
+        partitions = [each for topic in topics for each in topic.partitions]
         return all(len(each.in_sync_replicas) == len(cluster.brokers) for each in partitions)
 
     def is_finished():
