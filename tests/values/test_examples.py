@@ -248,6 +248,30 @@ async def test_json_that_fits_two_classes_of_a_readers_union_is_not_guessed(kind
         await Topic().round_trip([Refund(1)], None, list[kind])
 
 
+class ImportedCharge(pydantic.BaseModel):
+    cents: int = pydantic.Field(validation_alias="amount")
+
+
+async def test_model_is_sent_beside_a_twin_that_pydantic_cannot_read():
+    value = model_holding(ImportedCharge | ChargeModel, ChargeModel(cents=1))
+
+    assert_same(await Topic(is_strict=False).round_trip(value, "json"), value)
+
+
+async def test_twin_that_pydantic_cannot_read_is_rejected():
+    value = model_holding(ImportedCharge | ChargeModel, ImportedCharge(amount=1))
+
+    with pytest.raises(SchemaMismatchError, match="would arrive as ChargeModel"):
+        await Topic(is_strict=False).send(value, "json")
+
+
+async def test_readers_union_does_not_guess_between_such_twins():
+    with pytest.raises(SchemaMismatchError, match="fits both"):
+        await Topic().round_trip(
+            [ImportedCharge(amount=1)], None, list[ImportedCharge | ChargeModel]
+        )
+
+
 @pytest.mark.parametrize(
     "value",
     [

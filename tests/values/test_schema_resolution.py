@@ -41,6 +41,8 @@ Switch = Enum("Switch", {"ON": True})
         (["int", "null"], None, float | None, None),
         ([record("E"), enum("A", "B", name="F")], "B", E | None, E.B),
         ([record("a.A", x="int"), record("b.A", y="int")], {"x": 1}, A, A(1)),
+        ([enum("A", "B", name="E"), "string"], {"string": "b"}, E | bytes, b"b"),
+        ([enum("A", "B", name="E"), "string"], {"string": "b"}, E | None, E.B),
         (X, {"x": 1}, Texts | dict, {"x": 1}),
         (mapping("int"), {"x": 1}, A | Any, A(1)),
         (record(type="string", x="int"), {"type": "Tagged", "x": 1}, Tagged, Tagged(1)),

@@ -302,7 +302,7 @@ class _Readers:
                 read = self.of(shape.inner)
                 return lambda text: shape.wrap(read(text))
             case shapes.Either():
-                return self._either(shape, inner)
+                return self._either(shape, is_checked=is_checked)
             case shapes.Choice():
                 return partial(_choice, shape)
             case shapes.Items():
@@ -363,10 +363,12 @@ class _Readers:
         reads += ((member, self.of(member.shape)) for member in shape.members)
         return read
 
-    def _either(self, shape: shapes.Either, reader: Callable[[Shape], Read]) -> Read:
+    def _either(self, shape: shapes.Either, *, is_checked: bool) -> Read:
         classes = [each for each in shape.members if isinstance(each, shapes.Class)]
         of_classes = [(each, self._member(each)) for each in classes]
-        others = [reader(each) for each in shape.members if each not in classes]
+        others = [
+            self.of(one, is_checked=is_checked) for one in shape.members if one not in classes
+        ]
         # pydantic takes what is left as it is, so those members come last.
         others.sort(key=lambda read: read is _decode)
 
@@ -378,7 +380,9 @@ class _Readers:
                 except ValueError as error:
                     errors.append(error)
             if values:
-                return values[0][1] if len(values) == 1 else _best(values, text)
+                return (
+                    values[0][1] if len(values) == 1 else _best(values, text, is_checked=is_checked)
+                )
             if errors and (not others or (text.lstrip()[:1] == b"{" and not has_objects)):
                 raise errors[0]
             return _first(others, text)
@@ -423,14 +427,18 @@ def _first(reads: list[Any], data: object) -> Any:
     return reads[-1](data)
 
 
-def _best(values: list[tuple[shapes.Class, object]], text: bytes) -> object:
-    """Return the value whose class writes just this JSON, or else knows most of its fields."""
+def _best(values: list[tuple[shapes.Class, object]], text: bytes, *, is_checked: bool) -> object:
+    """Return the value whose class writes just this JSON, or else knows most of its fields.
+
+    Where senders check, a tie goes to pydantic's choice: the model that reads what it writes.
+    """
     document = _decode(text)
 
-    def rank(shape: shapes.Class, value: object) -> tuple[bool, int]:
+    def rank(shape: shapes.Class, value: object) -> tuple[bool, int, bool]:
         names = document.keys() if isinstance(document, Mapping) else set()
         is_same = _ENCODER.encode(_decode(encode(value))) == _ENCODER.encode(document)
-        return is_same, sum(not names.isdisjoint(member.names) for member in shape.members)
+        known = sum(not names.isdisjoint(member.names) for member in shape.members)
+        return is_same, known, is_checked and not renames_fields(shape)
 
     ranks = [rank(*pair) for pair in values]
     best = [value for each, (_, value) in zip(ranks, values, strict=True) if each == max(ranks)]

@@ -60,7 +60,7 @@ def loader(
 ) -> Convert:
     """Return the conversion, which raises :exc:`SchemaMismatchError`.
 
-    ``rivals`` are the names of the records that the writer could have chosen instead. Raises
+    ``rivals`` name the records and enums that the writer could have chosen instead. Raises
     :exc:`VersionsNeededError` if ``versions`` is ``None``, and they might supply something.
     """
     builder = _Loaders()
@@ -125,7 +125,7 @@ class _Loaders:
     # --- Unions -----------------------------------------------------------------------------
 
     def _branches(self, shape: Shape, written: Union, others: Others) -> Convert:
-        names = [each.name for each in written.branches if isinstance(each, Record)]
+        names = [each.name for each in written.branches if isinstance(each, Record | Symbols)]
         twins = twins_of(written) if isinstance(shape, shapes.Anything) else []
         loads = []
         for branch in written.branches:
@@ -162,9 +162,10 @@ class _Loaders:
             (rank, each)
             for each in members
             if (rank := _fit(each, written, names, others))[0] < Fit.NONE
-            and (rank[0] is Fit.EXACT or each not in classes or not is_named(each, rivals))
+            and not (each in classes and _is_rival(each, rank[0], rivals))
         ]
-        ranked.sort(key=lambda pair: pair[0])
+        # An enum with a branch of its own is the last resort for the text of another branch.
+        ranked.sort(key=lambda pair: (_is_rival(pair[1], pair[0][0], rivals), pair[0]))
         if not ranked or ranked[0][0][0] is not Fit.EXACT:
             self.has_gaps |= len(ranked) != 1
         if not ranked:
@@ -553,6 +554,11 @@ def _chain(first: Convert, second: Convert) -> Convert:
     if first is unchanged or second is unchanged:
         return second if first is unchanged else first
     return lambda value: second(first(value))
+
+
+def _is_rival(member: Shape, level: Fit, rivals: Collection[str]) -> bool:
+    """Return whether a member belongs to another branch of the writer's union."""
+    return level is not Fit.EXACT and is_named(member, rivals)
 
 
 def _checked(convert: Convert) -> Convert:
