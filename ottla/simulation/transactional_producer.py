@@ -218,7 +218,6 @@ class TransactionalProducer:
             APPEND_TIMEOUT_MS,
             WritingTransaction(self._id, adds_partitions=self._second),
         )
-        self._sequences[topic_partition] += len(values)
 
         async def send() -> object | None:
             leader = client.leader_of(topic_partition)
@@ -229,6 +228,8 @@ class TransactionalProducer:
 
         offset = await self._unless_fenced(producer, lambda: client.insist(send))
         assert isinstance(offset, int), offset
+        # A rejected batch uses no sequences, because an abort in version 1 keeps the epoch.
+        self._sequences[topic_partition] += len(values)
         return {value: Offset(offset + number) for number, value in enumerate(values)}
 
     async def _commit_offsets(self, producer: ProducerIdentity, group: CommitOffsets) -> None:
