@@ -24,6 +24,12 @@ def resident_mb(pid: int) -> float:
     return pages * os.sysconf("SC_PAGE_SIZE") / 1e6
 
 
+def anonymous_mb(pid: int) -> float:
+    """Memory without mapped files, whose pages the kernel may evict at any time."""
+    resident, of_files = map(int, Path(f"/proc/{pid}/statm").read_text().split()[1:3])
+    return (resident - of_files) * os.sysconf("SC_PAGE_SIZE") / 1e6
+
+
 def proportional_mb(pid: int) -> float:
     """Memory, with each shared page divided among the processes that have it."""
     lines = Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()

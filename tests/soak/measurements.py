@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from benchmarks.processes import descendants, resident_mb
+from benchmarks.processes import anonymous_mb, descendants
 from compat.verdict import conclude
 from ottla.storage.journal.contents import JOURNAL_DIRECTORY, JOURNAL_FILE_BYTES
 from ottla.testing.cluster_processes import ClusterProcesses
@@ -44,13 +44,14 @@ def measure(cluster: ClusterProcesses, pids: dict[int, int]) -> dict[tuple[Measu
     """Take one sample. Descriptors and threads include those of child processes.
 
     Children come and go within seconds, so the sum of their memory would be a matter of chance.
+    Memory omits mapped files, because their eviction would hide growth.
     """
     sample = {}
     for broker_id, pid in pids.items():
         name, children = f"broker {broker_id}", descendants(pid)
-        sample[MEMORY, name] = _total(resident_mb, [pid])
+        sample[MEMORY, name] = _total(anonymous_mb, [pid])
         sample[CHILD_MEMORY, name] = max(
-            (_total(resident_mb, [each]) for each in children), default=0
+            (_total(anonymous_mb, [each]) for each in children), default=0
         )
         for kind, listing in ((DESCRIPTORS, "fd"), (THREADS, "task")):
             paths = [Path(f"/proc/{each}/{listing}") for each in (pid, *children)]

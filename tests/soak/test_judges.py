@@ -1,11 +1,14 @@
 """The soak test fails for wrong records, idle features and growth, and passes a healthy run."""
 
+import mmap
+import os
 import random
 from collections import Counter
 from contextlib import suppress
 
 import pytest
 
+from benchmarks.processes import anonymous_mb
 from compat.verdict import NOT_RUN_STATUS
 from tests.soak.ledger import ABORTED, OUTSTANDING_MAX, Ledger, SoakError
 from tests.soak.measurements import DISK, MEMORY, STEADY, judge
@@ -114,3 +117,17 @@ def test_short_run_is_not_a_pass(capsys):
 @pytest.mark.parametrize(("minutes", "value"), [(85, 100), (120, 0)], ids=["ends early", "zero"])
 def test_broken_measurement_fails(minutes, value):
     assert judge({(MEMORY, STEADY): [(minute, value) for minute in range(minutes)]}, 120) == 1
+
+
+@pytest.mark.parametrize(("is_file", "expected_mb"), [(False, 40), (True, 0)])
+def test_mapped_files_do_not_count_as_memory(tmp_path, is_file, expected_mb):
+    size = 40_000_000
+    with (tmp_path / "library").open("w+b") as file:
+        file.truncate(size)
+        before_mb = anonymous_mb(os.getpid())
+        with mmap.mmap(
+            file.fileno() if is_file else -1,
+            size,
+            mmap.MAP_POPULATE | (mmap.MAP_SHARED if is_file else mmap.MAP_PRIVATE),
+        ):
+            assert anonymous_mb(os.getpid()) - before_mb == pytest.approx(expected_mb, abs=10)
