@@ -104,11 +104,13 @@ async def test_copy_of_a_stopped_cluster_deletes_nothing_until_the_other_claim_i
     with cluster_in(tmp_path / "copy", store, size=3) as copy:
         async with Admin(copy.bootstrap) as admin:
             await admin.delete_topics(["events"])
-        await until(lambda: "another cluster uses this archive" in copy.brokers[0].stderr())
+        warning = "another cluster uses this archive"
+        await until(lambda: all(warning in each.stderr() for each in copy.brokers))
         assert archived_numbers(store) == list(range(RECORDS))
 
-        for claim in claims_of_source:
-            claim.unlink(missing_ok=True)
+        # If the deletion preceded a broker's first listing, the topic is marked as possibly newer.
+        for each in (*claims_of_source, *store.glob("*/*/kept")):
+            each.unlink(missing_ok=True)
         await until(lambda: not chunks_in(store))
 
 
