@@ -39,7 +39,7 @@ def broken_rule(third, fourth, now, strict):
     had_no_schema = "has no Avro type" in fourth.get("error", "")
     # Nor could it read a model beside a twin that pydantic cannot read.
     had_tie = "fits both" in fourth.get("error", "") and strict["returns"]
-    if strict["bytes"] not in (fourth["bytes"], had_no_schema and third["bytes"]) and not had_tie:
+    if strict["bytes"] not in (fourth["bytes"], (had_no_schema or had_tie) and third["bytes"]):
         return "strict_values differs from 0.4.0"
     if fourth["bytes"] is not None:
         return now["bytes"] != fourth["bytes"] and "the bytes of 0.4.0 have changed"
@@ -51,7 +51,7 @@ def broken_rule(third, fourth, now, strict):
         return (now["family"] == "everyday" or third["returns"]) and "0.3.0 sent it"
     # 0.3.0 wrote a member of a union as the first Avro record that had its fields.
     is_random_avro = now["family"] == "random" and ", avro: " in now["case"]
-    # If no version reads it, only a branch's number or the order of a set may differ.
+    # If no version reads it, only the length is compared: branches and the order of sets differ.
     is_plausible = now.get("keeps classes") or len(now["bytes"]) == len(third["bytes"])
     is_corrected = is_plausible and not third.get("keeps classes") and is_random_avro
     return now["bytes"] != third["bytes"] and not is_corrected and "the bytes of 0.3.0 have changed"
