@@ -15,8 +15,8 @@ from tests.access.secured_broker import SETTINGS, SecuredBroker
 LIMIT_BYTES = 512 * MIB
 
 
-def spawn_limited(arguments, environment, stderr):
-    limited = f'ulimit -v {LIMIT_BYTES // KIB}; exec "$0" "$@"'
+def spawn_limited(arguments, environment, stderr, *, limit_bytes=LIMIT_BYTES):
+    limited = f'ulimit -v {limit_bytes // KIB}; exec "$0" "$@"'
     command = ["/bin/sh", "-c", limited, sys.executable, "-m", "ottla", *arguments]
     return subprocess.Popen(
         command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=stderr, env=environment

@@ -8,17 +8,21 @@ import socket
 import subprocess
 import sys
 from contextlib import closing
+from functools import partial
 from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
 
 import ottla
+from ottla.cli.server.console_process import MEMORY_BYTES_MIN
 from ottla.model.ids import BrokerId
+from ottla.model.limits import MIB
 from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.directory.quorum_voters import remember_voters
-from ottla.testing.broker_process import BrokerDidNotStartError, BrokerProcess, free_port
+from ottla.testing.broker_process import BrokerDidNotStartError, BrokerProcess, free_port, spawn
 from ottla.testing.forked_brokers import launch
+from tests.access.limited_broker import spawn_limited
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(60)]
 
@@ -107,13 +111,17 @@ def test_data_of_three_voters_is_refused_to_one_alone(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_console_that_was_uninstalled_asks_for_a_restart(tmp_path: Path) -> None:
+@pytest.mark.parametrize("limit_bytes", [None, MEMORY_BYTES_MIN - MIB], ids=["child", "in broker"])
+def test_console_that_was_uninstalled_asks_for_a_restart(
+    tmp_path: Path, limit_bytes: int | None
+) -> None:
     installed = tmp_path / "packages" / "ottla"
     installed.mkdir(parents=True)
     for entry in Path(ottla.__file__).parent.iterdir():
         (installed / entry.name).symlink_to(entry)
     environment = {"PYTHONPATH": str(installed.parent), "PYTHONSAFEPATH": "1"}
-    with BrokerProcess(environment=environment) as broker:
+    launcher = partial(spawn_limited, limit_bytes=limit_bytes) if limit_bytes else spawn
+    with BrokerProcess(environment=environment, launcher=launcher) as broker:
         (installed / "console").unlink()
 
         with closing(HTTPConnection("127.0.0.1", broker.http_port)) as connection:

@@ -59,6 +59,10 @@ def test_no_promise_is_broken_while_logs_are_compacted():
     assert all(outcome.counts["compaction.finished"] for outcome in outcomes)
 
 
+def test_simulated_producer_leaves_no_gap_after_a_rejected_batch():
+    assert run_seed(1798677764, COMPACTION).violation is None
+
+
 @pytest.mark.parametrize("seed", range(1, 3))
 def test_no_promise_is_broken_by_wrong_files(seed: int) -> None:
     outcome = run_seed(seed, WRONG_FILES)

@@ -8,10 +8,10 @@ from contextlib import suppress
 
 import pytest
 
-from benchmarks.processes import anonymous_mb
 from compat.verdict import NOT_RUN_STATUS
+from ottla.testing.cluster_processes import ClusterProcesses
 from tests.soak.ledger import ABORTED, OUTSTANDING_MAX, Ledger, SoakError
-from tests.soak.measurements import DISK, MEMORY, STEADY, judge
+from tests.soak.measurements import DISK, MEMORY, STEADY, judge, measure
 from tests.soak.run import FEATURES, require_progress
 
 
@@ -121,13 +121,16 @@ def test_broken_measurement_fails(minutes, value):
 
 @pytest.mark.parametrize(("is_file", "expected_mb"), [(False, 40), (True, 0)])
 def test_mapped_files_do_not_count_as_memory(tmp_path, is_file, expected_mb):
+    def memory_mb():
+        return measure(ClusterProcesses(data_directory=tmp_path), {0: os.getpid()})[MEMORY, STEADY]
+
     size = 40_000_000
     with (tmp_path / "library").open("w+b") as file:
         file.truncate(size)
-        before_mb = anonymous_mb(os.getpid())
+        before_mb = memory_mb()
         with mmap.mmap(
             file.fileno() if is_file else -1,
             size,
             mmap.MAP_POPULATE | (mmap.MAP_SHARED if is_file else mmap.MAP_PRIVATE),
         ):
-            assert anonymous_mb(os.getpid()) - before_mb == pytest.approx(expected_mb, abs=10)
+            assert memory_mb() - before_mb == pytest.approx(expected_mb, abs=10)
