@@ -15,16 +15,16 @@ from typing import Final
 from benchmarks.peers.bench import say
 from benchmarks.peers.results import Results, Round
 
-PIECE_MAX_S: Final = 15 * 60
-"""The pieces are sized to take less on two cores, even if every warm-up reaches its limit."""
+PIECE_MAX_S: Final = 20 * 60
+"""On two cores, the pieces take from 4 to 15 minutes, mostly for Kafka's warm-up."""
 
 PIECES: Final = {
     "waiting": "--only waiting,lone --rounds 5",
     "paced": "--only light,batched",
-    "clients": "--only java,tasks",
-    "coordinators": "--only transaction,commit --rounds 5",
-    "secured": "--only secured-waiting,secured-lone --rounds 5",
-    "bulk-three": "--only three",
+    "clients": "--only java,tasks --warm 400",
+    "coordinators": "--only transaction,commit --rounds 5 --warm 400",
+    "secured": "--only secured-waiting,secured-lone --rounds 5 --warm 400",
+    "bulk-three": "--only three --rounds 7",
     "bulk-one": "--only one",
     "queues": "--only queues",
     "failover": "--only failover,start --rounds 5",
