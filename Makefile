@@ -250,7 +250,7 @@ bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=ordinary,s
 	  $(if $(QUICK),--quick)
 
 .PHONY: bench-manual
-bench-manual: $(BENCH) ## bench-peers for the manual and the README, in resumable pieces of at most 20 minutes; PIECES=1 ONLY=queues DOCS=1
+bench-manual: $(BENCH) ## bench-peers for the manual and the README, in resumable pieces of at most 25 minutes; PIECES=1 ONLY=queues DOCS=1
 	@$(PY) -m benchmarks.manual $(if $(ONLY),--only $(ONLY)) $(if $(PIECES),--pieces $(PIECES)) $(if $(DOCS),--docs)
 
 .PHONY: bench-celery

@@ -1,4 +1,4 @@
-"""Measures the manual's comparisons in pieces of at most 20 minutes; run it alone, on Debian.
+"""Measures the manual's comparisons in pieces of at most 25 minutes; run it alone, on Debian.
 
 make bench-manual                   # every piece that has not finished at this commit
 make bench-manual PIECES=1          # only the next one

@@ -15,8 +15,8 @@ from typing import Final
 from benchmarks.peers.bench import say
 from benchmarks.peers.results import Results, Round
 
-PIECE_MAX_S: Final = 20 * 60
-"""On two cores, the pieces take from 4 to 15 minutes, mostly for Kafka's warm-up."""
+PIECE_MAX_S: Final = 25 * 60
+"""On two cores a piece takes 4 to 13 minutes, and about 22 if every warm-up reaches its limit."""
 
 PIECES: Final = {
     "waiting": "--only waiting,lone --rounds 5",

@@ -67,7 +67,7 @@ README_ROWS: Final = (
     Row("64 such tasks in one Python process, records/s", "tasks", "records/s"),
     Row("Java's load tool with its defaults, records/s", "java", "records/s"),
     Row("bulk writes, MB/s", "three produce 1000", "MB/s"),
-    Row("a queue with 16 workers, jobs/s", "jobs 16", "records/s"),
+    Row("a queue with 16 confluent-kafka workers, jobs/s", "jobs 16", "records/s"),
     Row("writes resume after `kill -9` of a leader, s", "failover", "s"),
     Row("start, s", "start", "s"),
     Row("an idle broker's memory, MB", "idle", "MB"),
