@@ -2,36 +2,25 @@
 
 from __future__ import annotations
 
-import subprocess
 import sys
-from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
-from typing import IO
 
 import pytest
 
 from ottla.client.admin.values import NewTopic
 from ottla.client.blocking import Admin, Consumer, Producer
+from ottla.model.limits import KIB
 from ottla.testing.broker_process import BrokerProcess
+from tests.access.limited_broker import spawn_limited
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(240)]
 
-ADDRESS_SPACE_KIB = 1_300_000
+ADDRESS_SPACE_BYTES = 1_300_000 * KIB
 """Some 350 MiB more than an idle broker has."""
 PRODUCERS, RECORD_BYTES = 8, 50 << 20
 ROOM_BYTES = 2 * RECORD_BYTES
-
-
-def spawn_small(arguments: Sequence[str], environment: Mapping[str, str], stderr: IO[bytes]):
-    limited = f'ulimit -v {ADDRESS_SPACE_KIB}; exec "$0" "$@"'
-    return subprocess.Popen(
-        ["/bin/sh", "-c", limited, sys.executable, "-m", "ottla", *arguments],
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=stderr,
-        env=environment,
-    )
 
 
 def produce(address: str, partition: int) -> None:
@@ -41,7 +30,8 @@ def produce(address: str, partition: int) -> None:
 
 @pytest.mark.skipif(sys.platform != "linux", reason="other systems do not limit address space")
 def test_more_large_records_at_once_than_fit_are_all_acknowledged(tmp_path: Path) -> None:
-    with BrokerProcess(data_directory=tmp_path, launcher=spawn_small) as broker:
+    launcher = partial(spawn_limited, limit_bytes=ADDRESS_SPACE_BYTES)
+    with BrokerProcess(data_directory=tmp_path, launcher=launcher) as broker:
         address = broker.grpc_address
         with Admin(address) as admin:
             configs = {"max.message.bytes": str(ROOM_BYTES)}
