@@ -26,6 +26,8 @@ from tests.upgrade.versions import NEW, Version, cluster_of, versions_in, wait_i
 
 pytestmark = [pytest.mark.integration, pytest.mark.upgrade, pytest.mark.timeout(900)]
 
+LISTED_BY_COORDINATORS = {"groups", "transactions", "queues", "chores"}
+
 
 @dataclass(frozen=True, slots=True)
 class Left:
@@ -55,6 +57,20 @@ def read(version: Version, release: Release, cluster: ClusterProcesses) -> dict[
     return version.run("read_state", *servers, release.metadata_level)
 
 
+def read_after_start(
+    version: Version, release: Release, cluster: ClusterProcesses, before: dict[str, Any]
+) -> dict[str, Any]:
+    """Read a second time if a list is incomplete.
+
+    Soon after a start, coordinators move back to their preferred brokers. For a moment, neither
+    broker lists what such a coordinator holds.
+    """
+    state = read(version, release, cluster)
+    if any(before[part].keys() - state[part] for part in LISTED_BY_COORDINATORS & before.keys()):
+        return read(version, release, cluster)
+    return state
+
+
 def write(
     release: Release, cluster: ClusterProcesses, *after: int
 ) -> tuple[dict[str, Any], dict[str, Any]]:
@@ -65,12 +81,16 @@ def write(
 
 
 def differences(before: dict[str, Any], after: dict[str, Any]) -> dict[str, Any]:
-    """Return the parts that differ; of records, only the names of the partitions."""
-    found = {part: (was, after[part]) for part, was in before.items() if after[part] != was}
-    if "records" in found:
-        was, now = found["records"]
-        found["records"] = sorted(name for name in {*was, *now} if was.get(name) != now.get(name))
-    return found
+    """Return the parts that differ; of a mapping, only the keys of the entries that differ."""
+
+    def difference(was: Any, now: Any) -> Any:
+        if not isinstance(was, dict):
+            return was, now
+        return sorted(key for key in {*was, *now} if was.get(key, ...) != now.get(key, ...))
+
+    return {
+        part: difference(was, after[part]) for part, was in before.items() if after[part] != was
+    }
 
 
 def values(records: list[Any]) -> list[bytes]:
@@ -150,7 +170,7 @@ def opened(
     left = written(release, size, tmp_path_factory.getbasetemp())[request.param]
     with cluster_of(NEW, release, size, left.directory) as cluster:
         wait_in_sync(cluster, is_throttled=True)
-        state = read(NEW, release, cluster)
+        state = read_after_start(NEW, release, cluster, left.state)
         yield Opened(cluster, left.state, state, left.noted, request.param == "killed")
 
 
@@ -299,6 +319,7 @@ def test_release_opens_what_this_version_wrote_before_the_upgrade_was_finished(
         broker.launcher = release.launch
     cluster.start()
     wait_in_sync(cluster, is_throttled=True)
+    after = read_after_start(Version.of(release), release, cluster, before)
 
     assert versions_in(cluster) == {release.version}
-    assert differences(before, read(Version.of(release), release, cluster)) == {}
+    assert differences(before, after) == {}
