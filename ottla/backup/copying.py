@@ -8,6 +8,8 @@ A chunk of the previous backup is reused if all of this holds; otherwise its off
 * The log has as many bytes in its offsets, and was never compacted; or else as many records. So the
   new backup lacks what compaction has removed, and cannot keep a value whose tombstone it missed.
   This does not depend on the topic's settings, which may have been different in between.
+* It does not begin where the previous backup began or had a gap, unless the log now starts there.
+  Such a chunk may lack the first records of a batch, which is then copied whole.
 * Its file exists, has the right size, and is not marked as damaged.
 
 A copy is *of the cut* if it has the records that the cut counted, and one at each other offset that
@@ -148,7 +150,13 @@ class PartitionCopier:
             return []
         self._last_batch = previous.last_batch
         self._substitutes = [] if wanted.is_compacted else stored
-        chunks = [chunk for chunk in stored if chunk.start_offset >= offsets.start]
+        maybe_inside_batch = {previous.start_offset, *(gap.end_offset for gap in previous.gaps)}
+        maybe_inside_batch.discard(offsets.start)
+        chunks = [
+            chunk
+            for chunk in stored
+            if chunk.start_offset >= offsets.start and chunk.start_offset not in maybe_inside_batch
+        ]
         small_bytes = SMALL_CHUNK_RATIO * self._files.chunk_bytes
         if (
             chunks

@@ -1,5 +1,8 @@
 """A backup saves what the cluster can serve, names the rest, and is never taken for complete."""
 
+from itertools import pairwise
+from random import Random
+
 import pytest
 
 from ottla.backup.capture import create_backup
@@ -11,6 +14,7 @@ from ottla.model.errors import OttlaError, RequestTimedOutError
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.replacing import replace
 from ottla.model.topic_names import TRANSACTION_STATE
+from ottla.record.records import iterate_records
 from ottla.simulation.loop import now_ms
 from tests.backup.scripted import TIMEOUT_MS, WEB, Scripted
 from tests.backup.test_batches import data, marker
@@ -59,6 +63,58 @@ async def test_only_unreadable_offsets_are_missing_until_they_are_readable_again
     cluster.unreadable.clear()
     assert gaps_of(await cluster.back_up()) == []
     assert await restored(cluster, skips=False) == list(range(20))
+
+
+async def restored_offsets(cluster):
+    """Return the offset of each record that a restore brings back, in order."""
+    await restored(cluster)
+    batches = cluster.logs_by_partition["copy", 0]
+    assert all(a.header.next_offset == b.header.base_offset for a, b in pairwise(batches))
+    return [record.offset for batch in batches for record in iterate_records(batch)]
+
+
+@pytest.mark.parametrize("chunk_bytes", [1, 10_000])
+@in_virtual_time
+async def test_gap_that_ends_inside_a_batch_is_filled_without_duplicates(chunk_bytes):
+    cluster = with_records(data(0, 1, 2), data(3, 4, 5), data(6, 7, 8), chunk_bytes=chunk_bytes)
+    cluster.unreadable[WEB] = range(4)
+    assert gaps_of(await cluster.back_up()) == [("web-0", 0, 4)]
+
+    cluster.unreadable.clear()
+    await cluster.back_up()
+
+    assert await restored_offsets(cluster) == list(range(9))
+
+
+@in_virtual_time
+async def test_deleted_part_of_a_batch_that_reappears_is_copied_without_duplicates():
+    cluster = with_records(data(0, 1, 2), data(3, 4, 5))
+    cluster.starts[WEB] = 1
+    await cluster.back_up()
+
+    cluster.starts[WEB] = 0
+    await cluster.back_up()
+
+    assert await restored_offsets(cluster) == list(range(6))
+
+
+@pytest.mark.parametrize("seed", range(40))
+@in_virtual_time
+async def test_every_backup_restores_all_but_its_gaps_whatever_was_unreadable_before(seed):
+    random = Random(seed)
+    cluster = Scripted(chunk_bytes=random.choice((1, 500, 10_000)))
+    for _ in range(5):
+        cluster.write(*(data(*range(random.randint(1, 4))) for _ in range(3)))
+        offsets = range(random.choice((0, random.randrange(3))), cluster.end(WEB))
+        share = random.choice((0, 0.2, 0.6))
+        cluster.starts[WEB] = offsets.start
+        cluster.unreadable[WEB] = {each for each in offsets if random.random() < share}
+
+        gaps = [range(start, end) for _, start, end in gaps_of(await cluster.back_up())]
+
+        assert await restored_offsets(cluster) == [
+            each for each in offsets if not any(each in gap for gap in gaps)
+        ]
 
 
 @pytest.mark.parametrize("hangs", [False, True])
