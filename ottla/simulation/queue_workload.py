@@ -37,6 +37,7 @@ class QueueWorkload:
         lock_ms, attempts_max = world.between(*LOCK_MS), world.between(2, 4)
         self.jobs = Jobs(world, lock_ms=lock_ms, attempts_max=attempts_max)
         self._workers: list[Application] = []
+        self._is_over = False
         self.topics = [
             plan.new_topic(DEAD_LETTERS, {"errors.deadletterqueue.group.enable": "true"})
         ]
@@ -67,6 +68,7 @@ class QueueWorkload:
                 machines=self._plan.machines,
                 topics=[topic.name for topic in self._plan.topics],
                 jobs=self.jobs,
+                is_catching_up=lambda: self._is_over,
             )
 
         self._workers = [Application(site.world, worker) for _ in range(site.world.between(2, 3))]
@@ -74,7 +76,8 @@ class QueueWorkload:
             application.start()
 
     def end(self) -> None:
-        """Let the workers live."""
+        """Let the workers live, and finish the backlog quickly."""
+        self._is_over = True
         for application in self._workers:
             application.heal()
 

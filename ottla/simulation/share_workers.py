@@ -6,7 +6,7 @@ request gets no response. The broker then notices the closed connection late, or
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -22,6 +22,7 @@ from ottla.coordinator.requests import ConsumerHeartbeatResult, ConsumerJoin
 from ottla.coordinator.share.requests import ShareHeartbeat
 from ottla.model.errors import InvalidRecordStateError, OttlaError, RetriableError
 from ottla.model.ids import Offset, TopicPartition
+from ottla.model.replacing import replace
 from ottla.model.share_delivery import Acknowledgement, AcknowledgeType
 from ottla.record.batch import split_batches
 from ottla.simulation.applications import Coordinator, CoroutineClient
@@ -35,6 +36,7 @@ from ottla.simulation.world import Violation
 GROUP: Final = "workers"
 HEARTBEAT_INTERVAL_MS: Final = 700
 FETCH_WAIT_MS: Final = 150
+FETCH_RECORDS_MAX: Final = 20
 FETCH_BYTES_MAX: Final = 2_000
 RETRY_AFTER_MS: Final = (1, 600)
 CLOSED_WITHIN_MS: Final = (1, 1_500)
@@ -183,8 +185,10 @@ class ShareWorker(CoroutineClient):
         topics: Sequence[str],
         jobs: Jobs,
         group: str = GROUP,
+        is_catching_up: Callable[[], bool] = lambda: False,
     ) -> None:
         super().__init__(*where)
+        self._is_catching_up = is_catching_up
         self._group = group
         self._machines = machines
         self._topics = topics
@@ -196,7 +200,7 @@ class ShareWorker(CoroutineClient):
         self._pause_max_ms = self.world.between(10, 200)
         self._limits = AcquireLimits(
             max_wait_ms=FETCH_WAIT_MS,
-            max_records=self.world.random.choice((1, 3, 20, 20)),
+            max_records=self.world.random.choice((1, 3, FETCH_RECORDS_MAX, FETCH_RECORDS_MAX)),
             max_bytes=FETCH_BYTES_MAX,
             is_strict=self.world.chance(1 / 2),
         )
@@ -260,6 +264,8 @@ class ShareWorker(CoroutineClient):
         elif not wanted and not connection.held:
             self._abandon(broker)
             return
+        if self._is_catching_up():  # each round also waits on the brokers that have no records
+            self._limits = replace(self._limits, max_records=FETCH_RECORDS_MAX)
         outcomes = self._process(connection.held)
         answer = await self.ask(
             broker, Ask(lambda served: connection.exchange(served, outcomes, wanted, self._limits))
