@@ -143,11 +143,11 @@ class SimulatedLoop(asyncio.BaseEventLoop):
                     with suppress(BaseException):
                         self._ready.popleft()._run()  # noqa: SLF001
         finally:
-            for task in self._tasks:  # their next steps were dropped above
+            while self._tasks:  # their next steps were dropped above; closing one may add another
+                del self._tasks[task := next(iter(self._tasks))]
                 task._log_destroy_pending = False  # type: ignore[attr-defined]  # noqa: SLF001
                 with suppress(BaseException):
                     task.get_coro().close()
-            self._tasks.clear()
             _resume(*outer)
 
     def is_closed(self) -> bool:

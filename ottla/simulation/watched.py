@@ -56,6 +56,8 @@ class WatchedFollowing(Following):
     def journaled(self, part: Part) -> None:
         machine = self.machine
         machine.world.counts["parts of rounds"] += 1
+        # A sync may have completed on its thread, before ``flushed`` is called.
+        machine.watcher.durable(machine.id, self.topic_partition, self._log)
         machine.watcher.journaled(machine.id, self.topic_partition, part)
         super().journaled(part)
 

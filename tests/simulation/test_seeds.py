@@ -107,6 +107,10 @@ def test_copy_keeps_later_uploads_before_it_has_renewed_its_claim():
     assert run_seed(46, DISASTERS).violation is None
 
 
+def test_round_may_follow_a_sync_whose_result_is_not_delivered_yet():
+    assert run_seed(1798703641, PROFILES["overload"]).violation is None
+
+
 def test_no_job_runs_twice_in_rolling_restarts():
     outcomes = [run_seed(seed, RESTARTS) for seed in range(1, 4)]
 

@@ -1,9 +1,14 @@
 """The simulation's supervisor and schema checker do what the real ones do."""
 
+import asyncio
+import inspect
+from contextlib import suppress
+
 import pytest
 
 from ottla.model.errors import InconsistentVoterSetError
 from ottla.schemas.model import ResolvedSchema
+from ottla.simulation.loop import run_in_virtual_time
 from ottla.simulation.node import RESTART_MS
 from ottla.simulation.schema_checker import SimulatedChecker
 from ottla.simulation.world import World
@@ -27,3 +32,23 @@ async def test_schema_without_references_is_serialized_as_its_text():
     schema = record(id="int")
 
     assert await SimulatedChecker(World(1)).serialize(ResolvedSchema(schema)) == schema.text
+
+
+def test_closing_a_loop_also_ends_the_tasks_that_this_creates():
+    clean_up = asyncio.sleep(1)
+
+    async def ignore_cancellations():
+        try:
+            while True:
+                with suppress(asyncio.CancelledError):
+                    await asyncio.sleep(1)
+        finally:
+            asyncio.get_running_loop().create_task(clean_up)
+
+    async def leave_a_task():
+        asyncio.get_running_loop().create_task(ignore_cancellations())
+        await asyncio.sleep(0)
+
+    run_in_virtual_time(leave_a_task())
+
+    assert inspect.getcoroutinestate(clean_up) == inspect.CORO_CLOSED
