@@ -39,7 +39,8 @@ def broken_rule(third, fourth, now, strict):
     had_no_schema = "has no Avro type" in fourth.get("error", "")
     # Nor could it read a model beside a twin that pydantic cannot read.
     had_tie = "fits both" in fourth.get("error", "") and strict["returns"]
-    if strict["bytes"] not in (fourth["bytes"], (had_no_schema or had_tie) and third["bytes"]):
+    earlier = third["bytes"] or (had_tie and strict["bytes"])  # 0.3.0 may have rejected it too
+    if strict["bytes"] not in (fourth["bytes"], (had_no_schema or had_tie) and earlier):
         return "strict_values differs from 0.4.0"
     if fourth["bytes"] is not None:
         return now["bytes"] != fourth["bytes"] and "the bytes of 0.4.0 have changed"
@@ -52,8 +53,12 @@ def broken_rule(third, fourth, now, strict):
     # 0.3.0 wrote a member of a union as the first Avro record that had its fields.
     is_random_avro = now["family"] == "random" and ", avro: " in now["case"]
     # If no version reads it, only the length is compared: branches and the order of sets differ.
-    is_plausible = now.get("keeps classes") or len(now["bytes"]) == len(third["bytes"])
-    is_corrected = is_plausible and not third.get("keeps classes") and is_random_avro
+    is_as_long = len(now["bytes"]) == len(third["bytes"])
+    if third.get("keeps classes"):  # by luck, if the first record could not be read
+        is_plausible = not third["returns"] and now.get("keeps classes") and is_as_long
+    else:
+        is_plausible = now.get("keeps classes") or is_as_long
+    is_corrected = is_plausible and is_random_avro
     return now["bytes"] != third["bytes"] and not is_corrected and "the bytes of 0.3.0 have changed"
 
 
