@@ -65,7 +65,7 @@ def freeze_survivors() -> None:
     def collected(phase: str, info: Mapping[str, int]) -> None:
         if phase != "stop" or not info["generation"]:
             return
-        old = len(gc.get_objects(_OLDEST))
+        old = _count_oldest()
         # A few survivors stay unfrozen, so a small broker never needs a full collection.
         if info["generation"] == _OLDEST and old >= OLD_OBJECTS_MAX // 2:
             gc.freeze()
@@ -74,6 +74,16 @@ def freeze_survivors() -> None:
 
     gc.callbacks.append(collected)
     _request_garbage.append(RequestGarbage())
+
+
+def _count_oldest() -> int:
+    """Count the oldest generation in one step, during which no other thread can run.
+
+    The list of its objects may refer to a tuple that another thread is still building, and Python
+    raises :exc:`SystemError` if it has to resize such a tuple. ``len(gc.get_objects())`` would let
+    that thread run between the two calls.
+    """
+    return sum(map(len, map(gc.get_objects, [_OLDEST])))
 
 
 class RequestGarbage:

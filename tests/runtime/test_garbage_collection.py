@@ -164,3 +164,38 @@ async def test_freed_memory_is_returned_once_per_minute():
             await collect_after_growth(replicas, lambda: returned_s.append(loop.time() - began_s))
 
     assert returned_s == pytest.approx([60, 120])
+
+
+def test_other_threads_may_finish_their_tuples_at_any_step_of_a_collection():
+    """Python cannot resize a tuple to which a list of all objects refers."""
+    program = """
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+def items(may_finish):
+    has_begun.release()
+    may_finish.wait()
+    yield 1
+
+def switch_threads(*_):
+    if waiting:
+        may_finish, built = waiting.pop()
+        may_finish.set()
+        built.exception()
+
+gc.callbacks.remove(count_visited)
+has_begun, events = threading.Semaphore(0), [threading.Event() for _ in range(30)]
+pool = ThreadPoolExecutor(len(events))
+tuples = [pool.submit(tuple, items(each)) for each in events]
+for _ in events:
+    has_begun.acquire()
+waiting = list(zip(events, tuples))
+sys.setprofile(switch_threads)
+gc.collect(1)
+sys.setprofile(None)
+assert waiting
+while waiting:
+    switch_threads()
+print(sum(each.exception() is not None for each in tuples))
+"""
+    assert printed(program) == 0
