@@ -364,11 +364,14 @@ class ProducerStates:
         """
         if not self._open and not self._completed:
             return None
-        for first_offset, marker_offset in list(self._completed.items()):
-            if marker_offset < high_watermark:
-                del self._completed[first_offset]
+        self.forget_transactions(high_watermark)
         oldest = [view.peekitem(0)[0] for view in (self._open, self._completed) if view]
         return min(oldest, default=None)
+
+    @property
+    def has_completed_transactions(self) -> bool:
+        """Whether any are still remembered, because their markers may not be committed."""
+        return bool(self._completed)
 
     def oldest_open_transaction(self) -> tuple[Offset, ProducerId] | None:
         """Return the first offset and the producer of the oldest transaction without a marker."""
@@ -410,8 +413,12 @@ class ProducerStates:
         Transactions that ended below it hold nothing back any more. The producers stay:
         their next batches must still follow their last ones (KIP-360).
         """
+        self.forget_transactions(log_start_offset)
+
+    def forget_transactions(self, offset: Offset) -> None:
+        """Forget the transactions with markers below ``offset``, which is committed or deleted."""
         for first_offset, marker_offset in list(self._completed.items()):
-            if marker_offset < log_start_offset:
+            if marker_offset < offset:
                 del self._completed[first_offset]
 
     def clear(self) -> None:

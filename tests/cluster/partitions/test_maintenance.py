@@ -14,9 +14,10 @@ from ottla.cluster.partitions.maintenance import (
     Maintenance,
 )
 from ottla.model.errors import DiskFullError
-from ottla.model.ids import TopicPartition
+from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.storage.directory.checkpoints import RECOVERY_POINT_FILE, OffsetCheckpoint
+from tests.backup.test_batches import data, marker
 from tests.batches import batch
 from tests.cluster.world import DIRECTORY, World, until
 
@@ -247,3 +248,18 @@ async def test_checkpoint_does_not_wait_for_its_time_when_much_was_written(world
 
     written = OffsetCheckpoint(world.disk, DIRECTORY / RECOVERY_POINT_FILE).read()
     assert written[TopicPartition("web", 0)] == 1
+
+
+async def test_committed_transactions_are_forgotten_without_any_reader(world: World) -> None:
+    await world.alter_topic("web", retention_ms="-1")
+    partition = world.partition()
+    for each in (data(1, producer=7), marker(2, 7)):
+        partition.append([each], acks=1)
+    await until(lambda: partition.high_watermark == 2)
+    states = partition.log.producer_states
+    assert states.first_unstable_offset(Offset(0)) == 0
+    world.clock.passed_ms += 60_000
+
+    await world.maintenance.run_due()
+
+    assert states.first_unstable_offset(Offset(0)) is None
