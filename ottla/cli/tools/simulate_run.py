@@ -85,11 +85,7 @@ def _outcomes(seeds: Sequence[int], choice: _Choice, jobs: int) -> Iterator[Outc
 
 
 def _play_one(seed: int, choice: _Choice) -> Outcome:
-    try:
-        return run_seed(seed, _profile(choice))
-    except Exception as error:
-        error.add_note(f"while running seed {seed}")
-        raise
+    return run_seed(seed, _profile(choice))
 
 
 def _begin_process() -> None:
