@@ -7,6 +7,7 @@ import errno
 import logging
 import socket
 import ssl
+import weakref
 from pathlib import Path
 from typing import Any
 
@@ -442,6 +443,22 @@ async def test_server_stops_while_a_client_delays_the_end_of_tls(make, files) ->
 
     await until(connection.lost.done)
     client.writer.transport.abort()
+
+
+async def test_closed_connection_does_not_keep_its_tls_buffers(make, files):
+    """A broker may not collect the connection itself for hours."""
+    kafka_server = await make(listeners=[encrypted()], tls=mutual(files))
+    client = await kafka_server.connect(
+        "SSL", ssl=client_context(files, named=True), server_hostname="localhost"
+    )
+    await client.versions()
+    connection = kafka_server.connection()
+    tls = weakref.ref(connection._transport.get_extra_info("ssl_object"))
+
+    client.writer.close()
+    await connection.lost
+
+    await until(lambda: tls() is None)
 
 
 async def test_large_responses_come_through_tls_whole_and_in_order(make, files) -> None:
