@@ -10,7 +10,7 @@ collection finds those. It runs when the process has half again as many allocati
 those after the previous one, adjusted for the replicas that were added or removed since. Most such
 growth is a wave of readers or connections, so it must first last a minute, unless it is very large
 or memory is short. Deleted topics and closed streams leave cycles far more slowly, and memory would
-creep for hours. So a twentieth more is enough if it lasts ten minutes.
+creep for hours. So 2 % more is enough if it lasts ten minutes.
 
 The collector counts objects, not bytes. But a rejected request usually ends in a cycle, because its
 error refers to the frames that hold the error, and a few such objects keep megabytes alive. So
@@ -49,7 +49,7 @@ TRIM_CHECKS: Final = 60
 
 _GROWTH: Final = 1.5
 _URGENT_GROWTH: Final = 4
-_CREEP: Final = 1.05
+_CREEP: Final = 1.02
 _CREEP_CHECKS: Final = 600
 _CHECK_INTERVAL_S: Final = 1.0
 _OLDEST: Final = 2

@@ -114,7 +114,7 @@ print(len(visited))
 def test_a_little_frozen_garbage_is_freed_by_one_late_collection():
     program = """
 before = sys.getallocatedblocks()
-topics = cycles(before // 5)
+topics = cycles(before // 30)
 gc.freeze()
 del topics
 collected_at = []
@@ -125,7 +125,7 @@ for check in range(1, 2_000):
 assert collected_at == [600], collected_at
 print(sys.getallocatedblocks() / before)
 """
-    assert printed(program) < 1.02
+    assert printed(program) < 1.01
 
 
 def test_removed_replicas_are_freed():
