@@ -16,7 +16,10 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from ottla.cluster.api.access import CLIENT_ID, Caller
 from ottla.model.errors import AuthenticationError, AuthenticationUnavailableError
 from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX, USER_NAME_CHARACTERS_MAX
+from ottla.runtime.cache import ExpiringCache
+from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, emit
+from ottla.runtime.system_clock import SystemClock
 from ottla.security.identity import ANONYMOUS
 from ottla.security.passwords import Passwords
 from ottla.security.peer import principal_in
@@ -65,6 +68,7 @@ class Callers:
         checks_users: bool,
         requires_user: bool,
         session_max_ms: int | None,
+        clock: Clock | None = None,
     ) -> None:
         """With ``requires_user`` a client that shows nothing is refused.
 
@@ -75,7 +79,9 @@ class Callers:
         self._passwords = passwords
         self._requires_user = requires_user
         self._session_max_ms = session_max_ms
-        self._logged_in: set[Caller] = set()
+        self._logged_in: ExpiringCache[Caller, bool] = ExpiringCache(
+            ACCESS_DECISIONS_REMEMBERED_MAX, clock or SystemClock()
+        )
 
     async def caller_of(self, context: Context) -> Identified:
         """Return who makes a call.
@@ -106,11 +112,9 @@ class Callers:
         return Identified(self._noted(Caller(principal, host)))
 
     def _noted(self, caller: Caller) -> Caller:
-        """Log a client that is known, once: it says who it is with every call."""
-        if self._checks_users and caller not in self._logged_in and caller.principal != ANONYMOUS:
-            if len(self._logged_in) >= ACCESS_DECISIONS_REMEMBERED_MAX:
-                self._logged_in.clear()
-            self._logged_in.add(caller)
+        """Log a client that is new, or was idle for minutes: it authenticates with every call."""
+        if self._checks_users and caller.principal != ANONYMOUS and not self._logged_in.get(caller):
+            self._logged_in.put(caller, value=True)
             emit(LOGGED_IN, principal=caller.principal, client=caller.host)
         return caller
 

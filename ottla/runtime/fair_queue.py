@@ -17,7 +17,9 @@ C = TypeVar("C", bound=Hashable)
 T = TypeVar("T")
 
 POSITIONS_MAX: Final = 10_000
-"""Clients whose use is remembered while they are not waiting. Beyond that, all are forgotten."""
+"""If pruning finds that many idle clients ahead of the queue, all are forgotten."""
+
+_PRUNING_MIN: Final = 100
 
 JOINING_S: Final = 0.0001
 """A client joins this far after the position that was served last. Otherwise one that keeps
@@ -35,6 +37,7 @@ class FairQueue(Generic[C, T]):
         """A heap of the clients in ``_items``, except the one that is being served."""
         self._arrivals = itertools.count()
         self._positions_s: dict[C, float] = {}
+        self._prune_at = _PRUNING_MIN
         self._position_s = 0.0
         self._served: C | None = None
 
@@ -63,9 +66,15 @@ class FairQueue(Generic[C, T]):
             self._line_up(client, self._position_s + used_s)
             return
         del self._items[client]
-        if len(self._positions_s) >= POSITIONS_MAX:
-            self._positions_s.clear()
+        if len(self._positions_s) >= self._prune_at:
+            self._prune()
         self._positions_s[client] = self._position_s + used_s
+
+    def _prune(self) -> None:
+        """Forget the positions that the queue has passed, which no longer delay their clients."""
+        ahead = {c: at_s for c, at_s in self._positions_s.items() if at_s > self._position_s}
+        self._positions_s = ahead if len(ahead) < POSITIONS_MAX else {}
+        self._prune_at = max(_PRUNING_MIN, 2 * len(self._positions_s))
 
     def _line_up(self, client: C, position_s: float) -> None:
         heapq.heappush(self._order, (position_s, next(self._arrivals), client))

@@ -10,7 +10,6 @@ import asyncio
 import hashlib
 import hmac
 import secrets
-from collections import OrderedDict
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
@@ -24,7 +23,6 @@ LOGIN_WAIT_MAX_S: Final = 10
 """How long a password waits for its check, which takes milliseconds, behind other logins."""
 
 _SALT_BYTES: Final = 20
-_CHECKED_MAX: Final = 10_000
 
 Credentials = Mapping[UserMechanism, ScramCredential]
 _Attempt = tuple[str, str, ScramMechanism, ScramCredential]
@@ -81,7 +79,7 @@ class Passwords:
             for each in ScramMechanism
         }
         self._hashing = asyncio.Lock()
-        self._checked: OrderedDict[bytes, ScramCredential] = OrderedDict()
+        self._checked: dict[bytes, ScramCredential] = {}
         """What was right before, because finding that out takes milliseconds: the password's
         fingerprint with a key of this process, and the credential that it was right for."""
 
@@ -138,8 +136,8 @@ class Passwords:
         if right is None:
             raise WrongCredentialsError(self.why_wrong(logins[0][0]))
         user, password, _, credential = right
-        if len(self._checked) >= _CHECKED_MAX:
-            self._checked.popitem(last=False)
+        if len(self._checked) >= 2 * len(self._credentials()):
+            self._checked.clear()  # at least half are of changed passwords or deleted users
         self._checked[self._fingerprint(user, password)] = credential
         return user
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -51,3 +52,14 @@ async def test_password_is_hashed_outside_the_event_loop_and_only_once():
     kept[UserMechanism("ann", SHA_256)] = credential_for("changed", SHA_256)
     with pytest.raises(AuthenticationError):
         await passwords.first_match_in_thread([("ann", "secret")])
+
+
+def test_credentials_of_deleted_users_do_not_accumulate():
+    credential = credential_for("secret", SHA_256, iterations=1)
+    passwords, references = Passwords(lambda: kept), sys.getrefcount(credential)
+
+    for user in map(str, range(50)):
+        kept = {UserMechanism(user, SHA_256): credential}
+        passwords.check(user, "secret")
+
+    assert sys.getrefcount(credential) - references < 5
