@@ -109,6 +109,18 @@ def _first_late_offset(content: Buffer, until_ms: int) -> int:
     return next(late, batch.header.next_offset)
 
 
+def without_repeats(batches: Iterable[RecordBatch]) -> Iterator[RecordBatch]:
+    """Skip the rest of a batch if the previous chunk has the whole batch.
+
+    Releases before 0.5.0 stored both when deleted records had reappeared since the last backup.
+    """
+    last_base_offset = -1
+    for batch in batches:
+        if batch.header.base_offset != last_base_offset:
+            last_base_offset = batch.header.base_offset
+            yield batch
+
+
 def up_to(batches: Iterable[RecordBatch], cut: Cut) -> Iterator[RecordBatch]:
     """Yield the batches before a cut, followed by an abort marker for each open transaction."""
     open_epochs: dict[int, int] = {}

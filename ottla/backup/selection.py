@@ -7,7 +7,7 @@ from concurrent.futures import Executor, Future
 from contextlib import contextmanager
 from itertools import dropwhile
 
-from ottla.backup.batches import Cut, find_cut, up_to
+from ottla.backup.batches import Cut, find_cut, up_to, without_repeats
 from ottla.backup.errors import BackupError, DamagedBackupError, MissingBackupError
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
@@ -128,7 +128,7 @@ class Selection:
 
     def batches(self, chunks: Iterable[Chunk], cut: Cut, reader: Executor) -> Iterator[RecordBatch]:
         """Yield the batches of a partition's chunks; ``reader`` reads one chunk ahead."""
-        return up_to(self._stored(chunks, cut, reader), cut)
+        return up_to(without_repeats(self._stored(chunks, cut, reader)), cut)
 
     def _stored(self, chunks: Iterable[Chunk], cut: Cut, reader: Executor) -> Iterator[RecordBatch]:
         ahead: Future[memoryview] | None = None

@@ -8,8 +8,9 @@ import pytest
 from ottla.backup.capture import create_backup
 from ottla.backup.errors import DamagedBackupError
 from ottla.backup.maintenance import Pruner, verify
-from ottla.backup.manifest import PartitionBackup
+from ottla.backup.manifest import PartitionBackup, encode_manifest
 from ottla.backup.restore_topic import restore_topic
+from ottla.backup.store import manifest_name
 from ottla.model.errors import OttlaError, RequestTimedOutError
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.replacing import replace
@@ -94,6 +95,22 @@ async def test_deleted_part_of_a_batch_that_reappears_is_copied_without_duplicat
 
     cluster.starts[WEB] = 0
     await cluster.back_up()
+
+    assert await restored_offsets(cluster) == list(range(6))
+
+
+@in_virtual_time
+async def test_backup_of_an_earlier_release_that_repeats_part_of_a_batch_is_restored():
+    cluster = with_records(data(0, 1, 2), data(3, 4, 5), chunk_bytes=1)
+    cluster.starts[WEB] = 1
+    later_chunks = (await cluster.back_up()).topic("web").chunks()
+    cluster.starts[WEB] = 0
+    manifest = await cluster.back_up()
+    topic = manifest.topic("web")
+    (whole,) = topic.partitions
+    repeating = replace(whole, chunks=(replace(whole.chunks[0], end_offset=1), *later_chunks))
+    earlier = replace(manifest, topics=(replace(topic, partitions=(repeating,)),))
+    cluster.store.objects.put(manifest_name(manifest.number), [encode_manifest(earlier)])
 
     assert await restored_offsets(cluster) == list(range(6))
 
