@@ -16,10 +16,13 @@ from ottla.cluster.partitions.maintenance import (
 from ottla.model.errors import DiskFullError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import RESTART_POINT_BYTES
+from ottla.model.replacing import replace
+from ottla.record.batch import with_header
+from ottla.replication.follower import LinkOpened
 from ottla.storage.directory.checkpoints import RECOVERY_POINT_FILE, OffsetCheckpoint
 from tests.backup.test_batches import data, marker
 from tests.batches import batch
-from tests.cluster.world import DIRECTORY, World, until
+from tests.cluster.world import DIRECTORY, ME, OTHER, World, receive, until
 
 MIB = 1 << 20
 LARGE = batch(bytes(600_000))
@@ -263,3 +266,23 @@ async def test_committed_transactions_are_forgotten_without_any_reader(world: Wo
     await world.maintenance.run_due()
 
     assert states.first_unstable_offset(Offset(0)) is None
+
+
+async def test_follower_forgets_only_the_transactions_below_its_high_watermark(world):
+    await world.alter_topic("web", retention_ms="-1")
+    both = ME, OTHER
+    await world.change_partition("web", 0, replicas=both, in_sync_replicas=both, leader=OTHER)
+    partition = world.partition()
+    partition.following.step(LinkOpened())
+    batches = data(1, producer=7), marker(2, 7), data(3, producer=8), marker(4, 8)
+    records = b"".join(
+        with_header(replace(b.header, base_offset=n, partition_leader_epoch=1), b.records).view
+        for n, b in enumerate(batches)
+    )
+    receive(partition.following, records, high_watermark=3)
+    await until(lambda: partition.high_watermark == 3)
+    world.clock.passed_ms += 60_000
+
+    await world.maintenance.run_due()
+
+    assert partition.log.producer_states.first_unstable_offset(Offset(0)) == 2
