@@ -6,6 +6,7 @@ that it imports may use only what 0.3.0 had.
 
 import asyncio
 import dataclasses
+import io
 import json
 import logging
 import math
@@ -20,6 +21,7 @@ from itertools import product
 from typing import Any
 from uuid import UUID
 
+import fastavro
 import msgspec
 import pydantic
 
@@ -148,6 +150,12 @@ def classes_in(value):
     return Counter(re.findall(r"\bC\d+\(", repr(value)))
 
 
+def avro_fields(topic, content):
+    """Decode a value with fastavro, which omits the names of the records in unions."""
+    schema = json.loads(topic.schemas[int.from_bytes(content[1:5]) - 1]["schema"])
+    return repr(fastavro.schemaless_reader(io.BytesIO(content[5:]), schema))
+
+
 async def outcome(topic, value, chosen):
     found = {"bytes": None, "returns": False}
     try:
@@ -155,6 +163,8 @@ async def outcome(topic, value, chosen):
         read = await topic.read(content, type(value))
         found["returns"] = exactly(read) == exactly(value)
         found["keeps classes"] = not classes_in(read) - classes_in(value)
+        if chosen == "avro" and classes_in(value):
+            found["fields"] = avro_fields(topic, content)
     except Exception as error:  # noqa: BLE001 -- each version has its own
         found["error"] = repr(error)[:300]
     return found

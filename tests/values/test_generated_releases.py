@@ -52,12 +52,12 @@ def broken_rule(third, fourth, now, strict):
         return (now["family"] == "everyday" or third["returns"]) and "0.3.0 sent it"
     # 0.3.0 wrote a member of a union as the first Avro record that had its fields.
     is_random_avro = now["family"] == "random" and ", avro: " in now["case"]
-    # If no version reads it, only the length is compared: branches and the order of sets differ.
-    is_as_long = len(now["bytes"]) == len(third["bytes"])
     if third.get("keeps classes"):  # by luck, if the first record could not be read
-        is_plausible = not third["returns"] and now.get("keeps classes") and is_as_long
+        has_same_fields = "fields" in now and now["fields"] == third.get("fields")
+        is_plausible = not third["returns"] and now.get("keeps classes") and has_same_fields
     else:
-        is_plausible = now.get("keeps classes") or is_as_long
+        # If no version reads it, only lengths are compared: branches and the order of sets differ.
+        is_plausible = now.get("keeps classes") or len(now["bytes"]) == len(third["bytes"])
     is_corrected = is_plausible and is_random_avro
     return now["bytes"] != third["bytes"] and not is_corrected and "the bytes of 0.3.0 have changed"
 
