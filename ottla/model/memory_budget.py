@@ -135,11 +135,3 @@ class MemoryBudget(Struct, frozen=True):
     def mapped_bytes(self) -> int:
         """From this size on, a buffer is mapped alone, and unmapped when it is freed."""
         return min(2 * ORDINARY_REQUEST_BYTES, self.limit_bytes // 128)
-
-    @property
-    def arenas(self) -> int:
-        """Heaps of the allocator. Each keeps freed memory, and reserves 64 MiB of addresses.
-
-        With one per thread, a broker would grow for hours, until each had held a large buffer.
-        """
-        return 1 if self.limit_bytes < 1024 * MIB else 2

@@ -16,7 +16,7 @@ The collector counts objects, not bytes. But a rejected request usually ends in 
 error refers to the frames that hold the error, and a few such objects keep megabytes alive. So
 large requests also start collections (:class:`RequestGarbage`).
 
-The C allocator returns only the ends of its heaps to the kernel. Freed pages in between would stay
+The C allocator returns only the end of its heap to the kernel. Freed pages in between would stay
 resident, and add up over hours, so they are returned once per minute.
 """
 

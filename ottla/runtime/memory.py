@@ -38,7 +38,8 @@ def keep_freed_memory(library: object | None = None) -> bool:
     if mallopt is None:
         return False  # musl knows the name above, and has no such function
     budget = memory_budget()
-    mallopt(_M_ARENA_MAX, budget.arenas)
+    # Each further heap reserves 64 MiB of addresses, and malloc_trim never returns its free end.
+    mallopt(_M_ARENA_MAX, 1)
     return bool(
         mallopt(_M_TRIM_THRESHOLD, budget.kept_bytes)
         and mallopt(_M_MMAP_THRESHOLD, budget.mapped_bytes)

@@ -58,10 +58,10 @@ ended.set()
 
 
 @pytest.mark.skipif("CS_GNU_LIBC_VERSION" not in os.confstr_names, reason="is about glibc")
-def test_threads_do_not_each_keep_the_memory_that_they_have_freed():
+def test_threads_do_not_keep_the_memory_that_they_have_freed():
     kept = subprocess.check_output([sys.executable, "-c", KEPT_AFTER_A_BUFFER_IN_EACH_THREAD])
 
-    assert float(kept) < 3
+    assert float(kept) < 0.5
 
 
 class Musl:
