@@ -51,6 +51,12 @@ class Cache(Generic[Key, Value]):
                 self._evict()
             self._entries[key] = value, weight
 
+    def discard(self, key: Key) -> None:
+        """Remove an entry, if it is cached."""
+        with self._lock:
+            if key in self._entries:
+                self._weight_left += self._entries.pop(key)[1]
+
     def evict_oldest_if(self, condition: Callable[[Value], bool]) -> bool:
         """Return whether the least recently used entry was evicted. Do not run beside ``get``."""
         with self._lock:
@@ -92,3 +98,8 @@ class ExpiringCache(Generic[Key, Value]):
                 if not self._cache.evict_oldest_if(lambda used: now_ms - used.at_ms >= IDLE_MS):
                     break
             self._cache.put(key, _Used(value, now_ms), weight)
+
+    def discard(self, key: Key) -> None:
+        """Remove an entry, if it is cached."""
+        with self._lock:
+            self._cache.discard(key)

@@ -15,6 +15,17 @@ def test_cache_evicts_the_least_recently_used_entries_by_weight():
     assert [cache.get(key) for key in "abcd"] == ["a", None, None, "d"]
 
 
+def test_discarded_entry_frees_its_weight():
+    cache = Cache(10)
+    for key in "ab":
+        cache.put(key, key, 5)
+
+    cache.discard("b")
+    cache.put("c", "c", 5)
+
+    assert [cache.get(key) for key in "abc"] == ["a", None, "c"]
+
+
 def test_new_entry_displaces_only_those_that_were_idle_long_enough():
     cache = ExpiringCache(10, clock := ManualClock())
     for key in ("used", "idle"):

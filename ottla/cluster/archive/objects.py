@@ -65,6 +65,8 @@ class ArchiveObjects:
         self._pages: ExpiringCache[str, Sequence[ArchiveEntry]] = ExpiringCache(
             CACHED_ENTRIES_MAX, clock
         )
+        self._roots: ExpiringCache[str, str] = ExpiringCache(CACHED_ENTRIES_MAX, clock)
+        """By directory, the name of the root that was downloaded last."""
         self._downloads: dict[str, asyncio.Task[Sequence[ArchiveEntry]]] = {}
 
     @property
@@ -220,9 +222,18 @@ class ArchiveObjects:
     async def _download(
         self, partition: ArchivedPartition, page: ArchiveEntry
     ) -> Sequence[ArchiveEntry]:
+        archive = self.committed(partition)
+        if archive is not None and page == archive.manifest:
+            self._replace_root(self.directory(partition), page)
         entries = decode_page(await self.get(partition, page))
         self.remember(partition, page, entries)
         return entries
+
+    def _replace_root(self, directory: str, root: ArchiveEntry) -> None:
+        """Evict the previous root. Unlike a leader's own, downloaded roots share no entries."""
+        if (previous := self._roots.get(directory)) is not None:
+            self._pages.discard(f"{directory}/{previous}")
+        self._roots.put(directory, root.name)
 
 
 def cannot_read(partition: ArchivedPartition, entry: ArchiveEntry, reason: object) -> str:

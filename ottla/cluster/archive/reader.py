@@ -17,7 +17,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Hashable, Sequen
 from contextlib import suppress
 from functools import partial
 from operator import attrgetter
-from typing import Any, Final, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from ottla.cluster.archive.cache import (
     RETRY_MS,
@@ -33,6 +33,7 @@ from ottla.model.archive import ArchiveEntry
 from ottla.model.errors import OffsetNotAvailableError
 from ottla.model.ids import TopicId
 from ottla.model.limits import MIB
+from ottla.runtime.cache import IDLE_MS
 from ottla.runtime.futures import shield
 from ottla.runtime.waiting import wait_for_event
 from ottla.storage.chunks import manifest
@@ -61,6 +62,11 @@ class ArchiveRead(LogRead, frozen=True, kw_only=True):
     is_downloading: bool = False
 
 
+class _Work(NamedTuple):
+    task: asyncio.Task[Any]
+    used_at_s: float
+
+
 class ArchiveReader:
     """For all readers of a broker. Its methods raise ``ArchiveReadError``; they never skip."""
 
@@ -72,7 +78,7 @@ class ArchiveReader:
         self._located_count = 0
         self._located_in: dict[tuple[TopicId, int], ArchiveEntry] = {}
         """The manifest in which the oldest of a partition's located entries were found."""
-        self._work: OrderedDict[Hashable, asyncio.Task[Any]] = OrderedDict()
+        self._work: OrderedDict[Hashable, _Work] = OrderedDict()
         """Searches and lookups, finished ones too, least recently used first."""
 
     async def run(self) -> None:
@@ -80,7 +86,7 @@ class ArchiveReader:
         try:
             await self._cache.run()
         finally:
-            for task in self._work.values():
+            for task, _ in self._work.values():
                 task.cancel()
 
     # --- Batches ---
@@ -328,19 +334,31 @@ class ArchiveReader:
                 task.get_loop().call_later(RETRY_MS / 1000, forget, task)
 
         def forget(task: asyncio.Task[T]) -> None:
-            if self._work.get(key) is task:
+            if key in self._work and self._work[key].task is task:
                 del self._work[key]
 
-        if key not in self._work:
-            if len(self._work) >= WANTED_MAX:
-                oldest = next((each for each, task in self._work.items() if task.done()), None)
-                if oldest is None:
-                    raise too_many_downloads()
-                del self._work[oldest]
-            self._work[key] = asyncio.create_task(work(), name="archive lookup")
-            self._work[key].add_done_callback(ended)
-        self._work.move_to_end(key)
-        return self._work[key]
+        now_s = asyncio.get_running_loop().time()
+        if key in self._work:
+            task = self._work.pop(key).task
+        else:
+            self._evict_results(idle_since_s=now_s - IDLE_MS / 1000)
+            task = asyncio.create_task(work(), name="archive lookup")
+            task.add_done_callback(ended)
+        self._work[key] = _Work(task, now_s)
+        return task
+
+    def _evict_results(self, idle_since_s: float) -> None:
+        """Evict idle results, and the oldest one if there is no space for another."""
+        while self._work:
+            task, used_at_s = next(iter(self._work.values()))
+            if used_at_s > idle_since_s or not task.done():
+                break
+            self._work.popitem(last=False)
+        if len(self._work) >= WANTED_MAX:
+            oldest = next((key for key, work in self._work.items() if work.task.done()), None)
+            if oldest is None:
+                raise too_many_downloads()
+            del self._work[oldest]
 
 
 def _log_of(partition: ReadablePartition) -> tuple[TopicId, int]:

@@ -9,6 +9,7 @@ import pytest
 from ottla.cluster.archive.collector import ROUNDS_PER_DELAY, WAITING_MAX, Collector
 from ottla.cluster.archive.objects import CACHED_ENTRIES_MAX, ArchiveObjects
 from ottla.cluster.controller.catch_up import MetadataCatchUp
+from ottla.model.archive import Archive
 from ottla.model.ids import TopicPartition
 from ottla.runtime.cache import IDLE_MS
 from ottla.simulation.loop import let_pass, now_ms
@@ -194,6 +195,21 @@ async def test_replaced_root_leaves_the_cache_of_pages():
     site.objects.remember(site.web, new, [chunk])
 
     assert [site.objects.cached(site.web, page) for page in (old, new)] == [None, [chunk]]
+
+
+@in_virtual_time
+async def test_downloaded_root_evicts_the_previous_root_but_no_other_page():
+    site = await created()
+    load, below = site.objects.loader(site.web), site.page(site.chunk())
+    roots = site.page(below), site.page(below)
+
+    for root in roots:
+        await site.set_archive(Archive(start_offset=0, end_offset=root.end_offset, manifest=root))
+        await load(below)
+        await load(root)
+
+    cached = [page for page in (below, *roots) if site.objects.cached(site.web, page)]
+    assert cached == [below, roots[1]]
 
 
 @in_virtual_time

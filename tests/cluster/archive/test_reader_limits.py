@@ -18,6 +18,7 @@ from ottla.model.archive import Archive
 from ottla.model.errors import OffsetNotAvailableError
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
+from ottla.runtime.cache import IDLE_MS
 from ottla.simulation.loop import let_pass
 from ottla.storage.chunks.manifest import encode_page
 from tests.cluster.archive.test_cache import Site, singles
@@ -103,6 +104,20 @@ async def test_broker_whose_metadata_lacks_the_archive_lets_readers_retry():
 
 
 # --- What is remembered ---
+
+
+@pytest.mark.parametrize(("idle_ms", "downloads"), [(IDLE_MS // 2, 1), (IDLE_MS + 1, 2)])
+@in_virtual_time
+async def test_new_lookup_displaces_only_a_result_that_has_long_been_idle(idle_ms, downloads):
+    site = await Site().add([1, 2, 3], [4, 5, 6])
+    await site.reader.latest(site, range(2), from_ms=0)
+    site.clock.passed_ms += idle_ms  # the chunk itself expires in both cases
+    await let_pass(idle_ms)
+
+    for offsets in (range(3, 5), range(2)):
+        await site.reader.latest(site, offsets, from_ms=0)
+
+    assert site.downloads.count(0) == downloads
 
 
 class Manifests:
