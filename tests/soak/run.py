@@ -19,7 +19,7 @@ from ottla.model.image import QuotaEntity
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.soak.deployment import ATTEMPT_TIMEOUT_S, AttemptFailedError, Site
 from tests.soak.ledger import SoakError
-from tests.soak.measurements import Series, measure
+from tests.soak.measurements import STORES, Series, measure
 from tests.soak.residents import KEYS_TOPIC, Residents
 from tests.soak.visits import VISITS, visit
 
@@ -61,6 +61,8 @@ class Run:
         self._pids = {broker_id: broker.pid for broker_id, broker in enumerate(cluster.brokers)}
         """Of the brokers that should be running."""
         self._backups = str(self.site.directory / "backups")
+        self._is_pruned = True
+        """Backups are measured only then: an unfinished one grows with the machine's load."""
         self._connection = ("--bootstrap", cluster.bootstrap, "--certs", self.site.certificates)
         self._ending = asyncio.Event()
 
@@ -110,6 +112,8 @@ class Run:
             began_s = time.monotonic()
             self._require_running()
             sample = await asyncio.to_thread(measure, self._cluster, dict(self._pids))
+            if not self._is_pruned:
+                del sample[STORES, "backups"]
             for (kind, name), value in sample.items():
                 self.series[kind, name].append((minute, value))
                 print(f"{minute:.2f},{kind.name},{name},{value:g}", file=self._samples, flush=True)
@@ -167,8 +171,10 @@ class Run:
             self.site.work[feature] = int(totals[name])
 
     async def _back_up(self) -> None:
+        self._is_pruned = False
         await self._command("backup", "create", self._backups, *self._connection)
         await self._command("backup", "prune", self._backups, "--keep", "2")
+        self._is_pruned = True
         try:
             await self._command("backup", "verify", self._backups)
         except AttemptFailedError as error:
