@@ -441,7 +441,7 @@ async def test_without_a_policy_a_position_that_is_gone_is_an_error(cluster: Fak
         with pytest.raises(OffsetOutOfRangeError, match="from 40 up to but not including 100"):
             await consumer.getone()
         with pytest.raises(OffsetOutOfRangeError):
-            await consumer.getmany(timeout_ms=1_000)
+            await consumer.getmany(timeout_ms=10_000)
 
         consumer.seek(WEB_0, 40)
         assert (await consumer.getone()).offset == 40

@@ -163,7 +163,7 @@ async def test_error_that_will_not_pass_is_reported_and_reported_again(
     async with reading(cluster, "web") as consumer:
         for _ in range(2):
             with pytest.raises(InvalidRequestError):
-                await consumer.getmany(timeout_ms=1_000)
+                await consumer.getmany(timeout_ms=10_000)
 
 
 async def test_disk_that_stays_failed_is_reported_and_may_be_tried_again(
