@@ -114,11 +114,12 @@ def without_repeats(batches: Iterable[RecordBatch]) -> Iterator[RecordBatch]:
 
     Releases before 0.5.0 stored both when deleted records had reappeared since the last backup.
     """
-    last_base_offset = -1
+    previous = range(0)
     for batch in batches:
-        if batch.header.base_offset != last_base_offset:
-            last_base_offset = batch.header.base_offset
+        offsets = range(batch.header.base_offset, batch.header.next_offset)
+        if offsets != previous:
             yield batch
+        previous = offsets
 
 
 def up_to(batches: Iterable[RecordBatch], cut: Cut) -> Iterator[RecordBatch]:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.backup.batches import committed, find_cut, outcomes_of, runs, up_to
+from ottla.backup.batches import committed, find_cut, outcomes_of, runs, up_to, without_repeats
 from ottla.backup.manifest import PartitionBackup
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, crc_matches, with_header, with_log_append_time
@@ -144,3 +144,11 @@ def test_offsets_beyond_32_bits_are_reached_in_runs_that_fit_a_segment():
     spans = [run[-1].header.next_offset - run[0].header.base_offset for run in found]
     assert sum(spans) == start + 1
     assert max(spans) < 2**31
+
+
+def test_batch_that_reaches_beyond_its_predecessor_is_not_skipped_as_a_repeat():
+    short, long = data(1, 2), data(1, 2, 3)
+
+    kept = without_repeats([short, short, long])
+
+    assert [batch.header.next_offset for batch in kept] == [2, 3]
