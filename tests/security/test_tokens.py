@@ -15,6 +15,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
 from ottla.config.access_settings import TokenConfig
 from ottla.model.errors import AuthenticationError, AuthenticationUnavailableError
+from ottla.runtime.cache import IDLE_MS
 from ottla.security.provider_keys import (
     TOKEN_KEYS_BYTES_MAX,
     TOKEN_KEYS_KEPT_MS,
@@ -23,6 +24,7 @@ from ottla.security.provider_keys import (
     download,
 )
 from ottla.security.tokens import TOKEN_KEYS_STALE_WAIT_MS, TokenVerifier
+from tests.cluster.world import ManualClock
 
 OLD, NEW = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
 RULES = TokenConfig(keys_url="", issuer="", audiences=(), user_claim="sub", clock_skew_s=0)
@@ -53,11 +55,11 @@ class World:
     """A provider, a clock, and a verifier that uses both."""
 
     def __init__(self, *keys):
-        self.now_ms = self.fetches = 0
+        self.clock, self.fetches = ManualClock(), 0
         self.responds = threading.Event()
         self.responds.set()
         self.publish(*keys or [jwk(OLD, kid="old")])
-        self.verifier = TokenVerifier(RULES, download=self.download, now_ms=lambda: self.now_ms)
+        self.verifier = TokenVerifier(RULES, download=self.download, clock=self.clock)
 
     def publish(self, *keys):
         self.response = json.dumps({"keys": keys}).encode()
@@ -70,7 +72,7 @@ class World:
         return self.response
 
     async def outcome(self, token, *, after_ms=1):
-        self.now_ms += after_ms
+        self.clock.passed_ms += after_ms
         try:
             return (await self.verifier.verify(token)).user
         except AuthenticationUnavailableError:
@@ -193,3 +195,14 @@ def test_download_is_bounded(tmp_path):
     file.write_bytes(bytes(TOKEN_KEYS_BYTES_MAX + 1))
     with pytest.raises(ValueError, match="more than"):
         download(file.as_uri())
+
+
+@pytest.mark.parametrize(("idle_ms", "is_kept"), [(IDLE_MS - 1, True), (IDLE_MS, False)])
+async def test_new_token_displaces_only_one_that_has_long_been_idle(idle_ms, is_kept):
+    world, first = World(), token()
+    verified = await world.verifier.verify(first)
+    world.response = ConnectionRefusedError()  # so that the same keys stay in force
+
+    await world.outcome(token(), after_ms=idle_ms)
+
+    assert (await world.verifier.verify(first) is verified) == is_kept
