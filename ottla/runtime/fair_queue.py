@@ -17,7 +17,7 @@ C = TypeVar("C", bound=Hashable)
 T = TypeVar("T")
 
 POSITIONS_MAX: Final = 10_000
-"""If pruning finds that many idle clients ahead of the queue, all are forgotten."""
+"""Idle clients that are remembered. If pruning would keep over half as many, all are forgotten."""
 
 _PRUNING_MIN: Final = 100
 
@@ -73,7 +73,7 @@ class FairQueue(Generic[C, T]):
     def _prune(self) -> None:
         """Forget the positions that the queue has passed, which no longer delay their clients."""
         ahead = {c: at_s for c, at_s in self._positions_s.items() if at_s > self._position_s}
-        self._positions_s = ahead if len(ahead) < POSITIONS_MAX else {}
+        self._positions_s = ahead if 2 * len(ahead) <= POSITIONS_MAX else {}
         self._prune_at = max(_PRUNING_MIN, 2 * len(self._positions_s))
 
     def _line_up(self, client: C, position_s: float) -> None:

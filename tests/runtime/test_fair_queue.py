@@ -2,7 +2,7 @@
 
 import weakref
 
-from ottla.runtime.fair_queue import FairQueue
+from ottla.runtime.fair_queue import POSITIONS_MAX, FairQueue
 
 
 class Client:
@@ -35,3 +35,12 @@ def test_client_that_used_much_time_still_goes_last_after_many_others_have_left(
     queue.add("light", "of the light client")
 
     assert queue.take() == "of the light client"
+
+
+def test_idle_clients_that_are_ahead_of_the_queue_are_bounded():
+    queue, remembered = FairQueue(), weakref.WeakSet()
+
+    for _ in range(2 * POSITIONS_MAX):
+        remembered.add(client := Client())
+        serve(queue, client, 1_000)
+        assert len(remembered) <= POSITIONS_MAX
