@@ -126,7 +126,7 @@ def archive_reader(
             surroundings.archive_sizes.in_memory_bytes, memory_budget().archived_bytes
         ),
     )
-    return ArchiveReader(cache)
+    return ArchiveReader(cache, surroundings.clock)
 
 
 def wire_archive(

@@ -17,7 +17,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Hashable, Sequen
 from contextlib import suppress
 from functools import partial
 from operator import attrgetter
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, TypeVar
 
 from ottla.cluster.archive.cache import (
     RETRY_MS,
@@ -33,7 +33,8 @@ from ottla.model.archive import ArchiveEntry
 from ottla.model.errors import OffsetNotAvailableError
 from ottla.model.ids import TopicId
 from ottla.model.limits import MIB
-from ottla.runtime.cache import IDLE_MS
+from ottla.runtime.cache import ExpiringCache
+from ottla.runtime.clock import Clock
 from ottla.runtime.futures import shield
 from ottla.runtime.waiting import wait_for_event
 from ottla.storage.chunks import manifest
@@ -62,15 +63,10 @@ class ArchiveRead(LogRead, frozen=True, kw_only=True):
     is_downloading: bool = False
 
 
-class _Work(NamedTuple):
-    task: asyncio.Task[Any]
-    used_at_s: float
-
-
 class ArchiveReader:
     """For all readers of a broker. Its methods raise ``ArchiveReadError``; they never skip."""
 
-    def __init__(self, cache: ChunkCache) -> None:
+    def __init__(self, cache: ChunkCache, clock: Clock) -> None:
         self.objects: Final = cache.objects
         self.failures: Final = cache.failures
         self._cache = cache
@@ -78,15 +74,17 @@ class ArchiveReader:
         self._located_count = 0
         self._located_in: dict[tuple[TopicId, int], ArchiveEntry] = {}
         """The manifest in which the oldest of a partition's located entries were found."""
-        self._work: OrderedDict[Hashable, _Work] = OrderedDict()
-        """Searches and lookups, finished ones too, least recently used first."""
+        self._work: OrderedDict[Hashable, asyncio.Task[Any]] = OrderedDict()
+        """Searches and lookups that are running or have just failed, least recently used first."""
+        self._results: ExpiringCache[Hashable, tuple[Any]] = ExpiringCache(WANTED_MAX, clock)
+        """Of lookups; in a tuple, because a result can be ``None``."""
 
     async def run(self) -> None:
         """Download until cancelled."""
         try:
             await self._cache.run()
         finally:
-            for task, _ in self._work.values():
+            for task in self._work.values():
                 task.cancel()
 
     # --- Batches ---
@@ -319,12 +317,16 @@ class ArchiveReader:
                 await woken.wait()
                 woken.clear()
             try:
-                return await self._cache.use(cached, lambda copy: look_up(copy, *arguments))
+                result = await self._cache.use(cached, lambda copy: look_up(copy, *arguments))
             finally:
                 self._cache.release(cached, is_finished=True)
+            self._results.put(key, (result,))
+            del self._work[key]
+            return result
 
         key = _log_of(partition), entry.name, look_up, arguments
-        return await shield(self._shared(key, ask))
+        earlier: tuple[T] | None = self._results.get(key)
+        return earlier[0] if earlier else await shield(self._shared(key, ask))
 
     def _shared(self, key: Hashable, work: Callable[[], Coroutine[Any, Any, T]]) -> asyncio.Task[T]:
         """Return the task for ``key``, starting it if there is none. A failure is kept briefly."""
@@ -334,31 +336,20 @@ class ArchiveReader:
                 task.get_loop().call_later(RETRY_MS / 1000, forget, task)
 
         def forget(task: asyncio.Task[T]) -> None:
-            if key in self._work and self._work[key].task is task:
+            if self._work.get(key) is task:
                 del self._work[key]
 
-        now_s = asyncio.get_running_loop().time()
         if key in self._work:
-            task = self._work.pop(key).task
-        else:
-            self._evict_results(idle_since_s=now_s - IDLE_MS / 1000)
-            task = asyncio.create_task(work(), name="archive lookup")
-            task.add_done_callback(ended)
-        self._work[key] = _Work(task, now_s)
-        return task
-
-    def _evict_results(self, idle_since_s: float) -> None:
-        """Evict idle results, and the oldest one if there is no space for another."""
-        while self._work:
-            task, used_at_s = next(iter(self._work.values()))
-            if used_at_s > idle_since_s or not task.done():
-                break
-            self._work.popitem(last=False)
+            self._work.move_to_end(key)
+            return self._work[key]
         if len(self._work) >= WANTED_MAX:
-            oldest = next((key for key, work in self._work.items() if work.task.done()), None)
-            if oldest is None:
+            failed = next((each for each, task in self._work.items() if task.done()), None)
+            if failed is None:
                 raise too_many_downloads()
-            del self._work[oldest]
+            del self._work[failed]
+        task = self._work[key] = asyncio.create_task(work(), name="archive lookup")
+        task.add_done_callback(ended)
+        return task
 
 
 def _log_of(partition: ReadablePartition) -> tuple[TopicId, int]:

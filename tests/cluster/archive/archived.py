@@ -67,7 +67,7 @@ class Archived(Sharing):
             bytes_max=self.cache_bytes,
             in_memory_bytes_max=self.in_memory_bytes,
         )
-        self.archive_reader = ArchiveReader(self.chunk_cache)
+        self.archive_reader = ArchiveReader(self.chunk_cache, self.clock)
         return self.archive_reader
 
     async def start(self):

@@ -70,7 +70,7 @@ class Site:
             bytes_max=chunks_max * SIZE,
             in_memory_bytes_max=memory_bytes,
         )
-        self.reader = ArchiveReader(self.cache)
+        self.reader = ArchiveReader(self.cache, self.clock)
         self.running = asyncio.create_task(self.reader.run())
 
     def _called(self, kind, name):

@@ -22,6 +22,7 @@ from ottla.runtime.cache import IDLE_MS
 from ottla.simulation.loop import let_pass
 from ottla.storage.chunks.manifest import encode_page
 from tests.cluster.archive.test_cache import Site, singles
+from tests.cluster.world import ManualClock
 from tests.storage.test_archive_manifest import entry
 from tests.virtual_time import in_virtual_time
 
@@ -126,7 +127,8 @@ class Manifests:
     objects = failures = None
 
     def __init__(self):
-        self.reader, self.chunks = ArchiveReader(self), [entry(n, n + 1) for n in range(200)]
+        self.reader = ArchiveReader(self, ManualClock())
+        self.chunks = [entry(n, n + 1) for n in range(200)]
         self.asked, self.has_failed, self.partitions = 0, False, 0
 
     def partition(self, chunks, page="stored"):
