@@ -22,6 +22,7 @@ from ottla.replication.follower import LinkOpened
 from ottla.storage.directory.checkpoints import RECOVERY_POINT_FILE, OffsetCheckpoint
 from tests.backup.test_batches import data, marker
 from tests.batches import batch
+from tests.cluster.partitions.lone_partition import Fetcher
 from tests.cluster.world import DIRECTORY, ME, OTHER, World, receive, until
 
 MIB = 1 << 20
@@ -268,12 +269,13 @@ async def test_committed_transactions_are_forgotten_without_any_reader(world: Wo
     assert states.first_unstable_offset(Offset(0)) is None
 
 
-async def test_follower_forgets_only_the_transactions_below_its_high_watermark(world):
+async def follower_with_two_transactions(world):
     await world.alter_topic("web", retention_ms="-1")
     both = ME, OTHER
     await world.change_partition("web", 0, replicas=both, in_sync_replicas=both, leader=OTHER)
     partition = world.partition()
-    partition.following.step(LinkOpened())
+    if partition.following.call is None:
+        partition.following.step(LinkOpened())
     batches = data(1, producer=7), marker(2, 7), data(3, producer=8), marker(4, 8)
     records = b"".join(
         with_header(replace(b.header, base_offset=n, partition_leader_epoch=1), b.records).view
@@ -281,8 +283,38 @@ async def test_follower_forgets_only_the_transactions_below_its_high_watermark(w
     )
     receive(partition.following, records, high_watermark=3)
     await until(lambda: partition.high_watermark == 3)
+    return partition
+
+
+async def test_follower_forgets_only_the_transactions_below_its_high_watermark(world):
+    partition = await follower_with_two_transactions(world)
     world.clock.passed_ms += 60_000
 
     await world.maintenance.run_due()
 
     assert partition.log.producer_states.first_unstable_offset(Offset(0)) == 2
+
+
+class HeldTruncations(World):
+    def make_fetcher(self):
+        self.fetcher = Fetcher()
+        return self.fetcher
+
+
+async def test_transactions_are_not_forgotten_while_their_log_is_truncated():
+    world = HeldTruncations()
+    await world.start()
+    await world.create_topic("web", partitions=1)
+    partition = await follower_with_two_transactions(world)
+    partition.rest()
+    restart = asyncio.create_task(partition.restart_at(Offset(9)))
+    await until(lambda: partition.is_truncating)
+    world.clock.passed_ms += 60_000
+
+    await world.maintenance.run_due()
+
+    first_unstable = partition.log.producer_states.first_unstable_offset(Offset(0))
+    world.fetcher.finish_restart()
+    await restart
+    await world.stop()
+    assert first_unstable == 0

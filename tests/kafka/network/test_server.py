@@ -19,6 +19,7 @@ from ottla.config.listeners import KafkaListener
 from ottla.kafka.handling import RequestContext
 from ottla.kafka.metadata.api_versions import REBOOTSTRAP_REQUIRED
 from ottla.model.replacing import replace
+from ottla.runtime.response_memory import ResponseMemory
 from ottla.runtime.scheduler import Work, running_scheduler
 from ottla.security.certificates import Authority
 from ottla.security.handshake import HANDSHAKE_COST_S
@@ -459,6 +460,20 @@ async def test_closed_connection_does_not_keep_its_tls_buffers(make, files):
     await connection.lost
 
     await until(lambda: tls() is None)
+
+
+async def test_response_to_a_client_that_has_left_releases_its_memory(make):
+    kafka_server, memory = await make(), ResponseMemory(1_000)
+    client = await kafka_server.connect()
+    await client.versions()
+    connection, reservation = kafka_server.connection(), memory.reservation()
+    reservation.add(4)
+    client.writer.close()
+    await connection.lost
+
+    connection.send([b"late"], reservation)
+
+    assert memory.used_bytes == 0
 
 
 async def test_large_responses_come_through_tls_whole_and_in_order(make, files) -> None:
