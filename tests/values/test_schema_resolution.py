@@ -103,6 +103,13 @@ def test_record_whose_fields_tell_its_branch_is_shown_without_its_name():
             A,
             A(3),
         ),
+        (
+            [enum("A", "B", name="Earlier"), "string"],
+            {"string": "b"},
+            [[enum("A", "B", aliases=["Earlier"]), "bytes"]],
+            E | bytes,
+            b"b",
+        ),
         ("int", 1, [MILLIS, DAY], date, date(1970, 1, 2)),
         ("int", 1, [[DAY, "string"]], Decimal | date, date(1970, 1, 2)),
         ("int", 1, [DAY], Decimal | float, 1.0),

@@ -125,11 +125,15 @@ class _Loaders:
     # --- Unions -----------------------------------------------------------------------------
 
     def _branches(self, shape: Shape, written: Union, others: Others) -> Convert:
-        names = [each.name for each in written.branches if isinstance(each, Record | Symbols)]
+        names = {
+            each: _names((each, *_counterparts(each, others)))
+            for each in written.branches
+            if isinstance(each, Record | Symbols)
+        }
         twins = twins_of(written) if isinstance(shape, shapes.Anything) else []
         loads = []
         for branch in written.branches:
-            rivals = [name for name in names if name != type_name(branch)]
+            rivals = [name for each in names if each is not branch for name in names[each]]
             load = self.of(shape, branch, others, rivals)
             is_twin = branch in twins
             loads.append(
@@ -157,7 +161,7 @@ class _Loaders:
             if name in written.fields:  # release 0.3.0 wrote the first branch with such fields
                 untagged = [each for each in members if each not in classes]
                 return self._by_tag(written.fields[name], tagged, written, others, untagged)
-        names = [type_name(each) for each in others if isinstance(each, Record | Symbols)]
+        names = _names(others)
         ranked = [
             (rank, each)
             for each in members
@@ -478,6 +482,10 @@ def _fit(shape: Shape, written: Type, names: list[str], others: Others) -> tuple
     ):
         return Fit.PROMOTED, 1
     return rank
+
+
+def _names(kinds: Others) -> list[str]:
+    return [each.name for each in kinds if isinstance(each, Record | Symbols)]
 
 
 def _counterparts(written: Type, others: Others) -> Others:
