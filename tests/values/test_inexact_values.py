@@ -11,6 +11,7 @@ from functools import cache
 from itertools import count
 from typing import Any
 
+import msgspec
 import numpy as np
 import pandas as pd
 import pydantic
@@ -108,6 +109,16 @@ def test_warning_names_the_field_but_not_its_value(field, caplog):
     assert to_bytes("value", model(**{field: "sesame"}), None) == b"{}"
     assert field in caplog.text
     assert "sesame" not in caplog.text
+
+
+@pytest.mark.parametrize("default", [None, 0])
+async def test_untyped_field_that_the_schema_lacks_is_omitted_with_a_warning(
+    default, field, caplog
+):
+    cls = msgspec.defstruct("R", [("x", int), (field, Any, default)], omit_defaults=True)
+
+    assert await send(cls(1, 2), "x", "AVRO", "int") == await send(cls(1), "x", "AVRO", "int")
+    assert [field in message for message in caplog.messages] == [True]
 
 
 def test_field_that_the_class_stamps_itself_is_sent_with_a_warning(field, caplog):

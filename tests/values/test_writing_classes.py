@@ -324,3 +324,36 @@ def test_value_that_a_root_model_changes_again_is_rejected():
 
     with rejects("2 would arrive as 4"):
         stored("long", Doubled(1))
+
+
+def excluding(annotation, default):
+    return model(annotation, pydantic.Field(default, exclude=True))
+
+
+def omitting(annotation, default):
+    return msgspec.defstruct("R", [("x", annotation, default)], omit_defaults=True)
+
+
+@pytest.mark.parametrize(
+    ("codec", "class_of"),
+    [
+        (avro(record()), excluding),
+        (avro(record()), omitting),
+        (protobuf(""), excluding),
+        (protobuf(""), omitting),
+        (json_schema({}), excluding),
+    ],
+)
+@pytest.mark.parametrize(
+    ("annotation", "default", "value"),
+    [(Any, None, 1), (Any, 0, False), (T, 0, 1), (tuple[Any, ...], (0,), (1,))],
+)
+def test_untyped_field_that_is_not_written_must_have_its_default(
+    codec, class_of, annotation, default, value
+):
+    cls = class_of(annotation, default)
+    write = codec.writer(cls)
+
+    assert codec.reader(cls)(write(cls())) == cls()
+    with rejects("would arrive as"):
+        write(cls(x=value))

@@ -63,7 +63,7 @@ def class_writer(
     cached_reader = cache(reader)
 
     def proved(value: object, body: bytes) -> bytes:
-        Comparison().check(shape, value, cached_reader()(body))
+        Comparison(omitted=stores.omitted).check(shape, value, cached_reader()(body))
         return body
 
     def write_instance(value: object) -> bytes:
@@ -88,7 +88,8 @@ def tolerant_writer(
         shape, original = shapes.shape_of(cls), types.originals[kind]
         if not isinstance(shape, shapes.Class | shapes.Wrapper):
             return None
-        store = Stores(reread, is_key=is_key, is_lenient=True, plain=plain).build(shape, kind)
+        stores = Stores(reread, is_key=is_key, is_lenient=True, plain=plain)
+        store = stores.build(shape, kind)
         as_read, load = reread(original), cache(lambda: loader(shape, original, ()))
 
         def reviewed(value: object) -> object:
@@ -101,7 +102,7 @@ def tolerant_writer(
                     raw = plain.of(kind)(shapes.to_plain(value))
                 except (TypeError, ValueError):
                     raise error from None
-            review_instance(value, raw, lambda: load()(as_read(raw)))
+            review_instance(value, raw, lambda: load()(as_read(raw)), stores.omitted)
             return raw
 
         return reviewed

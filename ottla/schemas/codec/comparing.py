@@ -7,15 +7,18 @@ A value whose class is not the declared one only has to be equal, such as 5 in a
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from datetime import datetime
 from decimal import Decimal
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeAlias, TypeVar
 
 from ottla.schemas.codec import scalars, shapes
 from ottla.schemas.codec.base import SchemaMismatchError, shown
 from ottla.schemas.codec.shapes import Shape
+
+Omitted: TypeAlias = Collection[tuple[type, str]]
+"""Fields that the schema lacks, each with its class."""
 
 _ANYTHING: Final = shapes.Anything()
 _MISSING: Final = object()
@@ -27,8 +30,11 @@ class Comparison:
     With a schema, it is the schema that gives a type to ``Any``, and floats may have 32 bits.
     """
 
-    def __init__(self, check_untyped: Callable[[object], None] | None = None) -> None:
+    def __init__(
+        self, check_untyped: Callable[[object], None] | None = None, omitted: Omitted = ()
+    ) -> None:
         self._check_untyped = check_untyped
+        self._omitted = omitted
 
     def check(self, shape: Shape, sent: Any, read: Any) -> None:
         """Raise :exc:`SchemaMismatchError`, naming the field, unless the values are the same."""
@@ -73,7 +79,9 @@ class Comparison:
             raise changed(sent, read)
         for member in shape.members:
             if not isinstance(sent, dict) or member.name in sent:
-                self._inside(member.name, member.shape, member.get(sent), member.get(read))
+                is_omitted = member.is_excluded or (shape.cls, member.name) in self._omitted
+                comparison = _OfOmitted() if is_omitted else self
+                comparison._inside(member.name, member.shape, member.get(sent), member.get(read))  # noqa: SLF001
         for name, extra in (getattr(sent, "__pydantic_extra__", None) or {}).items():
             self._inside(name, _ANYTHING, extra, read.__pydantic_extra__.get(name))
 
@@ -106,6 +114,15 @@ class Comparison:
             self.check(shape, sent, read)
         except SchemaMismatchError as error:
             raise error.inside(step) from None
+
+
+class _OfOmitted(Comparison):
+    """For a field that is not written, so that nothing else checks its untyped values."""
+
+    def _anything(self, shape: Shape, sent: object, read: object) -> None:
+        if type(sent) is not type(read):
+            raise changed(sent, read)
+        self._contents(shape, sent, read)
 
 
 def is_equal(sent: Any, read: Any, *, may_be_single: bool = False) -> bool:

@@ -23,7 +23,7 @@ import msgspec
 
 from ottla.schemas.codec import json_values, shapes
 from ottla.schemas.codec.base import Read, SchemaMismatchError, masked, shown
-from ottla.schemas.codec.comparing import changed, is_equal
+from ottla.schemas.codec.comparing import Omitted, changed, is_equal
 from ottla.schemas.codec.losses import has_losses, lose, path_to
 from ottla.schemas.codec.shapes import Shape
 
@@ -60,13 +60,16 @@ def review_json(value: object, text: bytes) -> None:
     _Review(text, is_json=True).part(_Place("", _UNTYPED), value, _UNREAD)
 
 
-def review_instance(value: object, raw: object, read: Callable[[], object]) -> None:
+def review_instance(
+    value: object, raw: object, read: Callable[[], object], omitted: Omitted = ()
+) -> None:
     """The same for Avro and Protobuf, whose types have recorded their own losses."""
-    _Review(raw, is_json=False).read_back("", value, read)
+    _Review(raw, is_json=False, omitted=omitted).read_back("", value, read)
 
 
 class _Review:
-    def __init__(self, written: object, *, is_json: bool) -> None:
+    def __init__(self, written: object, *, is_json: bool, omitted: Omitted = ()) -> None:
+        self._omitted = omitted
         self._written = written
         self._is_json = is_json
         self._is_rounded = not is_json and has_losses()
@@ -124,10 +127,11 @@ class _Review:
             if field and not field.init and read is not _UNREAD and _form(item) != _form(arrived):
                 lose(path_to(path, name), "a reader of the class computes another value for it")
                 arrived = _UNREAD
-            if not is_excluded:
+            if not is_excluded and (cls, name) not in self._omitted:
                 self.part(_Place(path_to(path, name), declared, has_serializer), item, arrived)
             elif type(item) is not type(arrived) or _form(item) != _form(arrived):
-                lose(path_to(path, name), "the model excludes it, so it is not sent")
+                cause = "the model excludes it" if is_excluded else "the schema lacks it"
+                lose(path_to(path, name), f"{cause}, so it is not sent")
         if extra := getattr(sent, "__pydantic_extra__", None):
             self.part(_Place(path, _UNTYPED), extra, getattr(read, "__pydantic_extra__", _UNREAD))
 

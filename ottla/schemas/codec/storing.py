@@ -12,7 +12,7 @@ from contextlib import suppress
 from enum import Enum
 from functools import partial
 from types import NoneType
-from typing import Any, TypeAlias
+from typing import Any, Final, TypeAlias
 from uuid import UUID
 
 import msgspec
@@ -64,6 +64,8 @@ class Stores:
         plain: PlainStores | None = None,
     ) -> None:
         self.needs_proof = is_lenient
+        self.omitted: Final[set[tuple[type, str]]] = set()
+        """Fields with untyped parts that are not written, each with its class."""
         self._is_key = is_key
         self._is_lenient = is_lenient
         self._plain = plain or PlainStores(
@@ -241,6 +243,8 @@ class Stores:
             field = next(filter(None, map(known.get, names)), None)
             if member.is_excluded or (field is None and omits_defaults and not member.is_required):
                 self.needs_proof = True
+                if _has_untyped_parts(member.shape):
+                    self.omitted.add((shape.cls, member.name))
             elif field is None:
                 reason = f"{target.name} has no such field; it has {listed(list(target.fields))}"
                 steps.append((names[0], unchanged, None, failing(reason)))
@@ -319,10 +323,14 @@ def instance_store(reread: Reread, cls: type, target: Type, *, is_key: bool) -> 
 
     def proved(value: object) -> object:
         raw = store(value)
-        Comparison().check(shape, value, load(as_read(raw)))
+        Comparison(omitted=stores.omitted).check(shape, value, load(as_read(raw)))
         return raw
 
     return proved
+
+
+def _has_untyped_parts(shape: Shape) -> bool:
+    return any(isinstance(each, shapes.Anything) for _, each in shapes.parts_of(shape))
 
 
 def _is_native(member: shapes.Member, target: Type) -> bool:
