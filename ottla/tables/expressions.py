@@ -74,6 +74,7 @@ class Expressions:
             "CAST": self._cast,
             "COLUMN_REF": self._column,
             "COMPARISON": self._comparison,
+            "CONJUNCTION": self._conjunction,
             "CONSTANT": self._constant,
             "FUNCTION": self._function,
             "OPERATOR": self._operator,
@@ -88,6 +89,11 @@ class Expressions:
     def operands(self, tree: object, scope: Scope) -> list[Operand]:
         """Apply :meth:`operand` to the outermost expressions in lists and nodes."""
         return [self.operand(each, scope) for each in expressions_in(tree)]
+
+    def conditions(self, tree: object, scope: Scope) -> None:
+        """Like :meth:`operands`, for expressions that DuckDB casts to booleans."""
+        for each in self.operands(tree, scope):
+            self._rules.nullify(each)
 
     def star(self, node: Node, scope: Scope) -> list[Column]:
         """Return the columns that ``*`` or ``columns(...)`` stands for."""
@@ -149,8 +155,12 @@ class Expressions:
         self._rules.compare(sides, is_ordering=bool(_ORDERING.search(node["type"])))
         return OTHER
 
+    def _conjunction(self, node: Node, scope: Scope) -> Origin:
+        self.conditions(node["children"], scope)
+        return OTHER
+
     def _case(self, node: Node, scope: Scope) -> Origin:
-        self.operands([each["when_expr"] for each in node["case_checks"]], scope)
+        self.conditions([each["when_expr"] for each in node["case_checks"]], scope)
         branches = [*(each["then_expr"] for each in node["case_checks"]), node["else_expr"]]
         return self._rules.choose(self.operands(branches, scope))
 
@@ -170,7 +180,7 @@ class Expressions:
         match node["type"]:
             case "COMPARE_IN" | "COMPARE_NOT_IN":
                 self._rules.compare(inner, is_ordering=False)
-            case "OPERATOR_IS_NULL" | "OPERATOR_IS_NOT_NULL":
+            case "OPERATOR_IS_NULL" | "OPERATOR_IS_NOT_NULL" | "OPERATOR_NOT":
                 self._rules.nullify(inner[0])
             case "OPERATOR_COALESCE" | "OPERATOR_TRY":
                 for each in inner[:-1]:
@@ -220,7 +230,7 @@ class Expressions:
                 arguments.append(self.operand(each["expr"], inner))
             else:
                 arguments.append(self.operand(each, scope))
-        self.operands([node.get("filter"), node.get("filter_expr")], scope)
+        self.conditions([node.get("filter"), node.get("filter_expr")], scope)
         for key in self.operands(node.get("partitions"), scope):
             self._rules.group(key.origin)
         keys = self.operands([node.get(n) for n in ("order_bys", "orders", "arg_orders")], scope)
@@ -284,6 +294,7 @@ class Expressions:
                 for number, each in enumerate(arguments)
             }
         elif name in ("if", "ifnull"):
+            rules.nullify(first)
             result = rules.choose(arguments[-2:])
         elif name == "nullif":
             is_text = not flat(arguments[-1].origin).has_other

@@ -84,7 +84,9 @@ class Planner:
     def try_another(self) -> bool:
         """Return whether there is a further way to run a query that has failed."""
         with self._locked():
-            return any(self._current() != self._planned for _ in self._alternatives)
+            return any(
+                self._current() != self._planned or self.learn_all() for _ in self._alternatives
+            )
 
     def notes(self, *, has_failed: bool = False) -> list[str]:
         """Return what the user must know about the result, or about the failure."""

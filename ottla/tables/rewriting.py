@@ -83,7 +83,7 @@ class Rewriter:
             selected += self._item(item, scope)
             if item["alias"] and selected:
                 aliases.columns.append(selected[-1][0])
-        self.expressions.operands([node["where_clause"], node["qualify"]], scope)
+        self.expressions.conditions([node["where_clause"], node["qualify"]], scope)
         if node["group_expressions"]:
             self._group(node["group_expressions"], selected, scope)
         self._having(node["having"], aliases.columns, scope)
@@ -99,7 +99,7 @@ class Rewriter:
         if condition:
             inner = scope.inner([*aliases, *scope.columns])
             inner.of_aggregates = scope
-            self.expressions.operand(condition, inner)
+            self.expressions.conditions(condition, inner)
 
     def _item(self, item: Node, scope: Scope) -> _Selected:
         if item["class"] == "STAR":
@@ -203,7 +203,7 @@ class Rewriter:
     def _join(self, node: Node, scope: Scope) -> list[Column]:
         left = self._table(node["left"], scope)
         right = self._table(node["right"], scope.inner(left))
-        self.expressions.operands(node["condition"], scope.inner(left + right))
+        self.expressions.conditions(node["condition"], scope.inner(left + right))
         shared = {name.lower() for name in node["using_columns"]}
         if node["ref_type"] == "NATURAL":
             self.expressions.needs_all_fields = True

@@ -402,3 +402,36 @@ def test_offsets_of_an_export_do_not_make_digits_text(topics):
     topic = topics.new([{"a": "9", "_offset": 0}, {"a": "10", "_offset": 1}])
 
     assert answer(topics, "select max(a) from T", topic) == ["10"]
+
+
+@pytest.fixture(scope="module")
+def mostly_blank(topics):
+    rare = {"paid": "true", "n": "10"}, {"paid": "false", "n": "12"}
+    return with_middle(topics, rare, usual={"paid": "", "n": ""})
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        "select n from T where paid",
+        "select n from T where paid and n like '1%'",
+        *(
+            pytest.param(each, marks=pytest.mark.slow)
+            for each in (
+                "select n from T where not (not paid)",
+                "select n from T where paid is true",
+                "select n from T group by n, paid having paid",
+                "select n from T join (select 1) on paid",
+                "select max(n) filter (where paid) from T",
+                "select max(case when paid then n end) from T",
+                "select max(if(paid, n, null)) from T",
+            )
+        ),
+    ],
+)
+def test_empty_cell_is_null_as_a_condition(topics, mostly_blank, query):
+    assert topics.sql(query.replace(" T", f" {mostly_blank}"))[0].to_pylist() == ["10"]
+
+
+def test_column_that_must_be_converted_whole_may_be_empty_in_the_sample(topics, mostly_blank):
+    assert topics.sql(f"select list_sum(list(n)) from {mostly_blank}")[0].to_pylist() == [22]
