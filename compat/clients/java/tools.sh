@@ -52,9 +52,8 @@ console() {
 
 console_partition() {
   local found
-  found=$(consume --topic "$topic" --partition 0 --offset earliest --timeout-ms 3000 \
-    --formatter-property print.offset=true --formatter-property print.partition=true |
-    head -n 1)
+  found=$(consume --topic "$topic" --partition 0 --offset earliest --max-messages 1 --timeout-ms 60000 \
+    --formatter-property print.offset=true --formatter-property print.partition=true)
   holds "$found" 'Partition:0.Offset:0.value-'
 }
 
