@@ -121,6 +121,13 @@ async def test_untyped_field_that_the_schema_lacks_is_omitted_with_a_warning(
     assert [field in message for message in caplog.messages] == [True]
 
 
+async def test_entries_of_a_field_that_the_schema_lacks_are_rejected():
+    cls = msgspec.defstruct("R", [("x", int), ("more", dict[str, Any], {})], omit_defaults=True)
+
+    with pytest.raises(SchemaMismatchError, match=r"field more: .* would arrive as"):
+        await send(cls(1, {"a": 2}), "x", "AVRO", "int")
+
+
 def test_field_that_the_class_stamps_itself_is_sent_with_a_warning(field, caplog):
     stamps = count()
     hook = {"__post_init__": lambda self: setattr(self, field, next(stamps))}

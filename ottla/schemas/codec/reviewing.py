@@ -23,7 +23,7 @@ import msgspec
 
 from ottla.schemas.codec import json_values, shapes
 from ottla.schemas.codec.base import Read, SchemaMismatchError, masked, shown
-from ottla.schemas.codec.comparing import Omitted, changed, is_equal
+from ottla.schemas.codec.comparing import Comparison, Omitted, changed, is_equal
 from ottla.schemas.codec.losses import has_losses, lose, path_to
 from ottla.schemas.codec.shapes import Shape
 
@@ -130,6 +130,8 @@ class _Review:
             if not is_excluded and (cls, name) not in self._omitted:
                 self.part(_Place(path_to(path, name), declared, has_serializer), item, arrived)
             elif type(item) is not type(arrived) or _form(item) != _form(arrived):
+                if not is_excluded and arrived is not _UNREAD:
+                    _check_typed_parts(_Place(path_to(path, name), declared), item, arrived)
                 cause = "the model excludes it" if is_excluded else "the schema lacks it"
                 lose(path_to(path, name), f"{cause}, so it is not sent")
         if extra := getattr(sent, "__pydantic_extra__", None):
@@ -203,6 +205,14 @@ class _Review:
                 lose(place.path, f"the number is rounded to a {type(read).__name__}")
         elif not any(isinstance(each, shapes.Anything) for each in place.declared):
             _review_other_type(place, sent, read)
+
+
+def _check_typed_parts(place: _Place, sent: object, read: object) -> None:
+    """Only the untyped parts of a field that the schema lacks may be lost."""
+    try:
+        Comparison().check(shapes.Either(members=place.declared), sent, read)
+    except SchemaMismatchError as error:
+        raise error.inside(place.path) from None
 
 
 def _is_fine(place: _Place, sent: Any, read: Any) -> bool:
