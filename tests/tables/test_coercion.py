@@ -414,7 +414,7 @@ def mostly_blank(topics):
     "query",
     [
         "select n from T where paid",
-        "select n from T where paid and n like '1%'",
+        "select n from T where paid or n like '9%'",
         *(
             pytest.param(each, marks=pytest.mark.slow)
             for each in (
