@@ -421,6 +421,7 @@ def mostly_blank(topics):
                 "select n from T where not (not paid)",
                 "select n from T where paid is true",
                 "select n from T group by n, paid having paid",
+                "select n, row_number() over () from T qualify paid",
                 "select n from T join (select 1) on paid",
                 "select max(n) filter (where paid) from T",
                 "select max(case when paid then n end) from T",

@@ -110,6 +110,13 @@ def test_record_whose_fields_tell_its_branch_is_shown_without_its_name():
             E | bytes,
             b"b",
         ),
+        (
+            [record("Earlier", x="int"), record("B", x="int")],
+            {"B": {"x": 1}},
+            [[record("A", x="int") | {"aliases": ["Earlier"]}, record("B", x="int")]],
+            A | dict,
+            {"x": 1},
+        ),
         ("int", 1, [MILLIS, DAY], date, date(1970, 1, 2)),
         ("int", 1, [[DAY, "string"]], Decimal | date, date(1970, 1, 2)),
         ("int", 1, [DAY], Decimal | float, 1.0),
