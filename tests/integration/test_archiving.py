@@ -1,6 +1,7 @@
 """Real brokers move old records to a directory, and delete from it only what they may."""
 
 import asyncio
+import re
 import shutil
 from functools import partial
 
@@ -99,7 +100,6 @@ async def test_copy_of_a_stopped_cluster_deletes_nothing_until_the_other_claim_i
         await until(lambda: local_bytes(source) == 0 and any(store.glob("*/claims/*")))
         source.stop()
     shutil.copytree(tmp_path / "source", tmp_path / "copy")
-    claims_of_source = list(store.glob("*/claims/*"))
 
     with cluster_in(tmp_path / "copy", store, size=3) as copy:
         async with Admin(copy.bootstrap) as admin:
@@ -108,8 +108,9 @@ async def test_copy_of_a_stopped_cluster_deletes_nothing_until_the_other_claim_i
         await until(lambda: all(warning in each.stderr() for each in copy.brokers))
         assert archived_numbers(store) == list(range(RECORDS))
 
+        claim_of_source = store / re.findall(rf"{warning}: (\S+)", copy.brokers[0].stderr())[-1]
         # If the deletion preceded a broker's first listing, the topic is marked as possibly newer.
-        for each in (*claims_of_source, *store.glob("*/*/kept")):
+        for each in (claim_of_source, *store.glob("*/*/kept")):
             each.unlink(missing_ok=True)
         await until(lambda: not chunks_in(store))
 

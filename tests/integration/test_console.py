@@ -17,6 +17,7 @@ from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.sandbox import OttlaBroker
 from tests.integration.test_command_line import Shell
+from tests.polling import wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
 
@@ -61,10 +62,11 @@ def browser(ottla_shared_broker: OttlaBroker) -> Browser:
 
 
 def test_overview_shows_the_checks_and_the_brokers(browser: Browser) -> None:
+    wait_until(lambda: "the checks of ottla doctor" in browser.get("/").text)
+
     answer = browser.get("/")
 
     assert answer.status == 200
-    assert "the checks of ottla doctor" in answer.text
     assert any(f"0 controller {state}" in answer.text for state in ("serving", "saturated"))
 
 
