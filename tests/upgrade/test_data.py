@@ -19,9 +19,10 @@ from ottla.client import Admin, ConfigChange, ConfigOperation, ConfigResource, N
 from ottla.model.errors import AuthenticationError, TopicAuthorizationError
 from ottla.model.metadata_levels import ACCESS_CONTROL, TRANSACTIONS
 from ottla.testing.cluster_processes import ClusterProcesses
-from ottla.v1 import log_pb2, log_pb2_grpc, transactions_pb2, transactions_pb2_grpc
+from ottla.v1 import transactions_pb2, transactions_pb2_grpc
 from tests.chaos.cluster import wait_healed
 from tests.upgrade.release import Release
+from tests.upgrade.states.raw_batches import append
 from tests.upgrade.versions import NEW, Version, cluster_of, versions_in, wait_in_sync
 
 pytestmark = [pytest.mark.integration, pytest.mark.upgrade, pytest.mark.timeout(900)]
@@ -202,18 +203,7 @@ def test_last_batches_of_an_idempotent_producer_are_recognised(
 ) -> None:
     async def send_again(batch: str) -> int:
         async with Admin(opened.cluster.bootstrap) as admin:
-            (topic,) = await admin.describe_topics(["idempotent"])
-            leader = opened.cluster.brokers[topic.partitions[0].leader]
-        records = log_pb2.PartitionRecords(
-            topic="idempotent", partition=0, batches=base64.b64decode(batch)
-        )
-        async with grpc.aio.insecure_channel(leader.grpc_address) as channel:
-            answer = await log_pb2_grpc.LogStub(channel).Produce(
-                log_pb2.ProduceRequest(acks=-1, partitions=[records]), timeout=60
-            )
-        (appended,) = answer.partitions
-        assert not appended.HasField("error"), appended
-        return appended.base_offset
+            return await append(admin, "idempotent", base64.b64decode(batch))
 
     known = 5 if opened.was_killed else release.batches_kept_at_stop
     last = opened.noted["idempotent"][-known:]

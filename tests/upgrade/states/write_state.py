@@ -18,12 +18,12 @@ import base64
 import json
 import sys
 
-import grpc
 from confluent_kafka import Consumer as KafkaConsumer
 from confluent_kafka import Producer as KafkaProducer
 from confluent_kafka import TopicPartition as KafkaPartition
 from kafka_quotas import set_quotas
 from levels import additions
+from raw_batches import append
 
 from ottla.client import (
     Admin,
@@ -36,7 +36,6 @@ from ottla.client import (
 )
 from ottla.config.topic_settings import TOPIC_SETTINGS
 from ottla.record.builder import BatchBuilder
-from ottla.v1 import log_pb2, log_pb2_grpc
 
 SETTINGS = {
     "cleanup.policy": "compact",
@@ -139,17 +138,8 @@ async def produce_as(admin: Admin, producer_id: int, sequence: int) -> dict[str,
         value = b"%d" % (sequence + number)
         builder.append(key=None, value=value, timestamp_ms=1_700_000_000_000)
     batch = builder.build()
-    (topic,) = await admin.describe_topics(["idempotent"])
-    cluster = await admin.describe_cluster()
-    (leader,) = (b for b in cluster.brokers if b.broker_id == topic.partitions[0].leader)
-    records = log_pb2.PartitionRecords(topic="idempotent", partition=0, batches=batch)
-    async with grpc.aio.insecure_channel(str(leader.address)) as channel:
-        answer = await log_pb2_grpc.LogStub(channel).Produce(
-            log_pb2.ProduceRequest(acks=-1, partitions=[records]), timeout=30
-        )
-    (appended,) = answer.partitions
-    assert not appended.HasField("error"), appended
-    return {"batch": base64.b64encode(batch).decode(), "offset": appended.base_offset}
+    offset = await append(admin, "idempotent", batch)
+    return {"batch": base64.b64encode(batch).decode(), "offset": offset}
 
 
 async def begin_move(admin: Admin, brokers: int) -> None:
