@@ -2,9 +2,11 @@
 
 import time
 from importlib.util import find_spec
+from uuid import uuid4
 
 import pytest
 from kombu import Connection, Exchange, Queue
+from kombu.common import maybe_declare
 from kombu.exceptions import OperationalError
 
 from ottla.celery.publisher import close_publishers
@@ -152,6 +154,20 @@ def test_message_for_a_stopped_broker_is_reported_as_not_sent(ottla_broker, conn
     send(connection, queue, "last", retry=True)
 
     assert set(get_all(connection, queue)) - {"first"} == {"last"}
+
+
+@pytest.mark.parametrize("has_relay", [False, True])
+def test_reply_queue_of_rpc_is_not_retried_in_an_outage(ottla_broker, connection, has_relay):
+    replies = Queue(str(uuid4()), auto_delete=True, channel=connection.default_channel)
+    if has_relay:
+        get_all(connection, "jobs")
+    ottla_broker.kill()
+    began_s = time.monotonic()
+
+    with pytest.raises(OperationalError, match="no broker responded"):
+        maybe_declare(replies, retry=True, errback=lambda *_: pytest.fail("it is retried"))
+
+    assert time.monotonic() - began_s < 30
 
 
 def test_retry_policy_sends_a_message_once_when_the_broker_is_back(ottla_broker, connection):
