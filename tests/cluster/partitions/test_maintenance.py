@@ -306,6 +306,7 @@ async def test_transactions_are_not_forgotten_while_their_log_is_truncated():
     await world.start()
     await world.create_topic("web", partitions=1)
     partition = await follower_with_two_transactions(world)
+    await until(lambda: partition.log.durable_end_offset == 4)  # this fetcher ignores the flusher
     partition.rest()
     restart = asyncio.create_task(partition.restart_at(Offset(9)))
     await until(lambda: partition.is_truncating)
