@@ -20,4 +20,5 @@ except ModuleNotFoundError as error:
 
 TRANSPORT_ALIASES["ottla"] = "ottla.celery.transport:Transport"
 _BACKEND_ALIASES["ottla"] = "ottla.celery._internal.results:ResultBackend"
+_BACKEND_ALIASES["rpc"] = "ottla.celery._internal.rpc:RPCBackend"
 _worker_hooks.install()

@@ -5,6 +5,7 @@ from importlib.util import find_spec
 from uuid import uuid4
 
 import pytest
+from celery import Celery
 from kombu import Connection, Exchange, Queue
 from kombu.common import maybe_declare
 from kombu.exceptions import OperationalError
@@ -156,26 +157,58 @@ def test_message_for_a_stopped_broker_is_reported_as_not_sent(ottla_broker, conn
     assert set(get_all(connection, queue)) - {"first"} == {"last"}
 
 
+@pytest.fixture
+def rpc_app():
+    with Celery(backend="rpc://", set_as_current=False) as app:
+        yield app
+
+
+def restarting(broker):
+    """Return a retry policy that starts a broker after the first failure."""
+    starts = [broker.start]
+    return {"errback": lambda *_: starts and starts.pop()()}
+
+
 @pytest.mark.parametrize("has_relay", [False, True])
-def test_reply_queue_of_rpc_is_not_retried_in_an_outage(ottla_broker, connection, has_relay):
-    replies = Queue(str(uuid4()), auto_delete=True, channel=connection.default_channel)
+def test_first_task_with_rpc_fails_in_an_outage(ottla_broker, connection, rpc_app, has_relay):
     if has_relay:
         get_all(connection, "jobs")
     ottla_broker.kill()
     began_s = time.monotonic()
 
     with pytest.raises(OperationalError, match="no broker responded"):
-        maybe_declare(replies, retry=True, errback=lambda *_: pytest.fail("it is retried"))
+        rpc_app.send_task("add", connection=connection)
 
     assert time.monotonic() - began_s < 30
 
 
+def test_first_task_with_rpc_follows_the_retry_policy(ottla_broker, connection, rpc_app):
+    rpc_app.conf.task_publish_retry_policy = restarting(ottla_broker)
+    ottla_broker.kill()
+
+    rpc_app.send_task("add", (1, 2), connection=connection)
+
+    assert [arguments for arguments, *_ in get_all(connection, "celery")] == [[1, 2]]
+
+
+def test_rpc_declares_its_reply_queue_on_other_transports(rpc_app):
+    with Connection("memory://") as other:
+        rpc_app.send_task("add", connection=other)
+
+        assert rpc_app.backend.binding(other).queue_declare(passive=True).message_count == 0
+
+
+def test_declaration_of_a_temporary_queue_follows_its_retry_policy(ottla_broker, connection):
+    replies = Queue(str(uuid4()), auto_delete=True, channel=connection.default_channel)
+    ottla_broker.kill()
+
+    assert maybe_declare(replies, retry=True, **restarting(ottla_broker))
+
+
 def test_retry_policy_sends_a_message_once_when_the_broker_is_back(ottla_broker, connection):
     ottla_broker.kill()
-    starts = [ottla_broker.start]
-    policy = {"errback": lambda *_: starts and starts.pop()()}
 
-    send(connection, "jobs", "second", retry=True, retry_policy=policy)
+    send(connection, "jobs", "second", retry=True, retry_policy=restarting(ottla_broker))
 
     assert sorted(get_all(connection, "jobs")) == ["first", "second"]
 

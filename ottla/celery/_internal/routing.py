@@ -17,8 +17,7 @@ from functools import cached_property
 from typing import Any, Final
 from uuid import uuid4
 
-from kombu.exceptions import ChannelError, OperationalError
-from kombu.exceptions import ConnectionError as BrokerConnectionError
+from kombu.exceptions import ChannelError
 from kombu.transport import virtual
 from kombu.transport.base import to_rabbitmq_queue_arguments
 from kombu.transport.virtual.base import UNDELIVERABLE_FMT, UndeliverableWarning
@@ -302,28 +301,13 @@ class RoutingChannel(virtual.Channel):
             if not is_temporary:  # so that senders do not take it for a reply queue
                 self.publisher.perform(requests.Exists(queue, creates=True))
         if address := self.reply_address(queue):
-            self._open_replies(*address)
+            with self.optional_for_workers(address[0]):
+                self.publisher.perform(requests.OpenReplies(*address))
             return
         self.connection.declared_queues.add(queue)
         if not is_temporary:
             for name in (options.get("arguments") or {}).keys() - {"x-max-priority"}:
                 warn_once(f"the argument {name} of queue {queue} has no effect on Ottla; remove it")
-
-    def _open_replies(self, stream: Stream, key: str) -> None:
-        try:
-            with self.optional_for_workers(stream):
-                self.publisher.perform(requests.OpenReplies(stream, key))
-        except BrokerConnectionError:
-            if stream == "results":  # ``rpc://`` would reconnect for as long as an outage lasts
-                self._require_broker()
-            raise
-
-    def _require_broker(self) -> None:
-        """Raise an error that kombu does not retry, unless a broker responds."""
-        try:
-            self.publisher.connect()
-        except BrokerConnectionError as error:
-            raise OperationalError(str(error)) from error
 
     def _has_queue(self, queue: str, **_: Any) -> bool:
         if queue in self.connection.declared_queues or self.publisher.is_reply_queue.get(queue):
