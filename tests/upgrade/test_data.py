@@ -16,13 +16,15 @@ import grpc
 import pytest
 
 from ottla.client import Admin, ConfigChange, ConfigOperation, ConfigResource, NewTopic, Producer
-from ottla.model.errors import AuthenticationError, TopicAuthorizationError
+from ottla.client.addresses import parse_addresses
+from ottla.client.rpc import call
+from ottla.model.errors import AuthenticationError, OttlaError, TopicAuthorizationError
 from ottla.model.metadata_levels import ACCESS_CONTROL, TRANSACTIONS
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.v1 import transactions_pb2, transactions_pb2_grpc
 from tests.chaos.cluster import wait_healed
 from tests.upgrade.release import Release
-from tests.upgrade.states.raw_batches import append
+from tests.upgrade.states.raw_batches import ATTEMPTS_MAX, append
 from tests.upgrade.versions import NEW, Version, cluster_of, versions_in, wait_in_sync
 
 pytestmark = [pytest.mark.integration, pytest.mark.upgrade, pytest.mark.timeout(900)]
@@ -283,19 +285,27 @@ async def test_open_transactions_can_be_committed_and_aborted(
 
 
 async def commit(cluster: ClusterProcesses, name: str, producer_id: int, epoch: int) -> None:
-    """Commit a transaction as the producer that began it."""
-    async with grpc.aio.insecure_channel(cluster.brokers[0].grpc_address) as channel:
-        found = await transactions_pb2_grpc.TransactionsStub(channel).FindCoordinator(
-            transactions_pb2.FindTransactionCoordinatorRequest(transactional_id=name), timeout=60
-        )
+    """Commit a transaction as the producer that began it, even if its coordinator moves."""
+
+    async def ask(broker_id, method, request):
+        (address,) = parse_addresses(cluster.brokers[broker_id].grpc_address)
+        async with grpc.aio.insecure_channel(str(address)) as channel:
+            stub = transactions_pb2_grpc.TransactionsStub(channel)
+            return await call(getattr(stub, method), request, address=address, timeout_ms=60_000)
+
     producer = {"producer_id": producer_id, "producer_epoch": epoch}
-    async with grpc.aio.insecure_channel(cluster.brokers[found.broker_id].grpc_address) as channel:
-        await transactions_pb2_grpc.TransactionsStub(channel).End(
-            transactions_pb2.EndTransactionRequest(
-                transactional_id=name, producer=producer, commit=True
-            ),
-            timeout=60,
-        )
+    find = transactions_pb2.FindTransactionCoordinatorRequest(transactional_id=name)
+    end = transactions_pb2.EndTransactionRequest(
+        transactional_id=name, producer=producer, commit=True
+    )
+    for attempts_left in reversed(range(ATTEMPTS_MAX)):
+        try:
+            await ask((await ask(0, "FindCoordinator", find)).broker_id, "End", end)
+            break
+        except OttlaError as error:
+            if not (error.retriable and attempts_left):
+                raise
+        await asyncio.sleep(0.1)
 
 
 def test_release_opens_what_this_version_wrote_before_the_upgrade_was_finished(
