@@ -19,7 +19,7 @@ PIECE_MAX_S: Final = 25 * 60
 """On two cores a piece takes 4 to 13 minutes, and about 22 if every warm-up reaches its limit."""
 
 PIECES: Final = {
-    "waiting": "--only waiting,lone --rounds 5",
+    "waiting": "--only waiting,lone --rounds 5 --warm 400",
     "paced": "--only light,batched",
     "clients": "--only java,tasks --warm 400",
     "coordinators": "--only transaction,commit --rounds 5 --warm 400",
