@@ -20,5 +20,6 @@ except ModuleNotFoundError as error:
 
 TRANSPORT_ALIASES["ottla"] = "ottla.celery.transport:Transport"
 _BACKEND_ALIASES["ottla"] = "ottla.celery._internal.results:ResultBackend"
-_BACKEND_ALIASES["rpc"] = "ottla.celery._internal.rpc:RPCBackend"
+if _BACKEND_ALIASES["rpc"] == "celery.backends.rpc.RPCBackend":  # and not the application's own
+    _BACKEND_ALIASES["rpc"] = "ottla.celery._internal.rpc:RPCBackend"
 _worker_hooks.install()

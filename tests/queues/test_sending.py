@@ -109,6 +109,13 @@ publish(2)
 assert stored() == {0, 1, 2}
 """
 
+OWN_BACKEND = """
+from celery.app.backends import BACKEND_ALIASES
+BACKEND_ALIASES["rpc"] = "shop:Backend"
+import ottla.celery
+print(BACKEND_ALIASES["rpc"])
+"""
+
 
 @pytest.fixture
 def run(ottla_shared_broker, tmp_path):
@@ -163,6 +170,11 @@ def rpc_app():
         yield app
 
 
+def first_reply(connection, app):
+    with connection.SimpleQueue(app.backend.binding) as replies:
+        return replies.get(timeout=10).payload
+
+
 def restarting(broker):
     """Return a retry policy that starts a broker after the first failure."""
     starts = [broker.start]
@@ -177,7 +189,7 @@ def test_first_task_with_rpc_fails_in_an_outage(ottla_broker, connection, rpc_ap
     began_s = time.monotonic()
 
     with pytest.raises(OperationalError, match="no broker responded"):
-        rpc_app.send_task("add", connection=connection)
+        rpc_app.send_task("add", connection=connection, declare=[])
 
     assert time.monotonic() - began_s < 30
 
@@ -189,6 +201,40 @@ def test_first_task_with_rpc_follows_the_retry_policy(ottla_broker, connection, 
     rpc_app.send_task("add", (1, 2), connection=connection)
 
     assert [arguments for arguments, *_ in get_all(connection, "celery")] == [[1, 2]]
+
+
+@pytest.mark.parametrize("declare", [None, []])
+def test_first_task_with_rpc_follows_its_own_policy(ottla_broker, connection, rpc_app, declare):
+    rpc_app.conf.task_publish_retry = False
+    retry = {"retry": True, "retry_policy": restarting(ottla_broker)}
+    ottla_broker.kill()
+
+    rpc_app.send_task("add", connection=connection, declare=declare, **retry)
+
+    send(connection, rpc_app.backend.oid, "reply")
+    assert first_reply(connection, rpc_app) == "reply"
+
+
+def test_first_task_with_rpc_is_not_retried_if_retries_are_off(ottla_broker, connection, rpc_app):
+    rpc_app.conf.task_publish_retry_policy = restarting(ottla_broker)
+    ottla_broker.kill()
+
+    with pytest.raises(OperationalError, match="no broker responded"):
+        rpc_app.send_task("add", connection=connection, declare=[], retry=False)
+
+
+@pytest.mark.parametrize(("protocol", "options"), [(1, {}), (2, {}), (2, {"correlation_id": "7"})])
+def test_rpc_keeps_a_reply_that_precedes_its_consumer(connection, rpc_app, protocol, options):
+    rpc_app.conf.task_protocol = protocol
+    rpc_app.send_task("add", connection=connection, **options)
+
+    send(connection, rpc_app.backend.oid, "reply")
+
+    assert first_reply(connection, rpc_app) == "reply"
+
+
+def test_import_keeps_an_applications_own_backend_for_rpc(run):
+    assert run(OWN_BACKEND) == "shop:Backend\n"
 
 
 def test_rpc_declares_its_reply_queue_on_other_transports(rpc_app):
@@ -209,6 +255,17 @@ def test_retry_policy_sends_a_message_once_when_the_broker_is_back(ottla_broker,
     ottla_broker.kill()
 
     send(connection, "jobs", "second", retry=True, retry_policy=restarting(ottla_broker))
+
+    assert sorted(get_all(connection, "jobs")) == ["first", "second"]
+
+
+@pytest.mark.parametrize("kind", ["direct", "topic"])
+def test_message_is_sent_once_after_its_declaration_has_reconnected(ottla_broker, connection, kind):
+    queue = Queue("jobs", Exchange("work", kind), "jobs")
+    retry = {"retry": True, "retry_policy": restarting(ottla_broker)}
+    ottla_broker.kill()
+
+    connection.Producer().publish("second", "jobs", exchange="work", declare=[queue], **retry)
 
     assert sorted(get_all(connection, "jobs")) == ["first", "second"]
 

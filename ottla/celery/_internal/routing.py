@@ -18,11 +18,12 @@ from typing import Any, Final
 from uuid import uuid4
 
 from kombu.exceptions import ChannelError
+from kombu.exceptions import ConnectionError as BrokerConnectionError
 from kombu.transport import virtual
 from kombu.transport.base import to_rabbitmq_queue_arguments
 from kombu.transport.virtual.base import UNDELIVERABLE_FMT, UndeliverableWarning
 
-from ottla.celery._internal import envelopes, names, requests, worker_hooks
+from ottla.celery._internal import envelopes, names, requests, rpc, worker_hooks
 from ottla.celery._internal.names import Stream
 from ottla.celery._internal.options import warn_once
 from ottla.celery._internal.topics import DENIED
@@ -105,6 +106,13 @@ class RoutingChannel(virtual.Channel):
     def __init__(self, connection: Any, **options: Any) -> None:
         super().__init__(connection, **options)
         self.publisher: Publisher = connection.publisher
+
+    @property
+    def state(self) -> virtual.BrokerState:
+        """If a declaration has reconnected, kombu publishes on the old channel, and must retry."""
+        if self.connection is None:
+            raise BrokerConnectionError("the channel is closed; open another one")
+        return self.connection.state
 
     # --- Kinds of queues and exchanges ----------------------------------------------------------
 
@@ -365,7 +373,9 @@ class RoutingChannel(virtual.Channel):
         return PublishBatch(self, max_size)
 
     def route(self, message: Message, exchange: str, routing_key: str) -> list[requests.Outgoing]:
-        """Complete a message, and return a record for each of its destinations."""
+        """Complete a message, declare its reply queue, and return a record per destination."""
+        if reply_queue := rpc.reply_queue_of(message):
+            reply_queue(self).declare()
         self._inplace_augment_message(message, exchange, routing_key)
         if not exchange:
             return [self._to_queue(routing_key, message)]
