@@ -22,9 +22,10 @@ def reject(value: str, job):
 
 
 @pytest.fixture
-def broker(user, ottla_shared_broker):
-    user.connect_to(ottla_shared_broker.grpc)
-    return ottla_shared_broker
+def broker(user, ottla_broker):
+    """The shared broker may have more queues than ``ottla doctor`` examines."""
+    user.connect_to(ottla_broker.grpc)
+    return ottla_broker
 
 
 @pytest.fixture

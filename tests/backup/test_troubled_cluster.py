@@ -46,7 +46,8 @@ def test_lost_chunk_and_damaged_batch_cost_only_their_records(user, tmp_path):
     def archive(value):
         send(broker.grpc_address, "old", value)
         eventually(lambda: f"{len(chunks) + 1:020}" == min(data.rglob("old-0/*.log")).stem)
-        chunks.append(next(each for each in store.rglob("*.log") if value in each.read_bytes()))
+        uploads = (each for each in store.rglob("*.log") if value in each.read_bytes())
+        chunks.append(max(uploads, key=lambda each: each.stat().st_mtime_ns))  # if one was repeated
 
     chunks = []
     with broker_with(settings, data) as broker:

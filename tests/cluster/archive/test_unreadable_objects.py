@@ -59,13 +59,15 @@ class Queue:
         self.path = f"/v1/topics/{self.name}/records"
 
     async def create(self):
-        admin, before = self.api.admin, set(self.api.store.rglob("*.log"))
+        admin, before = self.api.admin, set(self.api.store.rglob("*.page"))
         await admin.create_queue(self.name, partitions=2)
         await self.send(3, partition=0)
         await self._configure(ARCHIVED)
         await eventually(self._is_archived)
         await self._configure({"remote.log.copy.disable": "true", "local.retention.ms": "-2"})
-        (self._object,) = set(self.api.store.rglob("*.log")) - before
+        # A starved upload is repeated under another name. Only the last one has a page.
+        (page,) = set(self.api.store.rglob("*.page")) - before
+        self._object = page.with_suffix(".log")
         self._content = self._object.read_bytes()
         self._object.unlink()
         return self

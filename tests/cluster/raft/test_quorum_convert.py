@@ -13,6 +13,7 @@ from ottla.cluster.rpc.quorum_messages import frame_from_message, frame_to_messa
 from ottla.config.addresses import Address
 from ottla.controller.raft.journal import ENTRY_OVERHEAD_BYTES
 from ottla.controller.raft.messages import (
+    PROPOSED,
     AppendRequest,
     AppendResponse,
     Entry,
@@ -41,7 +42,7 @@ def appends(draw: st.DrawFn) -> AppendRequest:
     previous_index = draw(st.integers(0, 2**62))
     terms = sorted(draw(st.lists(NUMBERS, min_size=2, max_size=8)))
     entries = tuple(
-        Entry(draw(st.binary(min_size=1, max_size=40)), index, term)
+        Entry(PROPOSED + draw(st.binary(max_size=40)), index, term)
         for index, term in enumerate(terms[1:-1], previous_index + 1)
     )
     return AppendRequest(
