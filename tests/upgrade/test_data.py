@@ -79,8 +79,14 @@ def write(
 ) -> tuple[dict[str, Any], dict[str, Any]]:
     """Write with the client of a release; return the state after that, and the writer's notes."""
     old, servers = Version.of(release), (cluster.bootstrap, cluster.kafka_bootstrap)
-    noted = old.run("write_state", *servers, release.metadata_level, len(cluster.brokers), *after)
-    return read(old, release, cluster), noted
+    arguments = (*servers, release.metadata_level, len(cluster.brokers), *after)
+    try:
+        noted = old.run("write_state", *arguments)
+        return read(old, release, cluster), noted
+    except AssertionError as error:
+        for broker_id, broker in enumerate(cluster.brokers):
+            error.add_note(f"The end of the log of broker {broker_id}:\n{broker.stderr()[-4000:]}")
+        raise
 
 
 def differences(before: dict[str, Any], after: dict[str, Any]) -> dict[str, Any]:
