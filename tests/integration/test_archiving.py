@@ -49,10 +49,13 @@ def local_bytes(cluster):
 
 
 def chunks_in(store):
+    """A starved upload is repeated with the same offset, version and epoch. The last one counts."""
     try:
-        return sorted(store.glob("*/*/*/*/*.log"), key=lambda each: each.name)
+        uploads = sorted(store.glob("*/*/*/*/*.log"), key=lambda each: each.stat().st_mtime_ns)
     except FileNotFoundError:
         return chunks_in(store)
+    latest = {(each.parent, *each.name.split("-")[:3]): each for each in uploads}
+    return sorted(latest.values(), key=lambda each: each.name)
 
 
 def archived_numbers(store):
