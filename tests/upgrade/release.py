@@ -80,6 +80,8 @@ class Release:
         self, arguments: Sequence[str], environment: Mapping[str, str], stderr: IO[bytes]
     ) -> Child:
         """Start its command ``ottla``; see :class:`~ottla.testing.broker_process.Launcher`."""
+        if self.version == "0.2.0":  # gRPC's fork handlers can crash its compaction, which stops it
+            environment = {**environment, "GRPC_ENABLE_FORK_SUPPORT": "0"}
         return subprocess.Popen(
             [self.python, "-m", "ottla", *arguments],
             cwd=self.directory,
