@@ -46,6 +46,8 @@ FAILING = {
 }
 
 _REDIS_CHECK = re.compile(r"(if not [\w.]+result_backend\.startswith\(\(?['\"])redis")
+_LATE_RESET = re.compile(r"^(.*\.delay\(\)\n)( +assertion_result = False\n)", re.MULTILINE)
+"""Some tests reset a flag after they send the task that sets it. These lines are swapped."""
 
 
 def pytest_collection_modifyitems(items):
@@ -74,7 +76,7 @@ def download(directory):
         for member in archive:
             name = member.name.partition("/")[2]
             if re.fullmatch(r"pyproject\.toml|t/(integration/)?\w+\.py", name):
-                text = archive.extractfile(member).read().decode()
+                text = _LATE_RESET.sub(r"\2\1", archive.extractfile(member).read().decode())
                 if "redis_backend" not in name:
                     text = _REDIS_CHECK.sub(r"\1ottla", text)
                 (directory / name).parent.mkdir(parents=True, exist_ok=True)
