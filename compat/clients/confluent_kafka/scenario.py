@@ -244,12 +244,15 @@ class Scenario:
                 member.poll(_POLL_S)
             return [len(member.assignment()) for member in members]
 
-        for member in members:
-            member.subscribe([self.topic])
-        wait_until(lambda: sizes() == [2, 2], lambda: f"partitions of each: {sizes()}")
-        members.pop().close()
-        wait_until(lambda: sizes() == [PARTITIONS], lambda: f"after one left: {sizes()}")
-        members.pop().close()
+        try:
+            for member in members:
+                member.subscribe([self.topic])
+            wait_until(lambda: sizes() == [2, 2], lambda: f"partitions of each: {sizes()}")
+            members.pop().close()
+            wait_until(lambda: sizes() == [PARTITIONS], lambda: f"after one left: {sizes()}")
+        finally:  # an open member can keep the process from exiting
+            for member in members:
+                member.close()
 
     def offsets_by_timestamp(self) -> None:
         consumer = self.consumer(f"{self.topic}-times", "classic")
