@@ -1,5 +1,7 @@
 """A chunk is adopted for a lost page only if totals prove it, or if nothing contradicts it."""
 
+from itertools import combinations, product
+
 import pytest
 
 from ottla.model.replacing import replace
@@ -205,6 +207,30 @@ def test_surviving_entry_gives_a_chunk_its_aborted_offsets():
     entry = covering(B.entry, range(6))
 
     assert rebuilt(gap(0, 6), B, recorded=[entry]) == [entry]
+
+
+@pytest.mark.parametrize("with_entries", [(), (0,), (1,), (0, 1)], ids=str)
+def test_attempts_from_one_log_agree_whichever_offsets_were_aborted(with_entries):
+    logs = [log for size in range(5) for log in combinations(range(4), size)]
+    for log, *ends in product(logs, range(1, 5), range(1, 5)):
+        attempts = [
+            chunk(*(n for n in log if n < end), at=0, version=version)
+            for version, end in enumerate(ends, 1)
+        ]
+        recorded = [covering(attempts[n].entry, range(ends[n])) for n in with_entries]
+
+        found = rebuilt(gap(0, 4), *attempts, recorded=recorded)
+
+        readable = [n for each in found if each.size_bytes for n in log if n in each.offsets]
+        assert readable == [n for n in log if n < max(ends)], (log, ends)
+
+
+def test_empty_chunk_contradicts_a_batch_at_its_offsets():
+    empty = chunk(at=0, version=2)
+
+    found = rebuilt(gap(0, 4), empty, B, recorded=[covering(empty.entry, range(3))])
+
+    assert outline(found) == [(0, 4, "undecided")]
 
 
 @pytest.mark.parametrize("fields", [{"crc32c": 1}, {"end_offset": 3}, {"end_offset": 5}], ids=str)

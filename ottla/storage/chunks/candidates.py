@@ -23,6 +23,8 @@ class Candidate(Struct, frozen=True, kw_only=True):
     entry: ArchiveEntry
     """With the offsets of its batches. The lost entry also covered aborted ones around them."""
     named_offset: int
+    first_offset: int
+    """Where its batches begin, even after ``entry`` is extended to the aborted offsets."""
     crc_sum: int
     """Of its batches, so equal records have equal sums however they are divided into chunks."""
     prefix_sums: tuple[int, ...]
@@ -80,7 +82,11 @@ def examine(
         newest_ms=wall_ms if max_timestamp_ms == NO_TIMESTAMP_MS else max_timestamp_ms,
     )
     return Candidate(
-        entry=entry, named_offset=named_offset, crc_sum=crc_sum, prefix_sums=tuple(prefix_sums)
+        entry=entry,
+        named_offset=named_offset,
+        first_offset=start_offset,
+        crc_sum=crc_sum,
+        prefix_sums=tuple(prefix_sums),
     )
 
 

@@ -205,9 +205,11 @@ def _agree(group: Sequence[Candidate]) -> bool:
     longest = max(group, key=lambda each: each.entry.end_offset)
 
     def agrees(each: Candidate) -> bool:
+        if not each.entry.size_bytes and each.entry.end_offset <= longest.first_offset:
+            return True  # Its offsets are aborted in both.
         is_shorter = each.entry.end_offset < longest.entry.end_offset
         is_prefix = is_shorter and each.crc_sum in longest.prefix_sums
-        has_same_start = each.entry.start_offset == longest.entry.start_offset
+        has_same_start = each.first_offset == longest.first_offset
         return has_same_start and (is_prefix or each.crc_sum == longest.crc_sum)
 
     return all(map(agrees, group))
