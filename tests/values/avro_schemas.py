@@ -118,11 +118,11 @@ class AvroSchemas:
         """Return a changed schema, which may be incompatible."""
         changes, kind = self._chance.random() < 0.3, type_of(schema)
         if kind == "union":
-            branches = {name_of(each): each for each in (self._later(one) for one in schema)}
-            # A promoted branch may replace one with a logical type. fastavro then still applies
-            # the writer's logical type, although the reader's schema has none.
-            logical = [each for each in schema if type(each) is dict and "logicalType" in each]
-            self.is_disputed |= any(branches[name_of(each)] != each for each in logical)
+            promoted = [self._later(each) for each in schema]
+            branches = {name_of(each): each for each in promoted}
+            # A promoted branch may merge with one that has a logical type. fastavro then follows
+            # the writer's logical type, and returns a value that the reader's schema does not have.
+            self.is_disputed |= any(branches[name_of(each)] != each for each in promoted)
             if changes:
                 branches.setdefault("boolean", "boolean")
             types = set(map(type_of, branches.values()))
