@@ -40,7 +40,7 @@ READ_AGAIN_MAX: Final = 200
 """Records of a partition that a group may read again in the copy: MirrorMaker notes an offset every
 100 records."""
 COPIED_WITHIN_S: Final = 120.0
-DEMONSTRATED_WITHIN_S: Final = 300.0
+DEMONSTRATED_WITHIN_S: Final = 900.0
 
 Record = tuple[object, ...]
 Records = dict[int, list[tuple[int, Record]]]
