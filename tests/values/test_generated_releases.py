@@ -34,6 +34,11 @@ def outcomes_of(version):
     return outcomes(release.python, release.directory)
 
 
+def length_of(outcome):
+    """In a union with a double, 0.3.0 wrote the text "NaN" as that number, in eight bytes."""
+    return len(bytes.fromhex(outcome["bytes"]).replace(b"\x06NaN", bytes(8)))
+
+
 def broken_rule(third, fourth, now, strict):
     # 0.4.0 derived no Avro schema from a defaultdict, so it never judged those values.
     had_no_schema = "has no Avro type" in fourth.get("error", "")
@@ -57,7 +62,7 @@ def broken_rule(third, fourth, now, strict):
         is_plausible = not third["returns"] and now.get("keeps classes") and has_same_fields
     else:
         # If no version reads it, only lengths are compared: branches and the order of sets differ.
-        is_plausible = now.get("keeps classes") or len(now["bytes"]) == len(third["bytes"])
+        is_plausible = now.get("keeps classes") or length_of(now) == length_of(third)
     is_corrected = is_plausible and is_random_avro
     return now["bytes"] != third["bytes"] and not is_corrected and "the bytes of 0.3.0 have changed"
 
