@@ -225,6 +225,16 @@ def test_attempts_from_one_log_agree_whichever_offsets_were_aborted(with_entries
         assert readable == [n for n in log if n < max(ends)], (log, ends)
 
 
+def test_equal_batches_at_different_offsets_contradict_each_other():
+    first = chunk(1, at=0)
+    moved = replace(chunk(2, at=0, version=2), crc_sum=first.crc_sum)  # a CRC omits the offset
+    recorded = [covering(each.entry, range(4)) for each in (first, moved)]
+
+    found = rebuilt(gap(0, 4), first, moved, recorded=recorded)
+
+    assert outline(found) == [(0, 4, "undecided")]
+
+
 def test_empty_chunk_contradicts_a_batch_at_its_offsets():
     empty = chunk(at=0, version=2)
 
