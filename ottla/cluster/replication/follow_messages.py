@@ -105,7 +105,9 @@ def decode_round(message: bytes) -> tuple[int, Iterator[RoundRow], memoryview]:
     body_at = _ROUND.size + count * ROUND_ROW.size
     if crc32c(content) != checksum or body_at > len(content):
         raise CorruptMessageError("the leader's round does not match its checksum")
-    return number, ROUND_ROW.iter_unpack(content[_ROUND.size : body_at]), content[body_at:]
+    # A copy: Python 3.11 can crash when it collects a cycle with such an iterator over a view.
+    table = bytes(content[_ROUND.size : body_at])
+    return number, ROUND_ROW.iter_unpack(table), content[body_at:]
 
 
 def encode_probe(ticket: int) -> bytes:

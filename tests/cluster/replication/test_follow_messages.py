@@ -1,5 +1,8 @@
 """Packed messages and those with a message per partition carry the same."""
 
+import subprocess
+import sys
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -62,6 +65,23 @@ def test_message_that_is_cut_anywhere_is_rejected(packed):
     for size in range(1, len(message)):
         with pytest.raises(CorruptMessageError):
             decode(message[:size])
+
+
+def test_unread_rows_of_a_round_can_be_garbage_collected():
+    program = """
+import gc
+from ottla.cluster.replication.follow_messages import ROUND_ROW, decode_round, encode_round
+
+gc.collect()
+cycle = [decode_round(encode_round(1, [ROUND_ROW.pack(1, 2, 3)], b""))]
+cycle.append(cycle)  # as between an exception and its frames
+del cycle
+gc.collect()
+"""
+
+    result = subprocess.run([sys.executable, "-c", program], capture_output=True, check=False)
+
+    assert (result.returncode, result.stderr) == (0, b"")
 
 
 def test_packed_acknowledgements_are_read():
