@@ -4,10 +4,8 @@ import hashlib
 import http.client
 import json
 import random
-import statistics
 import subprocess
 import sys
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
@@ -22,6 +20,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(600
 SCHEMAS = 10_000
 CLIENTS = 4
 STARTS = 3
+LOOK_UPS = 500
 
 
 def schema(number):
@@ -48,15 +47,16 @@ def resident_mb(broker):
     return int(status.partition("VmRSS:")[2].split()[0]) * 1024 / 1e6
 
 
+def cpu_s(broker):
+    tasks = Path(f"/proc/{broker.pid}/task").iterdir()
+    return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks) / 1e9
+
+
 def start_cost_s(broker):
-    """Return the CPU time of a start after a crash; other load does not distort that."""
-    costs = []
-    for _ in range(STARTS):
-        broker.kill()
-        broker.start()
-        tasks = Path(f"/proc/{broker.pid}/task").iterdir()
-        costs.append(sum(int((task / "schedstat").read_text().split()[0]) for task in tasks) / 1e9)
-    return min(costs)
+    """Return the CPU time of a start after a crash."""
+    broker.kill()
+    broker.start()
+    return cpu_s(broker)
 
 
 def test_ten_thousand_schemas_cost_little_time_and_memory(tmp_path):
@@ -65,23 +65,26 @@ def test_ten_thousand_schemas_cost_little_time_and_memory(tmp_path):
             for number in range(client, SCHEMAS, CLIENTS):
                 ask(connection, f"/subjects/topic-{number % 5_000}-value/versions", schema(number))
 
-    with BrokerProcess(data_directory=tmp_path) as broker:
-        empty_start_s, empty_mb = start_cost_s(broker), resident_mb(broker)
+    with (
+        BrokerProcess(data_directory=tmp_path / "filled") as broker,
+        BrokerProcess(data_directory=tmp_path / "empty") as empty,
+    ):
         with ThreadPoolExecutor(CLIENTS) as pool:
             list(pool.map(register, range(CLIENTS)))
         filled_mb = resident_mb(broker)
-        start_s = start_cost_s(broker)
-        look_ups_s = []
+        # In turns, because the speed of a shared processor changes within minutes.
+        starts = [(start_cost_s(empty), start_cost_s(broker)) for _ in range(STARTS)]
         with connect(broker) as connection:
-            for schema_id in random.Random(0).sample(range(1, SCHEMAS + 1), 500):
-                began_s = time.perf_counter()
+            ask(connection, "/schemas/ids/1")  # imports the registry
+            began_s = cpu_s(broker)
+            for schema_id in random.Random(0).sample(range(1, SCHEMAS + 1), LOOK_UPS):
                 ask(connection, f"/schemas/ids/{schema_id}")
-                look_ups_s.append(time.perf_counter() - began_s)
-        restarted_mb = resident_mb(broker)
+            look_up_ms = (cpu_s(broker) - began_s) / LOOK_UPS * 1000
+        empty_mb, restarted_mb = resident_mb(empty), resident_mb(broker)
 
-    look_up_ms = statistics.median(look_ups_s) * 1000
+    empty_start_s, start_s = map(min, zip(*starts, strict=True))
     print(  # noqa: T201 -- for the documentation, with pytest -s
-        f"look-up {look_up_ms:.2f} ms; start {empty_start_s:.2f} s, then {start_s:.2f} s; "
+        f"CPU: look-up {look_up_ms:.2f} ms; start {empty_start_s:.2f} s, then {start_s:.2f} s; "
         f"{empty_mb:.0f} MB, then {filled_mb:.0f} MB, and {restarted_mb:.0f} MB after a restart"
     )
     assert look_up_ms < 5

@@ -211,6 +211,7 @@ def test_closed_pipe_and_limit_end_the_read_quietly(topics):
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(300)
 def test_commands_and_programs_of_the_manual_run(topics, tmp_path):
     page = (Path(__file__).parents[2] / "docs" / "tables.md").read_text()
     topics.new([{"customer": 1, "country": "DE", "amount": 11}], name="orders")
