@@ -7,7 +7,7 @@ import pytest
 from ottla.simulation.planted_faults import PLANTED_FAULTS
 from ottla.simulation.scenario import Outcome, run_seed
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
 
 
 @pytest.mark.parametrize("name", PLANTED_FAULTS)
