@@ -4,14 +4,16 @@ import hashlib
 import http.client
 import json
 import random
+import statistics
 import subprocess
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from pathlib import Path
 
 import pytest
 
+from benchmarks.processes import cpu_s, resident_mb
 from ottla.testing.broker_process import BrokerProcess
 from tests.registry.served import avro, port_of
 
@@ -20,7 +22,6 @@ pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(600
 SCHEMAS = 10_000
 CLIENTS = 4
 STARTS = 3
-LOOK_UPS = 500
 
 
 def schema(number):
@@ -42,21 +43,11 @@ def ask(connection, path, body=None):
     return value
 
 
-def resident_mb(broker):
-    status = Path(f"/proc/{broker.pid}/status").read_text()
-    return int(status.partition("VmRSS:")[2].split()[0]) * 1024 / 1e6
-
-
-def cpu_s(broker):
-    tasks = Path(f"/proc/{broker.pid}/task").iterdir()
-    return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks) / 1e9
-
-
 def start_cost_s(broker):
     """Return the CPU time of a start after a crash."""
     broker.kill()
     broker.start()
-    return cpu_s(broker)
+    return cpu_s([broker.pid])
 
 
 def test_ten_thousand_schemas_cost_little_time_and_memory(tmp_path):
@@ -71,20 +62,21 @@ def test_ten_thousand_schemas_cost_little_time_and_memory(tmp_path):
     ):
         with ThreadPoolExecutor(CLIENTS) as pool:
             list(pool.map(register, range(CLIENTS)))
-        filled_mb = resident_mb(broker)
+        filled_mb = resident_mb(broker.pid)
         # In turns, because the speed of a shared processor changes within minutes.
         starts = [(start_cost_s(empty), start_cost_s(broker)) for _ in range(STARTS)]
+        look_ups_s = []
         with connect(broker) as connection:
-            ask(connection, "/schemas/ids/1")  # imports the registry
-            began_s = cpu_s(broker)
-            for schema_id in random.Random(0).sample(range(1, SCHEMAS + 1), LOOK_UPS):
+            for schema_id in random.Random(0).sample(range(1, SCHEMAS + 1), 500):
+                began_s = time.perf_counter()
                 ask(connection, f"/schemas/ids/{schema_id}")
-            look_up_ms = (cpu_s(broker) - began_s) / LOOK_UPS * 1000
-        empty_mb, restarted_mb = resident_mb(empty), resident_mb(broker)
+                look_ups_s.append(time.perf_counter() - began_s)
+        empty_mb, restarted_mb = resident_mb(empty.pid), resident_mb(broker.pid)
 
     empty_start_s, start_s = map(min, zip(*starts, strict=True))
+    look_up_ms = statistics.median(look_ups_s) * 1000
     print(  # noqa: T201 -- for the documentation, with pytest -s
-        f"CPU: look-up {look_up_ms:.2f} ms; start {empty_start_s:.2f} s, then {start_s:.2f} s; "
+        f"look-up {look_up_ms:.2f} ms; start {empty_start_s:.2f} s, then {start_s:.2f} s; "
         f"{empty_mb:.0f} MB, then {filled_mb:.0f} MB, and {restarted_mb:.0f} MB after a restart"
     )
     assert look_up_ms < 5
