@@ -68,9 +68,14 @@ async def test_unanswered_bytes_are_bounded(running: Server, log: Any) -> None:
 
 
 async def test_request_that_fails_as_a_whole_ends_the_stream_after_the_answers_before_it(
-    log: Any,
+    running: Server, log: Any
 ) -> None:
-    stream = log.ProduceStream(requests(request(0), request(1, acks=5), request(2)))
+    # A write after the stream has ended would make grpcio replace its status with INTERNAL.
+    running.logs.acknowledging.clear()
+    stream = log.ProduceStream()
+    for each in (request(0), request(1, acks=5), request(2)):
+        await stream.write(each)
+    running.logs.acknowledging.set()
 
     first = await stream.read()
     with pytest.raises(grpc.aio.AioRpcError) as refused:
