@@ -23,8 +23,10 @@ from ottla.testing.cluster_processes import ClusterProcesses
 
 PARTITIONS: Final = 4
 SECONDS_BETWEEN_KILLS: Final = (2.0, 6.0)
+COUNTED_WITHIN_S: Final = 900.0
+"""After the last kill, on a busy machine."""
 STALL_MAX_S: Final = 240.0
-"""How long the count may stand still after the last kill. Its speed depends on the machine."""
+"""How long the count may stand still during that time."""
 _DELIVERED_WITHIN_S: Final = 60.0
 
 
@@ -128,10 +130,11 @@ def count_words(
             hurt(cluster, programs, draw)
         if left := producer.flush(_DELIVERED_WITHIN_S):
             return f"{left} lines were not acknowledged"
+        final_deadline_s = time.monotonic() + COUNTED_WITHIN_S
         deadline_s = time.monotonic() + STALL_MAX_S
         while counts.records < expected.total() and time.monotonic() < deadline_s:
             if counts.read(1.0):
-                deadline_s = time.monotonic() + STALL_MAX_S
+                deadline_s = min(time.monotonic() + STALL_MAX_S, final_deadline_s)
             programs.start()
         programs.tell(f"{counts.records} of {expected.total()} words are counted")
         programs.end()
