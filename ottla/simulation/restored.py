@@ -131,7 +131,7 @@ class _FirstContents:
         self.logs[partition] = log.log_start_offset, read_whole_log(log)
 
     def __getattr__(self, _: str) -> Callable[..., None]:
-        return lambda *_: None
+        return lambda *_, **__: None
 
 
 class _OffsetReader(CoroutineClient):

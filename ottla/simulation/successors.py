@@ -38,7 +38,7 @@ class _NewestImage:
             self.image = image
 
     def __getattr__(self, _: str) -> Callable[..., None]:
-        return lambda *_: None
+        return lambda *_, **__: None
 
 
 class Successor:

@@ -107,6 +107,10 @@ def test_copy_keeps_later_uploads_before_it_has_renewed_its_claim():
     assert run_seed(46, DISASTERS).violation is None
 
 
+def test_replica_of_a_restored_cluster_may_restart_at_the_end_of_the_archive():
+    assert run_seed(1798832906, DISASTERS).violation is None
+
+
 def test_round_may_follow_a_sync_whose_result_is_not_delivered_yet():
     assert run_seed(1798703641, PROFILES["overload"]).violation is None
 
