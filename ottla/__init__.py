@@ -1,3 +1,3 @@
 """Ottla: a replicated commit log for streams of events."""
 
-__version__ = "0.5.0"
+__version__ = "0.6.0"
