@@ -106,7 +106,8 @@ slow: $(FRAMEWORKS)  ## tests that take long, or need more than Python packages
 	@$(PYTEST) -n 3 --dist loadscope --hypothesis-profile thorough $(IN_TESTS) \
 	  -m "(slow or hypothesis) and not (faults or upgrade)"
 
-faults: $(READY)     ## brokers that are killed, hung, cut off, filled up, flooded; run it as root
+faults: $(READY)     ## brokers that are killed, hung, cut off, filled up, flooded, lose power or have wrong clocks; run it as root
+	@$(PY) -m compat.system_packages mkfs.ext4=e2fsprogs mkfs.xfs=xfsprogs losetup=mount faketime || [ $$? = 77 ]
 	@$(PYTEST) -m "faults and not upgrade" $(IN_TESTS)
 
 containers: $(READY) ## docker-compose.yml as it is, plain and with TLS, and a broker in 512 MiB; needs a container engine
