@@ -23,6 +23,7 @@ def describe_machine(data: Path, *, proc: Path = _PROC) -> Machine:
     memory = _memory(proc)
     disk = _disk(data)
     available_bytes = memory.get("MemAvailable", 0)
+    inodes, free_inodes = disk_inodes(data)
     return Machine(
         now_ms=time.time_ns() // 1_000_000,
         machine_id=_machine_id(proc),
@@ -35,7 +36,19 @@ def describe_machine(data: Path, *, proc: Path = _PROC) -> Machine:
         disk=disk,
         file_system=_file_system(disk, proc),
         disk_reserved_bytes=_reserved_bytes(data),
+        disk_inodes=inodes,
+        free_disk_inodes=free_inodes,
     )
+
+
+def disk_inodes(data: Path) -> tuple[int, int]:
+    """Return the total and the free inodes of a disk; 0 each if it has no limit, or has failed."""
+    try:
+        status = os.statvfs(data)
+    except OSError:
+        return 0, 0
+    # A file system without a limit may report the largest unsigned number.
+    return (status.f_files, status.f_favail) if 0 < status.f_files < 2**63 else (0, 0)
 
 
 def _reserved_bytes(data: Path) -> int:

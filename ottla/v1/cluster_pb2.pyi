@@ -156,7 +156,7 @@ class BrokerLoad(_message.Message):
     def __init__(self, busy_share: _Optional[float] = ..., cpu_wait_share: _Optional[float] = ..., bulk_share: _Optional[float] = ..., live_wait_ms: _Optional[float] = ..., clients: _Optional[_Iterable[_Union[BrokerLoad.ClientCost, _Mapping]]] = ...) -> None: ...
 
 class Machine(_message.Message):
-    __slots__ = ("now_ms", "machine_id", "open_files", "open_files_max", "memory_bytes", "available_memory_bytes", "swap_bytes", "used_swap_bytes", "disk", "file_system", "disk_growth_bytes_per_hour", "disk_reserved_bytes")
+    __slots__ = ("now_ms", "machine_id", "open_files", "open_files_max", "memory_bytes", "available_memory_bytes", "swap_bytes", "used_swap_bytes", "disk", "file_system", "disk_growth_bytes_per_hour", "disk_reserved_bytes", "disk_inodes", "free_disk_inodes")
     NOW_MS_FIELD_NUMBER: _ClassVar[int]
     MACHINE_ID_FIELD_NUMBER: _ClassVar[int]
     OPEN_FILES_FIELD_NUMBER: _ClassVar[int]
@@ -169,6 +169,8 @@ class Machine(_message.Message):
     FILE_SYSTEM_FIELD_NUMBER: _ClassVar[int]
     DISK_GROWTH_BYTES_PER_HOUR_FIELD_NUMBER: _ClassVar[int]
     DISK_RESERVED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    DISK_INODES_FIELD_NUMBER: _ClassVar[int]
+    FREE_DISK_INODES_FIELD_NUMBER: _ClassVar[int]
     now_ms: int
     machine_id: str
     open_files: int
@@ -181,7 +183,9 @@ class Machine(_message.Message):
     file_system: str
     disk_growth_bytes_per_hour: int
     disk_reserved_bytes: int
-    def __init__(self, now_ms: _Optional[int] = ..., machine_id: _Optional[str] = ..., open_files: _Optional[int] = ..., open_files_max: _Optional[int] = ..., memory_bytes: _Optional[int] = ..., available_memory_bytes: _Optional[int] = ..., swap_bytes: _Optional[int] = ..., used_swap_bytes: _Optional[int] = ..., disk: _Optional[str] = ..., file_system: _Optional[str] = ..., disk_growth_bytes_per_hour: _Optional[int] = ..., disk_reserved_bytes: _Optional[int] = ...) -> None: ...
+    disk_inodes: int
+    free_disk_inodes: int
+    def __init__(self, now_ms: _Optional[int] = ..., machine_id: _Optional[str] = ..., open_files: _Optional[int] = ..., open_files_max: _Optional[int] = ..., memory_bytes: _Optional[int] = ..., available_memory_bytes: _Optional[int] = ..., swap_bytes: _Optional[int] = ..., used_swap_bytes: _Optional[int] = ..., disk: _Optional[str] = ..., file_system: _Optional[str] = ..., disk_growth_bytes_per_hour: _Optional[int] = ..., disk_reserved_bytes: _Optional[int] = ..., disk_inodes: _Optional[int] = ..., free_disk_inodes: _Optional[int] = ...) -> None: ...
 
 class KafkaListener(_message.Message):
     __slots__ = ("name", "host", "port", "security_protocol", "any_address")
@@ -198,7 +202,7 @@ class KafkaListener(_message.Message):
     def __init__(self, name: _Optional[str] = ..., host: _Optional[str] = ..., port: _Optional[int] = ..., security_protocol: _Optional[str] = ..., any_address: _Optional[bool] = ...) -> None: ...
 
 class LogDirectory(_message.Message):
-    __slots__ = ("path", "error", "total_bytes", "usable_bytes", "partitions", "full", "kept_truncations", "stalled")
+    __slots__ = ("path", "error", "total_bytes", "usable_bytes", "partitions", "full", "kept_truncations", "stalled", "contents")
     PATH_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     TOTAL_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -207,6 +211,7 @@ class LogDirectory(_message.Message):
     FULL_FIELD_NUMBER: _ClassVar[int]
     KEPT_TRUNCATIONS_FIELD_NUMBER: _ClassVar[int]
     STALLED_FIELD_NUMBER: _ClassVar[int]
+    CONTENTS_FIELD_NUMBER: _ClassVar[int]
     path: str
     error: _types_pb2.Error
     total_bytes: int
@@ -215,7 +220,22 @@ class LogDirectory(_message.Message):
     full: bool
     kept_truncations: _containers.RepeatedCompositeFieldContainer[KeptTruncation]
     stalled: bool
-    def __init__(self, path: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., total_bytes: _Optional[int] = ..., usable_bytes: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[HostedPartition, _Mapping]]] = ..., full: _Optional[bool] = ..., kept_truncations: _Optional[_Iterable[_Union[KeptTruncation, _Mapping]]] = ..., stalled: _Optional[bool] = ...) -> None: ...
+    contents: DirectoryContents
+    def __init__(self, path: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., total_bytes: _Optional[int] = ..., usable_bytes: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[HostedPartition, _Mapping]]] = ..., full: _Optional[bool] = ..., kept_truncations: _Optional[_Iterable[_Union[KeptTruncation, _Mapping]]] = ..., stalled: _Optional[bool] = ..., contents: _Optional[_Union[DirectoryContents, _Mapping]] = ...) -> None: ...
+
+class DirectoryContents(_message.Message):
+    __slots__ = ("live_bytes", "deleted_bytes", "kept_bytes", "archive_cache_bytes", "files")
+    LIVE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    DELETED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    KEPT_BYTES_FIELD_NUMBER: _ClassVar[int]
+    ARCHIVE_CACHE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    FILES_FIELD_NUMBER: _ClassVar[int]
+    live_bytes: int
+    deleted_bytes: int
+    kept_bytes: int
+    archive_cache_bytes: int
+    files: int
+    def __init__(self, live_bytes: _Optional[int] = ..., deleted_bytes: _Optional[int] = ..., kept_bytes: _Optional[int] = ..., archive_cache_bytes: _Optional[int] = ..., files: _Optional[int] = ...) -> None: ...
 
 class KeptTruncation(_message.Message):
     __slots__ = ("path", "partition", "first_offset", "size_bytes")

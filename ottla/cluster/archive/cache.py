@@ -41,8 +41,7 @@ from ottla.runtime.objects import StoreError, StoreUnavailableError
 from ottla.runtime.waiting import wait_for_event
 from ottla.storage.chunks.copy import ChunkCopy
 from ottla.storage.chunks.manifest import Load
-
-CACHE_DIRECTORY: Final = "archive-cache"
+from ottla.storage.directory.contents import CACHE_DIRECTORY
 
 DOWNLOADS_AT_ONCE: Final = 4
 """Each holds one chunk in memory."""

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
+from typing import Final
 
 from ottla.cluster.api.services import PartitionDescription
 from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.cluster.services.directory_survey import DirectorySurvey
 from ottla.controller.disk_usage import DiskUsage, ReplicaSize
 from ottla.metrics.instruments import Instruments
 from ottla.metrics.samples import BrokerSample, DirectorySample, PartitionSample
 from ottla.model.administration import (
     ArchiveStatus,
     CompactionProgress,
+    DirectoryContents,
     HostedPartition,
     KeptTruncation,
     LogDirectory,
@@ -25,9 +28,12 @@ from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.runtime.files import FileSystem
-from ottla.runtime.machine import describe_machine
+from ottla.runtime.machine import describe_machine, disk_inodes
 from ottla.runtime.scheduler import give_way, paced
 from ottla.storage.directory.kept_directories import KeptDirectories
+
+SURVEYED_BELOW_FREE_SHARE: Final = 0.25
+"""Of the bytes or the inodes. With more, nobody needs to know which files take the rest."""
 
 
 class ReplicaDescription:
@@ -50,6 +56,7 @@ class ReplicaDescription:
         self._replicas = replicas
         self._directory = directory
         self._file_system = file_system
+        self._survey = DirectorySurvey(directory.path)
 
     def describe_partition(self, topic_partition: TopicPartition) -> HostedPartition | None:
         """Describe a partition that this broker leads; ``None`` for any other."""
@@ -89,8 +96,9 @@ class ReplicaDescription:
         self, *, with_partitions: bool = True
     ) -> tuple[LogDirectory, ...]:
         """Describe the directory with all partitions in it, or without them."""
-        partitions = []
+        partitions, contents = [], None
         if with_partitions:
+            contents = await self._contents()
             progress = self._directory.compaction
             partitions = [
                 _described(p, progress, self._archive_of(p)) async for p in self._hosted()
@@ -106,6 +114,7 @@ class ReplicaDescription:
                 total_bytes=total_bytes,
                 usable_bytes=usable_bytes,
                 partitions=tuple(partitions),
+                contents=contents,
             ),
         )
 
@@ -149,6 +158,17 @@ class ReplicaDescription:
         async for name in paced(sorted(self._replicas.partitions)):
             if (partition := self._replicas.partitions.get(name)) is not None:
                 yield partition
+
+    async def _contents(self) -> DirectoryContents | None:
+        if self._directory.stall is not None:
+            return None
+        usable_bytes, total_bytes = self._space()
+        inodes, free_inodes = disk_inodes(self._directory.path)
+        is_short = (
+            usable_bytes < SURVEYED_BELOW_FREE_SHARE * total_bytes
+            or free_inodes < SURVEYED_BELOW_FREE_SHARE * inodes
+        )
+        return await self._survey.contents() if is_short else None
 
     def _kept_truncations(self) -> tuple[KeptTruncation, ...]:
         try:

@@ -35,6 +35,7 @@ _PARTITION_NUMBER_MAX: Final = 2**31 - 1
 _DELETED: Final = re.compile(r"[A-Za-z0-9._-]*-[0-9]+\.[0-9a-f]{32}-delete\Z")
 _DAMAGED: Final = re.compile(r"[A-Za-z0-9._-]*-[0-9]+\.[0-9a-f]{32}-damaged\Z")
 _TRUNCATED: Final = re.compile(r"[A-Za-z0-9._-]*-[0-9]+\.[0-9a-f]{32}-truncated\Z")
+_KEPT: Final = re.compile(r"[A-Za-z0-9._-]*-[0-9]+\.[0-9a-f]{32}-(stray|damaged|truncated)\Z")
 _PARTITION: Final = re.compile(r"([A-Za-z0-9._-]+)-(0|[1-9][0-9]{0,9})\Z")
 
 
@@ -49,6 +50,11 @@ def parse_partition_directory(name: str) -> TopicPartition | None:
 def is_deleted_directory(name: str) -> bool:
     """Whether a directory of this name waits for its removal."""
     return _DELETED.match(name) is not None
+
+
+def is_kept_directory(name: str) -> bool:
+    """Whether a directory of this name holds a stray, damaged or truncated log."""
+    return _KEPT.match(name) is not None
 
 
 def was_deleted(topic_partition: TopicPartition, names: Iterable[str]) -> bool:
