@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from ottla.cluster.partitions.data_directory import DataDirectory
+from ottla.cluster.partitions.data_directory import DataDirectory, Use
 from ottla.model.errors import DiskFullError, OutOfDescriptorsError, StorageError
 from ottla.model.limits import MIB
 
@@ -44,6 +44,51 @@ def test_records_are_refused_that_would_take_the_reserve(disk: Disk) -> None:
         DiskFullError, match=r"has 80\.0 MiB left, 80\.0 MiB are reserved .* 100\.0 "
     ):
         disk.directory.check_writable(1 * MIB)
+
+
+@pytest.mark.parametrize(
+    ("use", "left_mib"), [(Use.COPIES, 30), (Use.COORDINATION, 20), (Use.RELIEF, 10)]
+)
+def test_each_use_leaves_its_part_of_the_reserve_free(disk: Disk, use: Use, left_mib: int) -> None:
+    disk.free_mib = 70
+
+    assert disk.directory.available_bytes(use) == (70 - left_mib) * MIB
+    for _ in range(70 - left_mib):
+        disk.directory.check_writable(1 * MIB, use)
+    with pytest.raises(DiskFullError):
+        disk.directory.check_writable(1, use)
+    assert disk.directory.rejected_uses == use + 1
+
+
+def test_rejected_producers_take_nothing_of_the_reserve(disk: Disk) -> None:
+    disk.free_mib = 40
+    for _ in range(100):
+        with pytest.raises(DiskFullError):
+            disk.directory.check_writable(1 * MIB)
+
+    disk.directory.check_writable(20 * MIB, Use.COORDINATION)
+
+
+def test_space_that_is_freed_within_the_reserve_is_used_again(disk: Disk) -> None:
+    disk.free_mib = 15
+    disk.directory.look()
+    disk.free_mib = 40
+    disk.directory.look()
+
+    disk.directory.check_writable(1 * MIB, Use.COORDINATION)
+
+
+def test_reserve_is_closed_from_a_failed_write_until_a_probe_succeeds(disk: Disk) -> None:
+    disk.free_mib = 40
+    disk.directory.fail(DiskFullError("no space left on device"))
+    wants_probe = disk.directory.look()
+    before = disk.directory.rejected_uses, disk.directory.take_unfinished()
+
+    disk.directory.has_room()
+
+    assert wants_probe
+    assert before == (len(Use), False)
+    assert (disk.directory.rejected_uses, disk.directory.take_unfinished()) == (1, True)
 
 
 def test_disk_is_not_asked_for_every_batch(disk: Disk) -> None:
