@@ -18,6 +18,7 @@ from ottla.model.errors import (
     OttlaError,
     OutcomeUnknownError,
     RecordListTooLargeError,
+    TopicFullError,
 )
 
 Headers = Sequence[tuple[str, str]]
@@ -64,6 +65,8 @@ def status_of(error: OttlaError) -> int:
         return 413
     if isinstance(error, ConflictError):
         return 412
+    if isinstance(error, TopicFullError):
+        return 507
     return _STATUSES.get(error.status, 500)
 
 

@@ -49,6 +49,7 @@ _ERRORS: Final = {
     "503": "The broker or the partition is unavailable. Retry, also at another broker.",
     "504": "The request timed out. Its records may still be committed; those of a key only with "
     "`OUTCOME_UNKNOWN`.",
+    "507": "The topic has reached `max.topic.bytes`.",
 }
 _SUCCESSES: Final = {
     "200": "Done.",

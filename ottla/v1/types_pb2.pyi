@@ -126,6 +126,7 @@ class Error(_message.Message):
         KEY_CONFLICT: _ClassVar[Error.Code]
         OUTCOME_UNKNOWN: _ClassVar[Error.Code]
         TOPIC_REPLACED: _ClassVar[Error.Code]
+        TOPIC_FULL: _ClassVar[Error.Code]
     NONE: Error.Code
     UNKNOWN_SERVER_ERROR: Error.Code
     OFFSET_OUT_OF_RANGE: Error.Code
@@ -221,6 +222,7 @@ class Error(_message.Message):
     KEY_CONFLICT: Error.Code
     OUTCOME_UNKNOWN: Error.Code
     TOPIC_REPLACED: Error.Code
+    TOPIC_FULL: Error.Code
     CODE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     RETRIABLE_FIELD_NUMBER: _ClassVar[int]

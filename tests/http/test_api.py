@@ -160,6 +160,7 @@ async def test_compressed_body_is_rejected_and_not_stored_as_it_is(port):
         (errors.ThrottlingQuotaExceededError, 429, "1"),
         (errors.NotEnoughReplicasError, 503, "1"),
         (errors.RequestTimedOutError, 504, "1"),
+        (errors.TopicFullError, 507, None),
     ],
 )
 async def test_error_has_its_status_and_kafkas_name(port, kind, status, retry_after):

@@ -28,6 +28,7 @@ from ottla.model.errors import (
     OffsetNotAvailableError,
     OttlaError,
     RefusedError,
+    TopicFullError,
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import TopicId, TopicPartition
@@ -202,6 +203,8 @@ class DeadLetterWriter:
                 timeout_ms=DEAD_LETTER_TIMEOUT_MS,
                 topic_id=target.topic_id,
             )
+        except TopicFullError:
+            raise  # No smaller batch would be accepted.
         except RefusedError as error:
             if len(letters) == 1 and letters[0].headers[-1][0] == dead_letters.TRACEBACK:
                 smaller = letters[0]._replace(headers=letters[0].headers[:-1])

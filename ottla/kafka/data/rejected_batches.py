@@ -4,7 +4,7 @@ A producer has up to five batches in flight. If a broker rejects one because it 
 yet, and then becomes the leader, the next one is out of order. librdkafka responds to
 ``OUT_OF_ORDER_SEQUENCE_NUMBER`` by raising its epoch and renumbering all unacknowledged batches, so
 those that the previous leader had appended would be appended again. It retries a transient error
-with the same numbers.
+with the same numbers. A full topic has the same effect, so it is masked too.
 
 The rejected batch itself is never masked, so a real gap is reported when that batch is retried.
 """
@@ -14,7 +14,12 @@ from __future__ import annotations
 from typing import Final
 
 from ottla.kafka.handling import RejectedBatches
-from ottla.model.errors import CorruptMessageError, OttlaError, OutOfOrderSequenceError
+from ottla.model.errors import (
+    CorruptMessageError,
+    OttlaError,
+    OutOfOrderSequenceError,
+    TopicFullError,
+)
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import SEQUENCE_MAX, TOPIC_NAME_CHARACTERS_MAX
 from ottla.record.batch import BatchHeader
@@ -38,7 +43,8 @@ def code_to_report(
 ) -> int:
     """Note a failure that has the error code ``code``, and return the code for the response."""
     if partition in rejected and _follows(batch, rejected[partition][0]):
-        return rejected[partition][1] if isinstance(error, OutOfOrderSequenceError) else code
+        is_masked = isinstance(error, OutOfOrderSequenceError | TopicFullError)
+        return rejected[partition][1] if is_masked else code
     rejected.pop(partition, None)
     is_transient = error.retriable and not isinstance(error, CorruptMessageError)
     may_exist = len(partition.topic) <= TOPIC_NAME_CHARACTERS_MAX

@@ -82,23 +82,26 @@ def uncompacted_bytes(state: LogState, offsets: range) -> int | None:
     Reads two index entries. Compaction may replace a batch by another one of the same size.
     """
     start, end = max(offsets.start, state.log_start_offset), min(offsets.stop, state.log_end_offset)
-
-    def position_in(segment: Segment, offset: int) -> int:
-        if offset <= segment.base_offset:
-            return 0
-        if offset >= segment.extent.next_offset:
-            return segment.extent.size_bytes
-        is_closed = segment is not state.segments.active
-        return trusting_index_first(segment, lambda it: it.place_of(offset)[0], closed=is_closed)
-
     try:
         done = read_compacted_to(state.directory, file_system=state.file_system)
         if state.config.compaction is not None or done.offset != NO_OFFSET:
             return None
         segments = state.segments.from_offset(start) if start < end else ()
-        return sum(position_in(each, end) - position_in(each, start) for each in segments)
+        return sum(
+            position_in(state, each, end) - position_in(state, each, start) for each in segments
+        )
     except OSError as error:
         raise reading_failed(state, error) from error
+
+
+def position_in(state: LogState, segment: Segment, offset: int) -> int:
+    """Return the bytes of a segment before the batch with ``offset``; raises :exc:`OSError`."""
+    if offset <= segment.base_offset:
+        return 0
+    if offset >= (extent := segment.extent).next_offset:
+        return extent.size_bytes
+    is_closed = segment is not state.segments.active
+    return trusting_index_first(segment, lambda it: it.place_of(offset)[0], closed=is_closed)
 
 
 class _Counter:

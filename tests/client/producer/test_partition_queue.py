@@ -19,6 +19,7 @@ from ottla.model.errors import (
     OutOfOrderSequenceError,
     RequestTimedOutError,
     TopicAuthorizationError,
+    TopicFullError,
 )
 from ottla.model.ids import TopicPartition
 from ottla.record.batch import read_header
@@ -97,11 +98,12 @@ def desk() -> Desk:
     return desk
 
 
-def test_batches_without_the_right_to_write_use_up_one_epoch_at_most(desk):
+@pytest.mark.parametrize("error", [TopicAuthorizationError, TopicFullError])
+def test_batches_that_a_topic_keeps_rejecting_use_up_one_epoch_at_most(desk, error):
     desk.add(6)
     while sent := desk.send():
         for serial in sent:
-            desk.refuse(serial, TopicAuthorizationError)
+            desk.refuse(serial, error)
     desk.add()
 
     assert desk.send() == [7]

@@ -7,7 +7,7 @@ from ottla.cluster.delivery.dead_letters import (
     DEAD_LETTER_RETRY_MIN_MS,
 )
 from ottla.model import dead_letters
-from ottla.model.errors import RequestTimedOutError
+from ottla.model.errors import RequestTimedOutError, TopicFullError
 from ottla.model.share_delivery import AcknowledgeType
 from ottla.record.builder import BatchBuilder, size_upper_bound
 from ottla.record.records import HEADERS_PER_RECORD_MAX
@@ -62,6 +62,18 @@ async def test_back_off_doubles_and_a_success_resets_it_and_clears_the_error(wor
     (sample,) = (await sampled(world)).partitions
     assert world.forwarder.times_ms == times_ms
     assert (sample.dead_letters, sample.dead_letter_failures) == (2, 3)
+
+
+@in_timed_world
+async def test_dead_letters_wait_together_until_a_full_topic_has_space(world):
+    await reject_all(world, jobs(4))
+    world.forwarder.failures = [TopicFullError("full")]
+
+    await create_topic(world)
+    assert ((await world.described()).archiving_error, world.letters()) == ("full", [])
+    await let_pass(10 * DEAD_LETTER_RETRY_MIN_MS)
+
+    assert (len(world.letters()), len(world.forwarder.times_ms)) == (4, 2)
 
 
 @in_timed_world

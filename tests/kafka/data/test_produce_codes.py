@@ -7,9 +7,11 @@ from ottla.kafka.data.produce import ProduceHandler
 from ottla.model.errors import (
     InvalidTransactionStateError,
     NotLeaderOrFollowerError,
+    PolicyViolationError,
     RequestTimedOutError,
     StorageError,
     ThrottlingQuotaExceededError,
+    TopicFullError,
     TransactionAbortableError,
 )
 from tests.batches import batch
@@ -45,6 +47,7 @@ async def test_error_that_a_version_does_not_know_becomes_one_that_it_handles_al
         (TransactionAbortableError, 10, InvalidTransactionStateError),
         (TransactionAbortableError, 11, TransactionAbortableError),
         (ThrottlingQuotaExceededError, 13, RequestTimedOutError),
+        (TopicFullError, 13, PolicyViolationError),
     ):
         failing(kafka_server, error("no"))
 
