@@ -10,6 +10,7 @@ not just by their suffix:
     log-cut-checkpoint  log-loss-checkpoint                               per log, usually absent
     log-compaction-checkpoint  log-compaction-keys                        per log, usually absent
     log-restart-checkpoint                                                per log, unless small
+    log-split-checkpoint                                                  during a split
     key-index.sqlite  key-index.sqlite-wal                                with key.index
     00000000000000000000.log.cleaned  .log.swap                           compaction output
     00000000000000000000.log.swap.cleaned                                 replaced by compaction
@@ -36,6 +37,7 @@ from ottla.storage.log.compaction_note import FILE_NAME as COMPACTION_FILE
 from ottla.storage.log.leader_epochs import FILE_NAME as EPOCHS_FILE
 from ottla.storage.log.loss_mark import FILE_NAME as LOSS_MARK_FILE
 from ottla.storage.log.restart_point import FILE_NAME as RESTART_POINT_FILE
+from ottla.storage.log.split_note import FILE_NAME as SPLIT_NOTE_FILE
 from ottla.storage.log.truncation_note import FILE_NAME as CUT_MARK_FILE
 
 TEMPORARY_SUFFIX: Final = ".tmp"
@@ -50,6 +52,7 @@ FILES_OF_LOGS: Final = frozenset(
         COMPACTION_FILE,
         KEY_HASHES_FILE,
         RESTART_POINT_FILE,
+        SPLIT_NOTE_FILE,
     }
 )
 """The files that a log has once, each replaced as a whole."""

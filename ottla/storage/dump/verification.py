@@ -34,6 +34,7 @@ from ottla.storage.dump.segment import SegmentDump
 from ottla.storage.format import LOG_SUFFIX, SEGMENT_SUFFIXES, segment_file
 from ottla.storage.journal.contents import JOURNAL_DIRECTORY, read_journal
 from ottla.storage.log.listing import Listing
+from ottla.storage.log.split_note import FILE_NAME as SPLIT_NOTE_FILE
 from ottla.storage.log.truncation_note import FILE_NAME as CUT_MARK_FILE
 
 VERIFICATION_ATTEMPTS_MAX: Final = 5
@@ -154,7 +155,7 @@ def _verify_partition(
         yield verified
         if end_offset is None:
             continue  # removed meanwhile, or not to be read to its end
-        if next_offset not in {None, base_offset}:
+        if next_offset not in {None, base_offset} and not _is_split(directory, bases, file_system):
             reason = (
                 f"the segment at {base_offset} is not contiguous: offset {next_offset} was expected"
             )
@@ -163,6 +164,13 @@ def _verify_partition(
     if CUT_MARK_FILE not in file_system.list(directory):
         whole.findings += _compare(directory, known, bases, next_offset)
     yield whole
+
+
+def _is_split(directory: Path, bases: Sequence[int], file_system: FileSystem) -> bool:
+    """Whether a segment is being split, or was split after ``bases`` were listed."""
+    names = file_system.list(directory)
+    added = set(Listing.of(names).base_offsets).difference(bases)
+    return SPLIT_NOTE_FILE in names or any(base_offset < bases[-1] for base_offset in added)
 
 
 def _verify_beginning(

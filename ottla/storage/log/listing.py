@@ -29,6 +29,7 @@ from ottla.storage.format import (
     TRANSACTION_SUFFIXES,
     parse_name,
 )
+from ottla.storage.log.split_note import finish_interrupted_split
 from ottla.storage.log.swapping import finish_interrupted
 
 
@@ -74,6 +75,7 @@ def tidy_directory(directory: Path, *, file_system: FileSystem) -> Listing:
     """
     names = file_system.list(directory)
     names = finish_interrupted(directory, names, file_system=file_system)
+    names = finish_interrupted_split(directory, names, file_system=file_system)
     older = _older_than_deleted(names)
     marked = {name for name in names if is_marked_deleted(name)}
     names = [name for name in names if name not in older | marked]

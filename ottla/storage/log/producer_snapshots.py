@@ -53,9 +53,13 @@ class ProducerSnapshots:
             written.append(self._write(path, earlier))
         elif self._file_system.exists(path):
             self._file_system.remove(path)
+        self.add(offset)
+        return written
+
+    def add(self, offset: int) -> None:
+        """Take note of a snapshot that has been written."""
         if offset not in self._offsets:
             insort(self._offsets, offset)
-        return written
 
     def _write(self, path: Path, content: bytes) -> Path:
         file = self._file_system.open(path, create=True)

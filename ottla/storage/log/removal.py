@@ -28,13 +28,14 @@ from pathlib import Path
 from ottla.runtime.file_errors import passes
 from ottla.runtime.files import FileSystem
 from ottla.storage.format import DELETED_SUFFIX, SEGMENT_SUFFIXES, segment_file
+from ottla.storage.locks import ReadLock
 from ottla.storage.segment.segment import Segment
 
 
 class RemovedSegments:
     """What is left to do for segments that are no longer part of the log."""
 
-    __slots__ = ("_directory", "_file_system", "paths", "segments")
+    __slots__ = ("_directory", "_file_system", "paths", "read_lock", "segments")
 
     def __init__(
         self,
@@ -49,6 +50,8 @@ class RemovedSegments:
         self._file_system = file_system
         self.segments = segments
         self.paths = paths
+        self.read_lock: ReadLock | None = None
+        """Of their log, if reads that began before they left it may still be in progress."""
 
     def __bool__(self) -> bool:
         return bool(self.segments)
@@ -64,6 +67,9 @@ class RemovedSegments:
         Raises:
             OSError: some of it could not be done.
         """
+        if self.read_lock is not None:
+            with self.read_lock.exclusive():
+                pass  # Later reads do not find these segments.
         # The whole partition may have been deleted meanwhile.
         paths = [path for path in self.paths if self._file_system.exists(path)]
         if paths:

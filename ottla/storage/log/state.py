@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import closing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from msgspec import Struct
@@ -19,6 +19,7 @@ from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.runtime.files import FileSystem
 from ottla.storage.format import LOG_SUFFIX
 from ottla.storage.io_errors import storage_error
+from ottla.storage.locks import ReadLock
 from ottla.storage.log.durability import Durability
 from ottla.storage.log.leader_epochs import LeaderEpochs
 from ottla.storage.log.producer_snapshots import ProducerSnapshots
@@ -76,8 +77,18 @@ class LogState:
     """The last one that was written down, unless the log was cut since."""
     swap: Swap | None = None
     """What compaction is about to replace."""
+    splitting: Segment | None = None
+    """The segment that is being split; see :mod:`ottla.storage.log.splitting`."""
+    splits: int = 0
+    """How often a split has shortened a segment."""
+    read_lock: ReadLock = field(default_factory=ReadLock)
     failure: StorageError | None = None
     """Why nothing is written any more; a trouble that passes is none."""
+
+    @property
+    def shortenings(self) -> int:
+        """How often a file of the log was shortened, which invalidates another process's reads."""
+        return self.cuts + self.splits
 
     def check_writable(self) -> None:
         """Raise :attr:`failure`."""

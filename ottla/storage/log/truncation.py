@@ -73,10 +73,13 @@ def delete_records_before(state: LogState, offset: int) -> RemovedSegments:
         # Their files have other names at the moment. The next time will do.
         first_swapped = state.swap.old[0].base_offset
         segments = [segment for segment in segments if segment.base_offset < first_swapped]
+    if state.splitting in segments:
+        segments = []  # It is the first one. The split ends at its next step.
     try:
         removed = mark_deleted(state.directory, segments, file_system=state.file_system)
     except OSError as error:
         raise state.failed_midway(error, "deleting segments of") from error
+    removed.read_lock = state.read_lock
     # What could not be marked stays for the next time.
     state.segments.drop_first(len(removed.segments))
     state.snapshots.forget({segment.base_offset for segment in removed.segments})

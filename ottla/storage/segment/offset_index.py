@@ -60,6 +60,10 @@ class OffsetIndex:
             )
         )
 
+    def at_or_before_position(self, position: int) -> OffsetPosition | None:
+        """Return the last entry whose batch begins at ``position`` or before it."""
+        return self._absolute(self.entries.last_at_most(lambda entry: entry[1], position))
+
     def last(self) -> OffsetPosition | None:
         """Return the last entry."""
         return self._absolute(self.entries.last())

@@ -32,6 +32,7 @@ from ottla.record.rewriting import gap, has_removal_mark, is_gap
 from ottla.storage.segment.batch_scan import read_bytes, walk_headers
 from ottla.storage.segment.entry_file import WouldWaitError
 from ottla.storage.segment.indexes import check_entry
+from ottla.storage.segment.offset_index import OffsetPosition
 from ottla.storage.segment.segment import KnownPositions, Segment
 from ottla.storage.segment.time_index import TimeIndex
 
@@ -167,6 +168,21 @@ class SegmentReader:
         if self._use_index and offset > self._segment.base_offset:
             indexes = self._segment.checked_indexes(cached_only=self._cached_only)
             entry = indexes.offset.at_or_before(offset, cached_only=self._cached_only)
+        return self._headers_from_entry(entry)
+
+    def batch_at(self, position: int) -> OffsetPosition:
+        """Return the base offset and position of the batch that has the byte at ``position``."""
+        entry = None
+        if self._use_index:
+            entry = self._segment.checked_indexes().offset.at_or_before_position(position)
+        for at, header in self._headers_from_entry(entry):
+            if at + header.size_bytes > position:
+                return OffsetPosition(header.base_offset, at)
+        raise self._unsound(position)
+
+    def _headers_from_entry(
+        self, entry: OffsetPosition | None
+    ) -> Iterator[tuple[int, BatchHeader]]:
         position = 0 if entry is None else entry.position
         for at, header in walk_headers(
             self._segment.log,

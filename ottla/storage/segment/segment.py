@@ -1,9 +1,9 @@
 """The segments of a log: files of record batches with their indexes.
 
-Only the last segment of a log is written to; the others never change until they are removed. One
-thread appends while others read, without locks. That works because data below the end never
-changes, and because the end is published last and atomically: ``extent`` has the next offset
-and the matching size, and a reader reads it once.
+Only the last segment of a log is written to; the others change only by a split, which holds readers
+back (:mod:`ottla.storage.log.splitting`). One thread appends while others read, without locks. That
+works because data below the end never changes, and because the end is published last and
+atomically: ``extent`` has the next offset and the matching size, and a reader reads it once.
 
 Recently used positions are cached (:class:`KnownPositions`), so no index lookup is needed for a
 consumer that continues where it stopped, or for a high watermark slightly before the end.
@@ -27,6 +27,7 @@ from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.record.batch import HEADER_BYTES, BatchHeader, read_header
 from ottla.runtime.files import FileSystem
 from ottla.storage.format import LOG_SUFFIX, POSITION_MAX, RELATIVE_OFFSET_MAX, segment_file
+from ottla.storage.locks import Lock
 from ottla.storage.log_config import LogConfig
 from ottla.storage.segment.batch_scan import read_bytes, walk_headers
 from ottla.storage.segment.damage import DamagedLogError, find_damage
@@ -390,12 +391,14 @@ class Segments:
     change makes a new tuple, and is rare (a roll, a removal).
     """
 
-    __slots__ = ("_state", "active")
+    __slots__ = ("_changing", "_state", "active")
 
     active: Segment
     """The one that is appended to."""
 
     def __init__(self, segments: Iterable[Segment]) -> None:
+        self._changing = Lock()
+        """A split inserts segments on another thread than the one that adds and drops them."""
         self._set(tuple(segments))
 
     def __len__(self) -> int:
@@ -417,13 +420,22 @@ class Segments:
     def add(self, segment: Segment) -> None:
         """Make ``segment`` the active one."""
         assert segment.base_offset > self.active.base_offset, (self.active, segment)
-        self._set((*self._state[0], segment))
+        with self._changing:
+            self._set((*self._state[0], segment))
+
+    def insert_after(self, closed: Segment, piece: Segment) -> None:
+        """Put ``piece`` between a closed segment and its successor."""
+        with self._changing:
+            segments = self._state[0]
+            count = segments.index(closed) + 1
+            self._set((*segments[:count], piece, *segments[count:]))
 
     def drop_first(self, count: int) -> Sequence[Segment]:
         """Take the first ``count`` out, and return them; the active one stays."""
-        segments = self._state[0]
-        assert count < len(segments), (count, len(segments))
-        self._set(segments[count:])
+        with self._changing:
+            segments = self._state[0]
+            assert count < len(segments), (count, len(segments))
+            self._set(segments[count:])
         return segments[:count]
 
     def drop_after(self, segment: Segment) -> Sequence[Segment]:
