@@ -193,7 +193,7 @@ class World:
         self.disk = disk or SlowDisk(seed=0)
         self.counted = Counted()
         self.gate = Gate()
-        self.directory = DataDirectory(DIRECTORY)
+        self.directory = self.make_directory()
         self.waiters = Waiters.none_yet(self.clock)
         self.flusher = self.make_flusher()
         self.log_thread = self.make_thread()
@@ -269,6 +269,9 @@ class World:
 
     def make_clock(self):
         return ManualClock()
+
+    def make_directory(self):
+        return DataDirectory(DIRECTORY)
 
     def make_flusher(self):
         return Flusher(instruments=self.counted)
