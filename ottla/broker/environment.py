@@ -13,6 +13,7 @@ from uuid import UUID
 import grpc
 from msgspec import Struct, field
 
+from ottla.cluster.agreement.clock import ClusterClock
 from ottla.cluster.archive.archiver import ArchiveSizes
 from ottla.cluster.archive.process import UploadProcess, UploadRunner
 from ottla.cluster.compaction.process import CompactionProcess, CompactionRunner
@@ -29,7 +30,6 @@ from ottla.coordinator.shard import GroupShard
 from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.delivery.machine import DeliveryMachine
 from ottla.model.limits import RESTART_POINT_BYTES
-from ottla.runtime.clock import Clock
 from ottla.runtime.databases import open_database
 from ottla.runtime.files import FileSystem
 from ottla.runtime.objects import ObjectStore
@@ -72,7 +72,7 @@ def _key_leader() -> type[LocalKeys]:
 class BrokerEnvironment(Struct, frozen=True, kw_only=True):
     """The defaults are those of a machine."""
 
-    clock: Clock
+    clock: ClusterClock
     file_system: FileSystem
     certificates: CertificateFiles
     random: random.Random = field(default_factory=random.SystemRandom)

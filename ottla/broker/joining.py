@@ -1,6 +1,6 @@
 """The steps of a broker's start that need a majority of the voters.
 
-Each waits for as long as it takes, and periodically logs what it is waiting for.
+Each but the last waits for as long as it takes, and periodically logs what it is waiting for.
 """
 
 from __future__ import annotations
@@ -20,11 +20,15 @@ from ottla.model.errors import (
     RetriableError,
 )
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.waiting import wait_for_event
 
 WAITING_FOR_QUORUM = Event("broker.waiting_for_quorum", Severity.WARNING)
 
 QUORUM_REMINDER_MS: Final = 10_000
 """How often a starting broker logs that it is waiting for a majority of the voters."""
+
+CONFIRMATION_WAIT_MS: Final = 1_000
+"""Peers that run are heard within milliseconds."""
 
 
 async def join_cluster(parts: BrokerParts) -> None:
@@ -60,6 +64,11 @@ async def unfence(parts: BrokerParts) -> None:
     await _until_controlled(
         partial(parts.control.membership.unfence, timeout_ms=QUORUM_REMINDER_MS), parts
     )
+
+
+async def wait_confirmed(parts: BrokerParts) -> None:
+    """Wait briefly for peers to confirm the time, so that the first records are stamped by it."""
+    await wait_for_event(parts.control.views.confirmed, CONFIRMATION_WAIT_MS)
 
 
 async def _until_controlled(work: Callable[[], Awaitable[object]], parts: BrokerParts) -> None:

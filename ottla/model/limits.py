@@ -365,6 +365,13 @@ MARKER_COMMIT_TIMEOUT_MS: Final = 10_000
 them again, perhaps to another leader.
 """
 
+# --- Clocks ----------------------------------------------------------------------
+
+CLOCK_TOLERANCE_MS: Final = 5_000
+"""Clocks that are this close show the same time. Synchronized ones differ by far less, but brokers
+compare them through two round trips.
+"""
+
 # --- Kafka Connect ----------------------------------------------------------------
 
 CONNECT_START_TIMEOUT_MS: Final = 180_000

@@ -18,3 +18,27 @@ class Clock(Protocol):
 
     def wall_ms(self) -> int:
         """Return milliseconds since 1970-01-01 UTC."""
+
+
+class BrokerClock(Clock, Protocol):
+    """A broker's clock, whose wall time is the cluster's: see :mod:`ottla.controller.agreement`.
+
+    :meth:`wall_ms` is the best estimate, and is for stamping things. It can still jump, if the
+    clocks of most machines do. Irreversible decisions go by the other times.
+    """
+
+    def confirmed_ms(self) -> int:
+        """Return the wall time, or 0 until peers have confirmed it; for deliveries and aborts."""
+
+    def expiry_ms(self) -> int:
+        """Return the time by which things are deleted.
+
+        This is :meth:`confirmed_ms`, except that it follows a jump of days only after a delay.
+        """
+
+    @property
+    def postpones_expiry(self) -> bool:
+        """Whether :meth:`expiry_ms` is behind the wall time."""
+
+    def plausible_ms(self, timestamp_ms: int) -> int:
+        """Return, of the times that it may be now, the one nearest to ``timestamp_ms``."""

@@ -104,7 +104,7 @@ class SimulatedBroker(Broker):
         process, machine = self._process, self.machine
         index_sizes, leader_limits = small_limits(machine.world.seed)
         surroundings = BrokerEnvironment(
-            clock=process.clock,
+            clock=self._clock,
             file_system=self._file_system,
             certificates=self._certificate_files,
             random=machine.world.random,

@@ -10,17 +10,38 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class SessionHeartbeat(_message.Message):
-    __slots__ = ("broker_id", "broker_epoch", "metadata_offset")
+    __slots__ = ("broker_id", "broker_epoch", "metadata_offset", "view")
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     METADATA_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    VIEW_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     broker_epoch: int
     metadata_offset: int
-    def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., metadata_offset: _Optional[int] = ...) -> None: ...
+    view: BrokerView
+    def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., view: _Optional[_Union[BrokerView, _Mapping]] = ...) -> None: ...
+
+class BrokerView(_message.Message):
+    __slots__ = ("broker_id", "clock_ms", "is_confirmed", "settings")
+    class SettingsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    BROKER_ID_FIELD_NUMBER: _ClassVar[int]
+    CLOCK_MS_FIELD_NUMBER: _ClassVar[int]
+    IS_CONFIRMED_FIELD_NUMBER: _ClassVar[int]
+    SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    broker_id: int
+    clock_ms: int
+    is_confirmed: bool
+    settings: _containers.ScalarMap[str, str]
+    def __init__(self, broker_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., is_confirmed: _Optional[bool] = ..., settings: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class SessionAnswer(_message.Message):
-    __slots__ = ("controller_epoch", "metadata_offset", "fenced", "error", "controller_id", "positions")
+    __slots__ = ("controller_epoch", "metadata_offset", "fenced", "error", "controller_id", "positions", "monotonic_ms", "views")
     class Position(_message.Message):
         __slots__ = ("broker_id", "metadata_offset", "heard_at_ms", "caught_up_at_ms")
         BROKER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -38,13 +59,17 @@ class SessionAnswer(_message.Message):
     ERROR_FIELD_NUMBER: _ClassVar[int]
     CONTROLLER_ID_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
+    MONOTONIC_MS_FIELD_NUMBER: _ClassVar[int]
+    VIEWS_FIELD_NUMBER: _ClassVar[int]
     controller_epoch: int
     metadata_offset: int
     fenced: bool
     error: _types_pb2.Error
     controller_id: int
     positions: _containers.RepeatedCompositeFieldContainer[SessionAnswer.Position]
-    def __init__(self, controller_epoch: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., fenced: _Optional[bool] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., controller_id: _Optional[int] = ..., positions: _Optional[_Iterable[_Union[SessionAnswer.Position, _Mapping]]] = ...) -> None: ...
+    monotonic_ms: int
+    views: _containers.RepeatedCompositeFieldContainer[BrokerView]
+    def __init__(self, controller_epoch: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., fenced: _Optional[bool] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., controller_id: _Optional[int] = ..., positions: _Optional[_Iterable[_Union[SessionAnswer.Position, _Mapping]]] = ..., monotonic_ms: _Optional[int] = ..., views: _Optional[_Iterable[_Union[BrokerView, _Mapping]]] = ...) -> None: ...
 
 class ControllerRequest(_message.Message):
     __slots__ = ("timeout_ms", "sender_id", "create_topics", "delete_topics", "create_partitions", "alter_topic_configs", "alter_broker_configs", "register_broker", "fence_broker", "unfence_broker", "begin_shutdown", "unregister_broker", "allocate_producer_ids", "set_feature_level", "alter_partitions", "reassign", "elect_leaders", "set_draining", "readmit_voter", "establish_cluster", "alter_client_quotas", "report_logs", "list_reported_logs", "start_moves", "cancel_moves", "describe_moves", "advance_moves", "alter_group_configs", "create_acls", "delete_acls", "alter_user_credentials", "add_voter", "remove_voter", "register_schema", "delete_schema_versions", "configure_registry", "reserve_schema_ids", "catch_up", "change_archive", "advance_archive_start", "renew_archive_claim", "record_deletions")

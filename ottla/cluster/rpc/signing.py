@@ -6,7 +6,7 @@ a queue and a task.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
@@ -15,8 +15,8 @@ import grpc
 from ottla.config.addresses import Address
 from ottla.security.broker_secret import PROOF_HEADER
 
-Sign = Callable[[Address, str], str]
-"""Returns the proof for a call of a method at an address."""
+Sign = Callable[[Address, str], Sequence[str]]
+"""Returns the proofs for a call of a method at an address: one per time that it may be now."""
 
 _CALL_KINDS: Final = frozenset({"unary_unary", "unary_stream", "stream_unary", "stream_stream"})
 
@@ -24,7 +24,7 @@ _CALL_KINDS: Final = frozenset({"unary_unary", "unary_stream", "stream_unary", "
 class SigningChannel:
     """Behaves like the ``grpc.aio.Channel`` that it wraps."""
 
-    def __init__(self, channel: grpc.aio.Channel, sign: Callable[[str], str]) -> None:
+    def __init__(self, channel: grpc.aio.Channel, sign: Callable[[str], Sequence[str]]) -> None:
         self._channel = channel
         self._sign = sign
 
@@ -38,6 +38,7 @@ class SigningChannel:
         call = kind(method, **codecs)
 
         def signed(*arguments: object, **options: object) -> object:
-            return call(*arguments, metadata=((PROOF_HEADER, self._sign(method)),), **options)
+            proofs = tuple((PROOF_HEADER, proof) for proof in self._sign(method))
+            return call(*arguments, metadata=proofs, **options)
 
         return signed

@@ -12,6 +12,9 @@ from contextlib import suppress
 from typing import Any, TypeVar, cast
 from uuid import UUID
 
+from ottla.cluster.agreement.clock import ClusterClock
+from ottla.cluster.agreement.exchange import ViewExchange
+from ottla.cluster.agreement.settings import ConfirmedSettings
 from ottla.cluster.controller.broker_sessions import (
     BrokerSessionsShell,
     ControllerSession,
@@ -29,6 +32,7 @@ from ottla.cluster.raft.driver import Proposed
 from ottla.cluster.raft.voter_view import VoterView
 from ottla.cluster.rpc.controller_servicer import ControllerServicer
 from ottla.config.addresses import Address
+from ottla.controller.agreement import AgreedTime
 from ottla.controller.controller import Controller
 from ottla.controller.leaders import imbalanced
 from ottla.controller.raft.consensus import Outcome, Role, RoleChanged
@@ -51,6 +55,7 @@ from tests.polling import until
 SESSION_TIMEOUT_MS = 3_000
 BALANCE_INTERVAL_MS = 300_000
 LONG_MS = 10_000
+JUMP_DELAY_MS = 60_000
 
 T = TypeVar("T")
 
@@ -60,12 +65,13 @@ class VirtualClock:
 
     def __init__(self) -> None:
         self.ahead_ms = 0
+        self.wall_set_by_ms = 0
 
     def now_ms(self) -> int:
         return now_ms() + self.ahead_ms
 
     def wall_ms(self) -> int:
-        return 1_700_000_000_000 + self.now_ms()
+        return 1_700_000_000_000 + self.now_ms() + self.wall_set_by_ms
 
 
 class Network:
@@ -118,6 +124,8 @@ class Node:
         self.machine = MetadataStateMachine(cluster_id=cluster.cluster_id)
         self.metadata = MetadataCache(self.machine.image)
         self.resigned_term = None
+        self.is_older = False
+        """As a controller, it responds to other brokers as 0.5.0 does."""
         self.lags = False
         """Applies nothing, until it is let catch up."""
         self.proposals_fail: list[Proposed] = []
@@ -166,6 +174,9 @@ class Node:
             clock=self.clock,
         )
         self.lease = Lease(self.clock, self.metadata, duration_ms=SESSION_TIMEOUT_MS)
+        agreed = AgreedTime(settle_ms=SESSION_TIMEOUT_MS // 2, jump_delay_ms=JUMP_DELAY_MS)
+        self.cluster_clock = ClusterClock(self.clock, agreed)
+        self.settings = ConfirmedSettings({})
         self.balance = LeaderBalance(
             controller=self.driver,
             metadata=self.metadata,
@@ -241,6 +252,13 @@ class Node:
         epoch = await self.membership.register(
             registration(self.broker_id, incarnation=incarnation), timeout_ms=LONG_MS
         )
+        views = ViewExchange(
+            self.broker_id,
+            self.cluster_clock,
+            self.settings,
+            self.metadata,
+            voters=self.cluster.voters.keys,
+        )
         session = BrokerSession(
             broker_id=self.broker_id,
             broker_epoch=epoch,
@@ -250,6 +268,7 @@ class Node:
             metadata=self.metadata,
             session_timeout_ms=SESSION_TIMEOUT_MS,
             lease=self.lease,
+            views=views,
             answered=self.membership.answered,
         )
         task = asyncio.create_task(session.run())
@@ -317,6 +336,8 @@ class RemoteSession:
         if self._session is None:
             self._session = self._node.shell.open(heartbeat)
         answer = await self._session.beat(heartbeat)
+        if self._node.is_older:
+            answer = answer._replace(monotonic_ms=None, views=())
         if self._network.response_delay_ms:
             await asyncio.sleep(self._network.response_delay_ms / 1000)
         if self._node.broker_id in self._network.mute:

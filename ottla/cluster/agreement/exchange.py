@@ -1,0 +1,103 @@
+"""Carries the brokers' views in their heartbeats, and in the controller's responses.
+
+Clocks are compared through the controller's *monotonic* clock, which each response contains. A
+broker relates that to its own to within half of the round trip, and reports its wall clock as a
+distance from it. So a heartbeat that is delayed reports no wrong time, and the controller's wall
+clock is only one vote.
+
+A controller of 0.5.0 or earlier passes no views on. Its response still shows its own wall clock,
+which then has to agree with this broker's. Its settings are unknown.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection
+from typing import Final
+
+from ottla.cluster.agreement.clock import ClusterClock
+from ottla.cluster.agreement.settings import ConfirmedSettings
+from ottla.cluster.controller.broker_sessions import SessionAnswer
+from ottla.cluster.metadata_cache import MetadataCache
+from ottla.controller.agreement import BrokerView, Electorate
+from ottla.model.ids import BrokerId
+
+ROUND_TRIP_MAX_MS: Final = 2_000
+"""A slower response is too imprecise to compare clocks by."""
+
+
+class ViewExchange:
+    """One broker's side of the exchange. Used on one event loop."""
+
+    def __init__(
+        self,
+        broker_id: BrokerId,
+        clock: ClusterClock,
+        settings: ConfirmedSettings,
+        applied: MetadataCache,
+        *,
+        voters: Callable[[], Collection[BrokerId]],
+    ) -> None:
+        self._broker_id = broker_id
+        self.clock: Final = clock
+        self.settings: Final = settings
+        self._applied = applied
+        self._voters = voters
+        self._controller_ahead_ms: int | None = None
+        """The controller's monotonic clock less ours, as measured in this session."""
+        self.confirmed: Final = asyncio.Event()
+        """Set once peers have confirmed both the time and the settings."""
+
+    def session_ended(self) -> None:
+        """Forget the controller's clock, because the next session may be with another."""
+        self._controller_ahead_ms = None
+
+    def view(self) -> BrokerView:
+        """Return the view for the next heartbeat."""
+        ahead_ms, clock = self._controller_ahead_ms, self.clock
+        clock_ms = None if ahead_ms is None else clock.machine_offset_ms - ahead_ms
+        return BrokerView(self._broker_id, clock_ms, clock.is_right, self.settings.own)
+
+    def answered(self, answer: SessionAnswer, *, controller: BrokerId, sent_ms: int) -> None:
+        """Count the views in the response to a heartbeat that was sent at ``sent_ms``."""
+        round_trip_ms = self.clock.now_ms() - sent_ms
+        if round_trip_ms > ROUND_TRIP_MAX_MS:
+            self._controller_ahead_ms = None
+            return
+        answered_ms = sent_ms + round_trip_ms // 2
+        if answer.monotonic_ms is None:
+            self._count_older_controller(answer, controller, answered_ms)
+        else:
+            self._controller_ahead_ms = answer.monotonic_ms - answered_ms
+            self._count(answer.views, self._controller_ahead_ms)
+        if self.clock.is_confirmed and self.settings.is_confirmed:
+            self.confirmed.set()
+
+    def _count(self, views: Collection[BrokerView], ahead_ms: int) -> None:
+        electorate = Electorate.of(self._applied.image, me=self._broker_id, voters=self._voters())
+        peers = [each for each in views if each.broker_id != self._broker_id]
+        self.settings.count({each.broker_id: each.settings for each in peers}, electorate)
+        self.clock.count(
+            {
+                each.broker_id: each.clock_ms + ahead_ms
+                for each in peers
+                if each.clock_ms is not None
+            },
+            electorate,
+            confirmed=[each.broker_id for each in peers if each.is_confirmed],
+        )
+
+    def _count_older_controller(
+        self, answer: SessionAnswer, controller: BrokerId, answered_ms: int
+    ) -> None:
+        me = self._broker_id
+        if not self.settings.is_confirmed:
+            self.settings.count({}, Electorate.of_all((), me=me))
+        offsets = {
+            each.broker_id: each.heard_at_ms - answered_ms
+            for each in answer.positions
+            if each.broker_id == controller
+        }
+        # Until its own first heartbeat, a controller is missing from the positions.
+        if offsets or not answer.positions:
+            self.clock.count(offsets, Electorate.of_all(offsets, me=me), confirmed=())

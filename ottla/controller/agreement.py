@@ -1,0 +1,181 @@
+"""What the machines of a cluster agree on: the time, and the settings by which data is deleted.
+
+A broker's clock and its configuration file are one machine's view, and nothing irreversible may
+follow from that. So every broker sends its :class:`BrokerView` with its heartbeats, gets those of
+the others in the responses, and counts the votes itself. Each machine has one vote.
+
+A time is held as its distance from this broker's monotonic clock. It therefore stays valid while
+peers are down, and no step of any wall clock changes it. Only a majority can replace it:
+
+=========================================  =========================================================
+the machines that are heard                the confirmed time
+=========================================  =========================================================
+a majority of them agree, and are enough   becomes their median
+too few, or without a majority             stays; a broker that has none takes a peer's
+=========================================  =========================================================
+
+If all clocks jump together, as those of a single machine do, no peer can tell whether that is a
+correction. The jump is followed, but deletions go by the earlier time for a while.
+
+Nothing here is stored: a broker that starts has no confirmation, and deletes nothing until it has.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from statistics import median_low
+from typing import Final, NamedTuple, TypeVar
+
+from msgspec import Struct
+
+from ottla.model.ids import BrokerId
+from ottla.model.image import ClusterImage
+from ottla.model.limits import CLOCK_TOLERANCE_MS
+from ottla.model.metadata_levels import LATEST_LEVEL
+
+JUMP_MS: Final = 24 * 3_600_000
+"""A larger step of the confirmed time postpones deletions. A night's sleep of a laptop does not."""
+
+Vote = TypeVar("Vote")
+
+
+class BrokerView(NamedTuple):
+    """What one broker reads from its own machine."""
+
+    broker_id: BrokerId
+    clock_ms: int | None
+    """Its machine's wall clock less the controller's monotonic clock; ``None`` if not measured."""
+    is_confirmed: bool
+    """Whether that clock shows the time that this broker has had confirmed."""
+    settings: Mapping[str, str]
+    """See :func:`ottla.config.keeping.keeping_settings`."""
+
+
+class Electorate(Struct, frozen=True, kw_only=True):
+    """The brokers whose views count, and their machines."""
+
+    me: BrokerId
+    machines: Mapping[BrokerId, str | BrokerId]
+    needed: int
+    """The number of machines that must agree."""
+
+    @classmethod
+    def of(cls, image: ClusterImage, *, me: BrokerId, voters: Collection[BrokerId]) -> Electorate:
+        """Return all brokers that can report a view, whether or not they are running.
+
+        A majority of the voters is needed, because that many are running whenever there is a
+        controller, and two machines if the cluster has them.
+        """
+        # A restored broker that has never started has no host.
+        registered = {each.broker_id: each for each in image.brokers.values() if each.host}
+        members = {me, *(each for each in voters if each not in registered)} | {
+            each for each, broker in registered.items() if broker.metadata_level >= LATEST_LEVEL
+        }
+        hosts = {each: registered[each].host for each in members if each in registered}
+        if len(set(hosts.values())) == 1:
+            hosts = {}  # One name may stand for several machines, as behind a proxy.
+        machines: dict[BrokerId, str | BrokerId] = {
+            each: hosts.get(each, each) for each in sorted(members)
+        }
+        voting = {machines[each] for each in voters if each in machines}
+        needed = max(len(voting) // 2 + 1, min(2, len(set(machines.values()))))
+        return cls(me=me, machines=machines, needed=needed)
+
+    @classmethod
+    def of_all(cls, brokers: Collection[BrokerId], *, me: BrokerId) -> Electorate:
+        """Return an electorate in which this broker and all of ``brokers`` must agree."""
+        members = sorted({me, *brokers})
+        return cls(me=me, machines={each: each for each in members}, needed=len(members))
+
+    def votes(self, by_broker: Mapping[BrokerId, Vote]) -> list[Vote]:
+        """Return one value per machine; this broker speaks for its own."""
+        by_machine: dict[str | BrokerId, Vote] = {}
+        for broker_id in (self.me, *self.machines):
+            if broker_id in by_broker:
+                by_machine.setdefault(self.machines[broker_id], by_broker[broker_id])
+        return list(by_machine.values())
+
+
+class _Since(NamedTuple):
+    offset_ms: int
+    since_ms: int
+
+
+class AgreedTime:
+    """The confirmed time of one broker. An *offset* is a wall time less its monotonic time."""
+
+    def __init__(self, *, settle_ms: int, jump_delay_ms: int) -> None:
+        """Begin without a confirmation.
+
+        A majority must last for ``settle_ms`` to replace the confirmed time. That is longer than a
+        view is passed on, so that two machines that are wrong in turn never make a majority.
+        """
+        self._settle_ms = settle_ms
+        self._jump_delay_ms = jump_delay_ms
+        self.offset_ms: int | None = None
+        self._proposed: _Since | None = None
+        """Another time that a majority has."""
+        self._before_jump: _Since | None = None
+        """The time that held before the last jump."""
+
+    def count(
+        self,
+        offsets: Mapping[BrokerId, int],
+        electorate: Electorate,
+        *,
+        confirmed: Collection[BrokerId],
+        now_ms: int,
+    ) -> None:
+        """Count the clocks that were just heard; those of ``confirmed`` have been confirmed."""
+        majority = _majority(electorate.votes(offsets), electorate.needed)
+        if majority is None:
+            self._proposed = None
+            vouched = [offsets[each] for each in sorted(confirmed) if each in offsets]
+            if self.offset_ms is None and vouched:
+                self.offset_ms = _majority(vouched, 1)
+        elif self.offset_ms is None or agree(majority, self.offset_ms):
+            self.offset_ms, self._proposed = majority, None
+        elif electorate.needed == 1 or self._has_settled(majority, now_ms):
+            self._note_step(self.offset_ms, majority, now_ms)
+            self.offset_ms, self._proposed = majority, None
+
+    def postponed_ms(self, now_ms: int) -> int:
+        """Return for how much longer deletions go by the time before a jump ahead, or 0."""
+        before = self._before_jump
+        if before is None or self.offset_ms is None or self.offset_ms < before.offset_ms:
+            return 0
+        return max(0, before.since_ms + self._jump_delay_ms - now_ms)
+
+    @property
+    def offset_before_jump_ms(self) -> int:
+        """The offset by which deletions go while they are postponed."""
+        assert self._before_jump is not None, "there was no jump"
+        return self._before_jump.offset_ms
+
+    def _has_settled(self, offset_ms: int, now_ms: int) -> bool:
+        if self._proposed is None or not agree(offset_ms, self._proposed.offset_ms):
+            self._proposed = _Since(offset_ms, now_ms)
+        return now_ms - self._proposed.since_ms >= self._settle_ms
+
+    def _note_step(self, old_ms: int, new_ms: int, now_ms: int) -> None:
+        """Remember the time before a jump in either direction, so that its correction is none."""
+        if abs(new_ms - old_ms) <= JUMP_MS:
+            return
+        before = self._before_jump
+        if before is not None and now_ms < before.since_ms + self._jump_delay_ms:
+            old_ms = before.offset_ms
+        self._before_jump = _Since(old_ms, now_ms) if abs(new_ms - old_ms) > JUMP_MS else None
+
+
+def agree(one_ms: int, other_ms: int) -> bool:
+    """Return whether two clocks show the same time."""
+    return abs(one_ms - other_ms) <= CLOCK_TOLERANCE_MS
+
+
+def _majority(offsets: list[int], needed: int) -> int | None:
+    """Return the median, if most of the clocks agree with it, and at least ``needed``."""
+    if not offsets:
+        return None
+    median_ms = median_low(offsets)
+    agreeing = sum(agree(each, median_ms) for each in offsets)
+    return median_ms if agreeing >= needed and 2 * agreeing > len(offsets) else None
