@@ -73,12 +73,32 @@ class ManualClock:
         self.passed_ms = 0
         self.wall_set_by_ms = 0
         """As an operator or NTP does it."""
+        self.is_confirmed = True
+        self.jumped_by_ms = 0
+        """A jump ahead that deletions do not follow yet."""
+        self.machine_ahead_ms = 0
+        """How far the machine's own clock is from the wall time, which is the cluster's."""
 
     def now_ms(self) -> int:
         return UPTIME_MS + self.passed_ms
 
     def wall_ms(self) -> int:
-        return START_MS + self.passed_ms + self.wall_set_by_ms
+        return START_MS + self.passed_ms + self.wall_set_by_ms + self.jumped_by_ms
+
+    def confirmed_ms(self) -> int:
+        return self.wall_ms() if self.is_confirmed else 0
+
+    def expiry_ms(self) -> int:
+        return self.wall_ms() - self.jumped_by_ms if self.is_confirmed else 0
+
+    @property
+    def postpones_expiry(self) -> bool:
+        return self.expiry_ms() < self.wall_ms()
+
+    def plausible_ms(self, timestamp_ms: int) -> int:
+        times_ms = self.wall_ms(), self.wall_ms() + self.machine_ahead_ms
+        nearest_ms = min(times_ms, key=lambda each: abs(each - timestamp_ms))
+        return nearest_ms if self.is_confirmed else timestamp_ms
 
 
 class SlowDisk(SimulatedDisk):
