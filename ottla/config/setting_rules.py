@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from ottla.config.archive_settings import ARCHIVE_EMBEDDED
 from ottla.config.group_settings import OF_ONE_GROUP
 from ottla.config.share_settings import SHARE_ROWS, share_contradictions, share_settings
-from ottla.config.topic_settings import effective_value, split_list
+from ottla.config.topic_settings import MAX_TOPIC_BYTES, effective_value, split_list
 from ottla.model.topic_names import INTERNAL_TOPICS
 
 _ENABLE: Final = "remote.storage.enable"
@@ -21,7 +21,7 @@ _LAGS: Final = ("min.compaction.lag.ms", "max.compaction.lag.ms")
 _SESSION: Final = "consumer.session.timeout.ms"
 _HEARTBEAT: Final = "consumer.heartbeat.interval.ms"
 
-RULED_KEYS: Final = (_ENABLE, _POLICY, *_LAGS)
+RULED_KEYS: Final = (_ENABLE, _POLICY, MAX_TOPIC_BYTES, *_LAGS)
 """The topic settings that the rules read."""
 
 
@@ -56,6 +56,12 @@ def topic_conflicts(
             f"min.compaction.lag.ms ({minimum_ms}) is greater than max.compaction.lag.ms "
             f"({maximum_ms}){name and f' for topic {name!r}'}; lower the minimum or raise the "
             "maximum",
+        )
+    if name in INTERNAL_TOPICS and configs.get(MAX_TOPIC_BYTES, "-1") != "-1":
+        yield Conflict(
+            (MAX_TOPIC_BYTES,),
+            f"{MAX_TOPIC_BYTES} cannot be set for the internal topic {name!r}, which brokers must "
+            "always be able to write; remove the setting",
         )
     is_enabled = (
         has_store and configs.get(_ENABLE) == "true" and not has_embedded_archive(broker_configs)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ottla.config.topic_settings import ARCHIVE_KEYS, KEY_INDEX, TOPIC_SETTINGS
+from ottla.config.topic_settings import ARCHIVE_KEYS, KEY_INDEX, MAX_TOPIC_BYTES, TOPIC_SETTINGS
 from ottla.controller.recent_responses import RecentResponses
 from ottla.controller.records import level_needed
 from ottla.controller.snapshot import encode_snapshot
@@ -23,6 +23,7 @@ from ottla.model.metadata_levels import (
     KEPT_JOBS,
     KEY_INDEXES,
     METADATA_FEATURE,
+    SIZE_LIMITS,
     VERSIONS,
 )
 from ottla.model.queues import KEEP_UNFINISHED
@@ -71,6 +72,10 @@ def _features_of(image: ClusterImage) -> Iterator[tuple[int, str]]:
         yield ARCHIVE, "the archive"
     if any(KEY_INDEX.key in topic.configs for topic in image.topics.values()):
         yield KEY_INDEXES, f"the topic setting {KEY_INDEX.key}"
+    if TOPIC_SETTINGS[MAX_TOPIC_BYTES].synonym in defaults or any(
+        MAX_TOPIC_BYTES in topic.configs for topic in image.topics.values()
+    ):
+        yield SIZE_LIMITS, f"the topic setting {MAX_TOPIC_BYTES}"
     group_keys = {key for configs in image.group_configs.values() for key in configs}
     if KEEP_UNFINISHED in group_keys:
         yield KEPT_JOBS, KEEP_UNFINISHED

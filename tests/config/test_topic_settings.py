@@ -44,6 +44,7 @@ def test_defaults_are_kafkas() -> None:
         "local.retention.ms": "-2",
         "max.compaction.lag.ms": "9223372036854775807",
         "max.message.bytes": "1048588",
+        "max.topic.bytes": "-1",  # ours
         "message.timestamp.after.max.ms": "3600000",
         "message.timestamp.before.max.ms": "9223372036854775807",
         "message.timestamp.type": "CreateTime",
