@@ -6,10 +6,10 @@ ones lead, are in sync, and get clients. When one sends no more heartbeats it is
 
 Controlled shutdown
 -------------------
-A stopping broker announces that, and is *shutting down*: others take over its leaderships, it is
-not elected, and it gets no new replicas. It keeps serving as a follower, and as the leader of
-partitions that no other broker can lead. It is fenced when it is gone. A broker with a full disk
-makes the same announcement, and withdraws it by asking to be unfenced when space is free.
+A stopping broker announces that, and is *shutting down*: others take over its leaderships, and are
+preferred for new replicas. It keeps serving as a follower, and as the leader of partitions that no
+other broker can lead, for which it is also elected. It is fenced when it is gone. A broker with a
+full disk makes the same announcement, and withdraws it by asking to be unfenced when space is free.
 
 Hard and soft state: registration and fencing are in the metadata log. When a broker was last seen
 is not; the shell of the controller keeps that, and asks for fencing.

@@ -9,7 +9,9 @@ committed since, because a leader commits only while enough replicas are in sync
 together keep at least ``min.insync.replicas`` holders, in whatever order brokers fail and return,
 unless they lose data on disk.
 
-A broker is *electable* if it is unfenced and not in a controlled shutdown.
+A broker is *electable* if it is unfenced and not *stopping*, which it is in a controlled shutdown
+and while its disk is full. A stopping broker leads and is in sync only where the electable ones do
+not suffice, so a cluster whose disks are all full still has leaders, and commits.
 
 The leader is the first of these that exists
 --------------------------------------------
@@ -21,7 +23,7 @@ The leader is the first of these that exists
 Rule 2 can trust an ISR member, because it has been in sync continuously since it joined. Without a
 leader, no replica has that guarantee. One that returns may bring an old backup or a disk that lost
 data, and all others would be truncated to match it. So the replicas report first, and the most
-complete log leads (:mod:`ottla.controller.log_reports`).
+complete log leads (:mod:`ottla.controller.log_reports`), even if its broker is stopping.
 
 Brokers of the first version do not report. They are elected on trust: in sync, then eligible and,
 if the topic allows unclean elections, any.
@@ -77,6 +79,16 @@ class Available(NamedTuple):
     reporting: frozenset[BrokerId] = NO_BROKERS
     """All that report their logs, fenced or not: not elected on trust where there is no leader."""
 
+    @property
+    def unfenced(self) -> frozenset[BrokerId]:
+        """Those that are electable or stopping."""
+        return self.electable | self.stopping
+
+    @property
+    def for_new_partitions(self) -> frozenset[BrokerId]:
+        """Those that may lead a new partition."""
+        return self.electable or self.stopping
+
     def without(self, broker: BrokerId) -> Available:
         """Return the brokers that are left when ``broker`` is fenced."""
         return self._replace(electable=self.electable - {broker}, stopping=self.stopping - {broker})
@@ -128,6 +140,10 @@ def settled(
         trusted -= available.reporting
     elected = _elect(wanted, holders, available, trusted, unclean=rules.unclean_elections)
     in_sync = tuple(r for r in wanted.replicas if r in elected.in_sync)
+    if available.stopping and replace(wanted, in_sync_replicas=in_sync).commits_with(
+        available.electable, rules.min_insync_replicas
+    ):
+        in_sync = tuple(r for r in in_sync if r == elected.leader or r not in available.stopping)
     eligible: tuple[BrokerId, ...] = ()
     if elected.clean and len(in_sync) < wanted.min_insync_needed(rules.min_insync_replicas):
         eligible = tuple(r for r in wanted.replicas if r in holders and r not in elected.in_sync)
@@ -222,9 +238,12 @@ def after_unfencing(
 ) -> PartitionImage:
     """Return ``partition`` with a leader, if no electable broker leads it and one of them may.
 
-    The same object means that nothing changes.
+    Stopping brokers leave the in-sync set if it no longer needs them. The same object means that
+    nothing changes.
     """
-    if partition.leader in available.electable:
+    if partition.leader in available.electable and available.stopping.isdisjoint(
+        partition.in_sync_replicas
+    ):
         return partition
     return settled(partition, partition, available=available, rules=rules)
 
@@ -234,17 +253,12 @@ def after_begin_shutdown(
 ) -> PartitionImage:
     """Return ``partition`` when ``broker`` is about to stop: another leads it, if one may.
 
-    It leaves the in-sync set too, unless too few would be left for ``acks=all``: then writes go
-    on with it until it is gone. ``available`` has ``broker`` among those that are stopping.
+    It leaves the in-sync set too, unless too few electable brokers would be left for ``acks=all``:
+    then writes go on with it until it is gone. ``available`` has it among those that are stopping.
     """
     if broker not in partition.in_sync_replicas:
         return partition
-    moved = settled(partition, partition, available=available, rules=rules)
-    rest = _without(moved.in_sync_replicas, broker)
-    if moved.leader == broker or len(rest) < moved.min_insync_needed(rules.min_insync_replicas):
-        return moved
-    wanted = replace(moved, in_sync_replicas=rest)
-    return settled(partition, wanted, available=available, rules=rules)
+    return settled(partition, partition, available=available, rules=rules)
 
 
 def _elect(

@@ -8,7 +8,8 @@ sees the change.
 A joining broker must be electable, with the broker epoch in which the leader saw it catch up
 (KIP-903). Otherwise a broker that has since restarted or lost its disk could join because of data
 that it no longer has. Existing members are not rechecked: when one is fenced or registers again, it
-leaves the set and the partition epoch rises.
+leaves the set and the partition epoch rises. A stopping broker may join only where too few
+electable ones are in sync, as when all disks are full.
 
 A leader proposes for all its partitions together, and each is decided separately. Proposing the
 current set is allowed: it raises the partition epoch, which voids any earlier proposal that is
@@ -67,7 +68,12 @@ def alter_partitions(
                 raise InvalidRequestError(f"the request has {topic_partition} more than once")
             topic, before = _find(state, requested)
             _check_proposal(topic_partition, before, requested, leader=request.broker_id)
-            _check_newcomers(topic_partition, before, requested.isr, image.brokers)
+            is_short = not before.commits_with(
+                available.electable, rules.of(topic).min_insync_replicas
+            )
+            _check_newcomers(
+                topic_partition, before, requested.isr, image.brokers, admits_stopping=is_short
+            )
         except OttlaError as error:
             results.append(PartitionResult(topic_partition=topic_partition, error=error))
             continue
@@ -132,6 +138,8 @@ def _check_newcomers(
     partition: PartitionImage,
     proposed: tuple[ProposedMember, ...],
     brokers: Mapping[BrokerId, BrokerImage],
+    *,
+    admits_stopping: bool,
 ) -> None:
     for member in proposed:
         if member.broker_id in partition.in_sync_replicas:
@@ -143,7 +151,7 @@ def _check_newcomers(
                 f"broker {member.broker_id} cannot join the in-sync set of {name} with broker "
                 f"epoch {member.broker_epoch}: it is {present}"
             )
-        if broker.fenced or broker.shutting_down:
+        if broker.fenced or (broker.shutting_down and not admits_stopping):
             raise IneligibleReplicaError(
                 f"broker {member.broker_id} cannot join the in-sync set of {name}: it is "
                 f"{'fenced' if broker.fenced else 'shutting down'}"

@@ -296,7 +296,7 @@ def _of_serving(reports: Reports, available: Available) -> Reports:
 
     Who has reported and gone again is waited for like a holder that did not come: it may have more.
     """
-    return {replica: log for replica, log in reports.items() if replica in available.electable}
+    return {replica: log for replica, log in reports.items() if replica in available.unfenced}
 
 
 class _End(NamedTuple):
@@ -331,7 +331,7 @@ def _after_reports(
         return partition
     holders = {*partition.in_sync_replicas, *partition.eligible_leader_replicas}
     conditions = {reports[holder].condition for holder in holders & reports.keys()}
-    awaited = (holders | (available.electable & set(partition.replicas))) - reports.keys()
+    awaited = (holders | (available.unfenced & set(partition.replicas))) - reports.keys()
     waited_ms = max(log.waited_ms for log in reports.values())
     is_sound = bool(_sound_holders(partition, reports))
     is_single = len(holders) > 1 and len(holders & reports.keys()) == 1

@@ -53,7 +53,7 @@ def place(
 
     Raises:
         InvalidReplicationFactorError: below one, above the number of brokers that do not drain,
-            or none of those serves.
+            or all of those are fenced.
     """
     registered = list(brokers)
     ring = _Ring(broker for broker in registered if not broker.draining)
@@ -70,6 +70,8 @@ def place(
             + "; start more brokers or use fewer replicas"
         )
     leaders = [position for position, broker in enumerate(ring.brokers) if _serves(broker)]
+    if not leaders and not any(map(_serves, registered)):  # as when all disks are full
+        leaders = [position for position, broker in enumerate(ring.brokers) if not broker.fenced]
     if not leaders:
         raise InvalidReplicationFactorError(
             f"all {len(ring.brokers)} registered brokers are fenced or stopping, so none can lead; "
@@ -146,10 +148,10 @@ class _Choice:
             and self._on_machine[machine] <= len(self._chosen) // self._ring.machine_count
         )
 
-    def _disturbance(self, position: int) -> tuple[int, int, bool]:
-        machine = self._ring.machines[position]
-        idle = not _serves(self._ring.brokers[position])
-        return self._on_machine[machine], self._in_rack[machine[0]], idle
+    def _disturbance(self, position: int) -> tuple[int, int, bool, bool]:
+        machine, broker = self._ring.machines[position], self._ring.brokers[position]
+        in_rack = self._in_rack[machine[0]]
+        return self._on_machine[machine], in_rack, broker.fenced, broker.shutting_down
 
     def _take(self, position: int) -> None:
         machine = self._ring.machines[position]

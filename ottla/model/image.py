@@ -80,7 +80,7 @@ class BrokerImage:
     directory_id: bytes = b""
     """Of its data directory; empty if an earlier version registered it."""
     shutting_down: bool = False
-    """It is stopping in good order: it leads nothing, and is elected for nothing."""
+    """It is stopping, or its disk is full: it leads and is in sync only where no other can be."""
     draining: bool = False
     """It gets no new replicas; survives a restart of the broker."""
     listeners: tuple[BrokerListener, ...] = ()
@@ -170,6 +170,11 @@ class PartitionImage:
         bringing do not count as its replicas yet.
         """
         return min(min_insync_replicas, len(self.replicas) - len(self.adding_replicas))
+
+    def commits_with(self, brokers: frozenset[BrokerId], min_insync_replicas: int) -> bool:
+        """Return whether enough of ``brokers`` are in sync to commit records without others."""
+        in_sync = brokers.intersection(self.in_sync_replicas)
+        return len(in_sync) >= self.min_insync_needed(min_insync_replicas)
 
 
 class QuotaEntity(NamedTuple):

@@ -487,6 +487,11 @@ class PartitionFollower:
         # These are not the requested batches, so our log stays as it is.
         return self._rejected(now_ms)
 
+    @property
+    def lag_records(self) -> int:
+        """How many committed records the log lacks, as last reported by the leader."""
+        return max(0, self._leader_high_watermark - self._log_end_offset)
+
     def on_round(
         self, generation: int, high_watermark: Offset, base_offset: int, end_offset: int
     ) -> bool:

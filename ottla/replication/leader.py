@@ -73,6 +73,7 @@ Rules for the driver
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from collections.abc import Set as AbstractSet
 from math import inf
 from typing import Final, NamedTuple, assert_never
 
@@ -380,6 +381,12 @@ class PartitionLeader:
                 f"({_listed(self._isr)}), but min.insync.replicas requires "
                 f"{self._min_insync_needed}; retry when more are in sync"
             )
+
+    def needed_among(self, brokers: AbstractSet[BrokerId]) -> frozenset[BrokerId]:
+        """Return the replicas among ``brokers``, unless enough others are in sync to commit."""
+        if len(self._isr - brokers) >= self._min_insync_needed:
+            return frozenset()
+        return self._replicas & brokers
 
     def statistics(self) -> LeaderStatistics:
         """Return a snapshot of the leader's state."""

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, ClassVar, Final
 
+from ottla.cluster.partitions.data_directory import Use
 from ottla.cluster.partitions.follower import Following
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.settings import PartitionSettings
@@ -138,11 +139,16 @@ class WatchedPartition(Partition):
         machine.watcher.durable(machine.id, name, self.log)
 
     def append(
-        self, batches: Sequence[RecordBatch], *, acks: int, wall_ms: int | None = None
+        self,
+        batches: Sequence[RecordBatch],
+        *,
+        acks: int,
+        wall_ms: int | None = None,
+        use: Use = Use.RECORDS,
     ) -> Appended:
         self._appending = self.log.log_end_offset, batches
         try:
-            appended = super().append(batches, acks=acks, wall_ms=wall_ms)
+            appended = super().append(batches, acks=acks, wall_ms=wall_ms, use=use)
         except SimulatedCrash:
             self._produced()  # it may be all there
             raise

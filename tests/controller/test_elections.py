@@ -158,7 +158,8 @@ def test_removal_waits_until_one_that_stays_can_lead() -> None:
     after = settled(before, wanted, available=alive(1, stopping=(2,)), rules=ONE)
     assert (after.leader, after.replicas) == (1, brokers(1, 2, 3))
 
-    after = settled(after, after, available=alive(1, 2), rules=ONE)
+    rejoined = replace(after, in_sync_replicas=brokers(1, 2))
+    after = settled(after, rejoined, available=alive(1, 2), rules=ONE)
     assert (after.leader, after.replicas) == (2, brokers(2))
 
 

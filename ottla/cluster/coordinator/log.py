@@ -1,7 +1,7 @@
 """A partition of ``__consumer_offsets``, as used by its coordinator in one leader epoch.
 
 It appends records, reports how far they are committed, reads them back, and deletes obsolete ones.
-Clients cannot append to the partition.
+Clients cannot append to the partition, and its records may use the reserve of a full disk.
 
 The coordinator's authority ends with the epoch. If this broker leads the partition again later,
 another leader may have appended records that the loaded state machine does not know. So every step
@@ -27,6 +27,7 @@ from ottla.cluster.coordinator.open_transactions import (
     values_of,
 )
 from ottla.cluster.partitions.commit_waiters import CommitWaiters
+from ottla.cluster.partitions.data_directory import Use
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.services.offsets import RemoveLater
 from ottla.cluster.services.transaction_markers import append_marker
@@ -135,7 +136,7 @@ class GroupLog:
         """
         self.check_ours()
         try:
-            self.partition.check_can_append(ACKS_ALL)
+            self.partition.check_can_append(ACKS_ALL, Use.COORDINATION)
         except (NotEnoughReplicasError, StorageError) as error:
             raise CoordinatorNotAvailableError(
                 f"the coordinator's partition {self.topic_partition} rejects records: {error}"
@@ -167,7 +168,7 @@ class GroupLog:
         """
         self.check_ours()
         batches = _batches(records, timestamp_ms=self._context.clock.wall_ms())
-        self.partition.append(batches, acks=ACKS_ALL)
+        self.partition.append(batches, acks=ACKS_ALL, use=Use.COORDINATION)
         self._overtaken.appended(records)
 
     def append_marker(self, marker: TransactionMarker) -> None:

@@ -49,6 +49,7 @@ from ottla.cluster.partitions.image_change import (
     continues_archive,
     same_partitions,
     serving_brokers,
+    standby_brokers,
 )
 from ottla.cluster.partitions.partition import Partition, PartitionContext
 from ottla.cluster.partitions.settings import PartitionSettings, SettingsOf, TopicSettingsCache
@@ -119,6 +120,7 @@ class ReplicaManager:
         """Whether an image had this incarnation of the broker."""
         self._logs = logs
         self._context = context
+        self.full_followers: Final = context.full_followers
         self._metadata = metadata
         self._instruments = instruments
         self._log_thread = log_thread
@@ -624,6 +626,8 @@ class ReplicaManager:
         else:
             self._leaderless.discard(partition.topic_partition)
         if me is not None and part.leader == self._broker_id:
+            if not part.commits_with(serving, partition.settings.min_insync_replicas):
+                serving |= standby_brokers(image)
             if partition.is_leader and partition.leader.leader_epoch == part.leader_epoch:
                 partition.lead_on(part, serving=serving)
                 return
@@ -636,7 +640,7 @@ class ReplicaManager:
                 partition.rest()
         else:
             self._resign(partition, part)
-            partition.follow(part, broker_id=self._broker_id)
+            partition.follow(part, broker_id=self._broker_id, serving=serving)
         if partition.topic_partition in self._rebuilding and partition.was_in_sync:
             self._forget_damaged(partition.topic_partition)
         if partition.topic_partition in self._logs.suspect and partition.was_in_sync:

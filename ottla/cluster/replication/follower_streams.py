@@ -13,9 +13,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from concurrent.futures import Executor
+from functools import partial
 from typing import Final
 
 from ottla.cluster.metadata_cache import MetadataCache
+from ottla.cluster.partitions.full_followers import FullFollowers
 from ottla.cluster.partitions.outgoing_rounds import OutgoingRounds
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.replication.confirmations import Confirmations
@@ -57,6 +59,7 @@ class FollowerStreams:
         rounds: OutgoingRounds,
         catch_up_rate: Callable[[], int | None] = lambda: None,
         identity_wait_ms: int = IDENTITY_WAIT_MS,
+        full_followers: FullFollowers | None = None,
     ) -> None:
         """Serve the partitions that ``find`` returns: the replica manager's `by_topic_id`.
 
@@ -66,6 +69,7 @@ class FollowerStreams:
         """
         self._broker_id = broker_id
         self._find = find
+        self._full_followers = full_followers or FullFollowers()
         self._metadata = metadata
         self._clock = clock
         self._readers = readers
@@ -147,13 +151,16 @@ class FollowerStreams:
             catch_up_rate=self._catch_up_rate,
             rounds=self._rounds,
             confirmed=self.confirmations.review,
+            space_reported=partial(self._full_followers.report, follower.broker_id),
         )
+        self._full_followers.report(follower.broker_id, 0)
         self._streams[follower.broker_id] = stream
         try:
             await stream.run(first, requests, write)
         finally:
             if self._streams.get(follower.broker_id) is stream:
                 del self._streams[follower.broker_id]
+                self._full_followers.report(follower.broker_id, 0)
 
     async def _admit(self, identity: FollowerIdentity, check_caller: CheckCaller) -> IsrMember:
         member = IsrMember(BrokerId(identity.broker_id), BrokerEpoch(identity.broker_epoch))

@@ -31,6 +31,7 @@ from typing import Protocol, TypeAlias
 
 from ottla.cluster.api.transactions import Leadership, Outcome, TransactionMarker
 from ottla.cluster.partitions.commit_waiters import CommitWaiters
+from ottla.cluster.partitions.data_directory import Use
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.services.transaction_verification import TransactionVerifier
@@ -174,4 +175,4 @@ def append_marker(partition: Partition, marker: TransactionMarker, *, now_ms: in
         producer_epoch=marker.producer.epoch,
         timestamp_ms=now_ms if marker.decided_at_ms is None else marker.decided_at_ms,
     )
-    partition.append([batch], acks=ACKS_ALL)
+    partition.append([batch], acks=ACKS_ALL, use=Use.COORDINATION)
