@@ -51,6 +51,14 @@ class Probes:
                 "The broker cannot reach a majority of the voters: writes fail, but existing "
                 "records can be read."
             )
-        if self._directory.is_full:
-            return f"{self._directory.path} temporarily rejects records: {self._directory.trouble}."
         return self.health()
+
+    def restriction(self) -> str | None:
+        """Return what a ready broker cannot do; ``None`` if it can do everything.
+
+        A full disk does not fail readiness. All disks fill together, and a load balancer would be
+        left without an address for readers, and for the commands that free space.
+        """
+        if self._directory.is_full:
+            return f"producers are rejected: {self._directory.trouble}."
+        return None

@@ -2,11 +2,12 @@
 
 A broker is ready (``/readyz``) before its replicas have caught up. A rolling restart that went on
 then would take a second replica out of the in-sync sets, and stop writes. So this probe also waits
-until the broker is in sync, with three limits that keep an outage from failing it everywhere:
+until the broker is in sync, with four limits that keep an outage from failing it everywhere:
 
 * It waits once per start. After it has passed, it is the same as ``/readyz``.
 * A partition without a leader does not count, because no replica can catch up with it.
 * A replica that a reassignment adds does not count, because writes do not depend on it yet.
+* It does not wait while the disk is full, which a restart with a larger disk may have to end.
 
 The image is never older than this start: a broker is ready only after it has applied its own
 registration, which removes its previous process from the in-sync sets.
@@ -31,17 +32,19 @@ class SyncProbe:
         *,
         readiness: Callable[[], str | None],
         image: Callable[[], ClusterImage],
+        is_full: Callable[[], bool],
     ) -> None:
         """``image`` is called only while ``readiness`` passes."""
         self._broker_id = broker_id
         self._readiness = readiness
         self._image = image
+        self._is_full = is_full
         self._has_passed = False
 
     def __call__(self) -> str | None:
         """Return why the probe fails, or ``None``. It needs no login, so it names no topic."""
         reason = self._readiness()
-        if reason is not None or self._has_passed:
+        if reason is not None or self._has_passed or self._is_full():
             return reason
         lagging = sum(
             partition.leader != NO_BROKER

@@ -104,6 +104,7 @@ class HttpServer:
         health: Probe,
         readiness: Probe,
         synced: Probe,
+        restriction: Probe = lambda: None,
         pages: Callable[[], Application] | None = None,
         apis: Mapping[bytes, Callable[[], Application]] | None = None,
         api_requests_max: int = HTTP_REQUESTS_MAX,
@@ -115,11 +116,13 @@ class HttpServer:
         """``apis`` creates the application for each path prefix, and ``pages`` for all other paths.
 
         ``tls`` returns the newest context. With ``requires_tls`` only probes work without it.
+        ``restriction`` is added to the response of a readiness probe that passes.
         """
         self._metrics = metrics
         self._pages = None if pages is None else cache(partial(created_in_thread, pages))
         self._apis = {prefix: cache(create) for prefix, create in (apis or {}).items()}
         self._probes = {b"/healthz": health, b"/readyz": readiness, b"/syncedz": synced}
+        self._restriction = restriction
         self._api_error = api_error
         self._tls = tls
         self._requires_tls = requires_tls
@@ -210,7 +213,9 @@ class HttpServer:
         if (probe := self._probes.get(path)) is not None:
             await _read_body(connection, body_max=0)
             reason = probe()
-            result = _sentence(200, "ok") if reason is None else _sentence(503, reason)
+            restriction = None if path == b"/healthz" else self._restriction()
+            passed = "ok" if restriction is None else f"ok, but {restriction}"
+            result = _sentence(200, passed) if reason is None else _sentence(503, reason)
             response = _wrong_method(request) or result
         elif self._lacks_tls(connection.client):
             response = _sentence(

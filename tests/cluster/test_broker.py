@@ -267,13 +267,15 @@ async def test_probes_say_that_a_started_broker_is_ready(broker: RunningBroker) 
     assert await get(broker, "/syncedz") == (200, "ok\n")
 
 
-async def test_probes_say_why_a_directory_takes_no_more_writes(broker: RunningBroker) -> None:
+async def test_full_broker_is_ready_and_says_that_it_rejects_producers(
+    broker: RunningBroker,
+) -> None:
     broker.disk.fail("append", errno.ENOSPC, name_suffix=".log")
     await broker.append(batch(bytes(TAIL_APPEND_BYTES_MAX)))
 
     status, reason = await get(broker, "/readyz")
 
-    assert (status, "is full" in reason) == (503, True)
+    assert (status, "is full" in reason) == (200, True)
     assert "ottla_directory_has_failed" in (await get(broker, "/metrics"))[1]
 
 

@@ -29,7 +29,10 @@ class Broker:
     def __init__(self, *partitions):
         self.partitions = partitions
         self.unready = None
-        self.probe = SyncProbe(2, readiness=lambda: self.unready, image=self._image)
+        self.is_full = False
+        self.probe = SyncProbe(
+            2, readiness=lambda: self.unready, image=self._image, is_full=lambda: self.is_full
+        )
 
     def _image(self):
         topic = TopicImage(topic_id=UUID(int=1), name="web", partitions=self.partitions, configs={})
@@ -45,6 +48,15 @@ def test_probe_fails_until_every_replica_is_in_sync():
 
     broker.partitions = (IN_SYNC, IN_SYNC, IN_SYNC)
     assert broker.probe() is None
+
+
+def test_probe_waits_only_while_the_disk_has_space_to_catch_up():
+    broker = Broker(LAGGING)
+    broker.is_full = True
+    assert broker.probe() is None
+
+    broker.is_full = False
+    assert broker.probe() == "The broker is not yet in sync for 1 partition."
 
 
 def test_probe_that_has_passed_does_not_wait_again():

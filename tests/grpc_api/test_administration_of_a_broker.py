@@ -292,13 +292,16 @@ async def test_broker_describes_its_directory(broker: RunningBroker) -> None:
     assert part.segments == 1
 
 
-async def test_failed_directory_is_described_and_the_health_service_says_so(
-    own_broker: RunningBroker,
+@pytest.mark.parametrize(
+    ("code", "status"), [(errno.EIO, "NOT_SERVING"), (errno.ENOSPC, "SERVING")]
+)
+async def test_directory_error_is_described_and_only_a_failure_fails_the_health_service(
+    own_broker: RunningBroker, code: int, status: str
 ) -> None:
     await own_broker.create_topic("web", partitions=1)
     health = health_pb2_grpc.HealthStub(own_broker.channel)
     before = await health.Check(health_pb2.HealthCheckRequest(service="ottla.v1.Log"))
-    own_broker.disk.fail("append", errno.ENOSPC, name_suffix=".log")
+    own_broker.disk.fail("append", code, name_suffix=".log")
     await own_broker.append(batch(bytes(TAIL_APPEND_BYTES_MAX)))
 
     described = await own_broker.cluster.DescribeBroker(cluster_pb2.DescribeBrokerRequest())
@@ -306,7 +309,7 @@ async def test_failed_directory_is_described_and_the_health_service_says_so(
 
     assert described.log_directories[0].error.code == Error.KAFKA_STORAGE_ERROR
     assert before.status == health_pb2.HealthCheckResponse.SERVING
-    assert after.status == health_pb2.HealthCheckResponse.NOT_SERVING
+    assert after.status == health_pb2.HealthCheckResponse.ServingStatus.Value(status)
 
 
 async def test_producer_ids_are_not_given_again_after_a_restart(own_broker: RunningBroker) -> None:

@@ -104,7 +104,7 @@ def test_full_disk_refuses_writes_serves_reads_and_says_so(broker: BrokerProcess
     assert error.code == types_pb2.Error.KAFKA_STORAGE_ERROR
     assert "is full; free some space" in error.message
     status, why = probe(broker, "/readyz")
-    assert status == 503
+    assert status == 200
     assert "is full" in why
     assert probe(broker, "/healthz") == (200, "ok\n")
     # The directory takes no records, of whatever topic; what it has is there to be read.
