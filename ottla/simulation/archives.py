@@ -34,7 +34,7 @@ from ottla.record.checksum import crc32c
 from ottla.record.transaction_markers import read_marker
 from ottla.simulation.archived_records import ArchivedRecords, data_of
 from ottla.simulation.ledger import Ledger
-from ottla.simulation.process import WALL_START_MS
+from ottla.simulation.lifetimes import check_expired, retention_ms
 from ottla.simulation.store import SimulatedStore
 from ottla.simulation.values import values_of
 from ottla.simulation.world import Violation, World
@@ -211,14 +211,8 @@ class Archives:
             for batch in known.batches
             if ledger.deleted_to < batch.header.next_offset and batch.header.base_offset < start
         ]
-        retention_ms = int(topic.configs.get("retention.ms", -1))
-        oldest_ms = WALL_START_MS + world.now_ms - retention_ms
-        is_too_early = (
-            "retention.bytes" not in topic.configs
-            and not world.counts["clock jumps"]
-            and any(batch.header.max_timestamp >= oldest_ms for batch in expired)
-        )
-        if not known.expires or is_too_early:
+        check_expired(world, expired, retention_ms(topic.configs), f"the archive of {name}")
+        if not known.expires:
             raise Violation(
                 "NoFalseOutOfRange", f"the archive of {name} starts at {start} too early"
             )

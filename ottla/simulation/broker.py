@@ -280,6 +280,7 @@ def _config(machine: Machine) -> BrokerConfig:
             "log.verification.interval.ms": "0",
             "broker.session.timeout.ms": str(settings.session_timeout_ms),
             "replica.lag.time.max.ms": str(settings.replica_lag_time_max_ms),
+            **machine.static_settings,
         }
     )
 

@@ -146,6 +146,10 @@ class SimulatedDisk:
     """Raise :exc:`SimulatedCrash` in the operation of this number, counted from 1."""
     capacity_bytes: int = CAPACITY_BYTES_DEFAULT
     """All files together; beyond it, writes raise ``ENOSPC``. May be changed at any time."""
+    foreign_bytes: int = 0
+    """How much of the capacity other programs' files take."""
+    exhausted_by: Path | None = None
+    """The last file that a write found no space for."""
     modified_at_ms: int | None = None
     """When all files were last written, as the file system reports it."""
 
@@ -302,7 +306,7 @@ class SimulatedDisk:
             self._refuse_after_crash()
             if self._find(path) is None:
                 raise _error(errno.ENOENT, path)
-            return max(0, self.capacity_bytes - self._top.content_bytes()), self.capacity_bytes
+            return self.free_bytes, self.capacity_bytes
 
     # --- The files' half --------------------------------------------------------------
 
@@ -370,6 +374,11 @@ class SimulatedDisk:
             node.truncate(size)
 
     # --- What a test does to the disk -----------------------------------------------------
+
+    @property
+    def free_bytes(self) -> int:
+        """How much can still be written."""
+        return max(0, self.capacity_bytes - self.foreign_bytes - self._top.content_bytes())
 
     @property
     def has_crashed(self) -> bool:
@@ -446,8 +455,9 @@ class SimulatedDisk:
                 raise _error(fault.number, path)
 
     def _refuse_beyond_capacity(self, path: Path, node: FileNode, content: bytes) -> None:
-        room = max(0, self.capacity_bytes - self._top.content_bytes())
+        room = self.free_bytes
         if len(content) > room:
+            self.exhausted_by = path
             _write_and_cut(node, content[:room])
             raise _error(errno.ENOSPC, path)
 

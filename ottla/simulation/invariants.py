@@ -17,6 +17,7 @@ from ottla.record.batch import RecordBatch
 from ottla.replication.leader import PartitionLeader
 from ottla.simulation.archives import Archives
 from ottla.simulation.ledger import Ledger
+from ottla.simulation.lifetimes import Lifetimes
 from ottla.simulation.values import values_of
 from ottla.simulation.world import Violation
 from ottla.storage.journal.entries import Part
@@ -31,9 +32,12 @@ UNCLEAN_KEY: Final = "unclean.leader.election.enable"
 class Invariants:
     """Looks on, and raises :exc:`Violation`. Implements :class:`~.watcher.Watcher`."""
 
-    def __init__(self, archives: Archives | None = None) -> None:
+    def __init__(
+        self, archives: Archives | None = None, lifetimes: Lifetimes | None = None
+    ) -> None:
         """Know of nothing; ``archives`` are those of a cluster with a store."""
         self.archives: Final = archives
+        self._lifetimes = lifetimes
         self.ledgers: dict[TopicPartition, Ledger] = {}
         self.image = ClusterImage(cluster_id="")
         """The newest that any broker has."""
@@ -72,6 +76,8 @@ class Invariants:
                         self._partition_changed(topic, number, partition)
             if self.archives is not None:
                 self.archives.image_changed(self.image, image, self.ledgers)
+            if self._lifetimes is not None:
+                self._lifetimes.image_changed(image)
             self.image = image
 
     def _partition_changed(self, topic: TopicImage, number: int, partition: PartitionImage) -> None:
@@ -209,6 +215,8 @@ class Invariants:
         ledger = self.ledger(log.topic_partition)
         if self.archives is not None and self.archives.has(ledger, log, log_start_offset):
             return False
+        if self._lifetimes is not None:
+            self._lifetimes.check_start(ledger, log_start_offset, str(log))
         if ledger.before_expiry is not None:
             batches = ledger.originals(log, log_start_offset)
             ledger.before_expiry((each for batch in batches for each in values_of(batch)), str(log))
@@ -244,8 +252,13 @@ class Invariants:
         log: PartitionLog,
         batches: Sequence[RecordBatch],
     ) -> None:
-        """A compacted replica that has caught up means the same as the log never compacted."""
-        self.ledger(topic_partition).check_table(broker, log, batches)
+        """A compacted replica means the same as the log never compacted; none lacks young data."""
+        ledger = self.ledger(topic_partition)
+        ledger.check_table(broker, log, batches)
+        if self._lifetimes is not None:
+            self._lifetimes.check_start(ledger, log.log_start_offset, f"{log} on broker {broker}")
+            if ledger.is_compacted and log.log_start_offset == 0 and ledger.has_committed(log):
+                self._lifetimes.check_compaction(ledger, broker, batches)
 
     def truncated(
         self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog

@@ -29,6 +29,7 @@ from ottla.simulation.queue_workload import QueueWorkload
 from ottla.simulation.schedules import ScheduleWorkload, Version
 from ottla.simulation.service_workload import Plan, partitions_of
 from ottla.simulation.share_workers import GROUP
+from ottla.simulation.true_time import delivery_tolerance_ms
 from ottla.simulation.workload import Site
 from ottla.simulation.world import Violation
 
@@ -224,7 +225,7 @@ class _ScheduleOperator(_Operator):
                 self._withdraw(version)
 
     def _withdraw(self, version: Version) -> None:
-        version.is_withdrawn = not self.world.counts["clock jumps"]
+        version.is_withdrawn = not delivery_tolerance_ms(self.world)
 
 
 class OperatedScheduleWorkload(ScheduleWorkload):

@@ -24,6 +24,7 @@ from typing import Final, NamedTuple
 
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.share_delivery import AcknowledgeType
+from ottla.simulation.true_time import delivery_tolerance_ms
 from ottla.simulation.world import Violation, World
 
 CLOCK_RATE_MAX: Final = 1.12
@@ -104,7 +105,7 @@ class Jobs:
             job.retry.leader_epoch == asked.leader_epoch >= 0
             and now_ms < job.retry.at_ms
             and not job.may_be_early
-            and not self._world.counts["clock jumps"]
+            and not delivery_tolerance_ms(self._world)
         ):
             raise Violation("RetryIsNotEarly", f"{job_id} was to wait until {job.retry}")
         if value is not None and job.value not in {None, value}:

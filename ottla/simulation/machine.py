@@ -28,7 +28,7 @@ from ottla.replication.follower import PartitionFollower
 from ottla.replication.leader import PartitionLeader
 from ottla.simulation import wrong_files
 from ottla.simulation.archives import Archives
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.disk import CAPACITY_BYTES_DEFAULT, SimulatedDisk
 from ottla.simulation.network import Network
 from ottla.simulation.watcher import Watcher
 from ottla.simulation.world import World
@@ -107,6 +107,10 @@ class Machine:
         self.quorum_hangs_until_ms = 0
         """Until then its node of the metadata quorum waits for the disk."""
         self.wall_offset_ms = 0
+        self.static_settings: dict[str, str] = {}
+        """What its broker is started with, beyond or instead of the cluster's settings."""
+        self.capacity_bytes = CAPACITY_BYTES_DEFAULT
+        """Of its disk, while no fault has filled it."""
         self.directory_id = b""
         """Of the data directory on its disk, once a broker has claimed it."""
         self.has_founders = True

@@ -17,7 +17,9 @@ lost answers        leaders that propose an in-sync set get no response
 swizzle             brokers are isolated one after another, and reconnected in a different order
 slow network        all messages of one broker are delayed
 slow disk           all syncs of one broker are slow
-clock jump          one broker's wall clock jumps forward or back
+clock jump          one broker's wall clock jumps by up to an hour, whatever the others show
+wrong clock         one broker's wall clock, the only one, is off by seconds to years until it is
+                    corrected; sometimes the broker restarts with it
 full disk           one broker's writes fail until it gets more free space
 stop                one broker shuts down cleanly and is restarted
 wipe                one broker restarts with an empty disk; a voter must then be readmitted
@@ -53,6 +55,7 @@ from ottla.simulation.late_calls import LateCalls
 from ottla.simulation.network import DELAY_MAX_MS, Network
 from ottla.simulation.node import DATA, BrokerMachine, BrokerProcess
 from ottla.simulation.world import Action, World
+from ottla.simulation.wrong_clocks import WrongClocks
 
 DOWN_SHORT_MS: Final = (1, 300)
 DOWN_LONG_MS: Final = (500, 4_000)
@@ -60,7 +63,6 @@ DOWN_LONGER_MS: Final = (500, 9_000)
 """Also longer than a sound copy waits for the others."""
 ABSENCE_MS: Final = (4_000, 10_000)
 HANG_MS: Final = (1_000, 7_000)
-WALL_JUMP_MAX_MS: Final = 3_600_000
 
 WEIGHTS: Final[Mapping[str, int]] = {
     "kill": 6,
@@ -132,6 +134,8 @@ class Nemesis:
         self._active = False
         self._late_calls = LateCalls(world, network)
         self._contestants: set[BrokerId] = set()
+        restart = partial(self._stop_for, down_ms=DOWN_SHORT_MS)
+        self._clocks = WrongClocks(world, machines, later=self._later, restart=restart)
         self._faults: dict[str, Action] = {
             "kill": self._kill,
             "power loss": self._power_loss,
@@ -145,7 +149,8 @@ class Nemesis:
             "swizzle": self._swizzle,
             "slow network": self._slow_network,
             "slow disk": self._slow_disk,
-            "clock jump": self._clock_jump,
+            "clock jump": self._clocks.jump,
+            "wrong clock": self._clocks.strike,
             "full disk": self._full_disk,
             "stop": self._stop,
             "wipe": self._wipe,
@@ -181,6 +186,7 @@ class Nemesis:
             if machine.process is not None:
                 machine.process.disk_hang.end()
             machine.disk_slow_ms = 0
+            machine.set_clock(0)
             machine.disk.crash_at_operation = None
             machine.eavesdrop = machine.notice_proposal = machine.notice_truncation = None
             self._mend(machine)
@@ -605,15 +611,6 @@ class Nemesis:
     def _hasten(self, broker: BrokerId) -> None:
         self._network.slow_ms.pop(broker, None)
 
-    def _clock_jump(self) -> None:
-        machine = self._one(self._machines)
-        assert machine is not None
-        jump_ms = self._world.between(-WALL_JUMP_MAX_MS, WALL_JUMP_MAX_MS)
-        self._count("clock jumps", f"sets the clock of broker {machine.id} by {jump_ms} ms")
-        machine.wall_offset_ms += jump_ms
-        if machine.process is not None:
-            machine.process.clock.wall_offset_ms = machine.wall_offset_ms
-
     def _full_disk(self) -> None:
         machine = self._one(self._running())
         if machine is None:
@@ -631,7 +628,7 @@ class Nemesis:
 
     def _mend(self, machine: BrokerMachine) -> None:
         """Give it room; a broker that has not met the full disk by now never will."""
-        machine.disk.capacity_bytes = 1 << 40
+        machine.disk.capacity_bytes = machine.capacity_bytes
         if machine.process is None:
             machine.disk_was_hurt = False
             machine.disk.crash_at_operation = None  # the broker's, not that of who changes files

@@ -27,6 +27,7 @@ from ottla.controller.requests import Request
 from ottla.model.errors import (
     BrokerNotAvailableError,
     InconsistentVoterSetError,
+    InvalidTimestampError,
     OffsetOutOfRangeError,
     OttlaError,
 )
@@ -124,6 +125,12 @@ class BrokerMachine(Machine):
     def _restart(self) -> None:
         if self.process is None:
             self.start()
+
+    def set_clock(self, offset_ms: int) -> None:
+        """Set the wall clock to the true time plus ``offset_ms``."""
+        self.wall_offset_ms = offset_ms
+        if self.process is not None:
+            self.process.clock.wall_offset_ms = offset_ms
 
     def wipe(self) -> None:
         """Put in an empty disk."""
@@ -293,6 +300,8 @@ class BrokerProcess(Process):
             timeout_ms=request.timeout_ms,
         )
         (result,) = await pending.wait()
+        if isinstance(result, InvalidTimestampError) and not self.world.counts["clock jumps"]:
+            raise Violation("CorrectTimeIsAccepted", f"{self.name} rejects a record: {result}")
         if isinstance(result, OttlaError):
             raise result
         if request.acks == ACKS_ALL:

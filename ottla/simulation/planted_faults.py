@@ -64,8 +64,8 @@ from ottla.simulation.planted_in_replication import (
 from ottla.simulation.planted_in_schedules import cancel_replacements, forget_cancellations
 from ottla.simulation.planted_key_faults import KEY_FAULTS
 from ottla.simulation.planted_queue_faults import QUEUE_FAULTS
+from ottla.simulation.profiles import BACKUPS, OVERLOAD, VOTERS
 from ottla.simulation.publishers import PublishWorkload
-from ottla.simulation.scenario import BACKUPS, OVERLOAD, VOTERS
 from ottla.simulation.schedules import ScheduleWorkload
 from ottla.simulation.schemas import NeverCatchesUp, SchemaWorkload
 from ottla.simulation.subscribers import SubscribeWorkload, commit_what_is_delivered

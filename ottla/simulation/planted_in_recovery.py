@@ -20,7 +20,7 @@ from ottla.simulation.disasters import DisasterWorkload
 from ottla.simulation.lost_objects import LossWorkload
 from ottla.simulation.machine import Machinery
 from ottla.simulation.planted_fault import SMALL, PlantedFault
-from ottla.simulation.scenario import ARCHIVE
+from ottla.simulation.profiles import ARCHIVE
 from ottla.simulation.service_workload import Plan, ServiceWorkload
 from ottla.storage.chunks.names import UNDECIDED
 from ottla.storage.chunks.rebuilding import placeholder

@@ -9,7 +9,7 @@ from ottla.model.replacing import replace
 from ottla.simulation.machine import Machinery
 from ottla.simulation.planted_fault import PlantedFault
 from ottla.simulation.planted_in_keys import FAULTY_LEADERS
-from ottla.simulation.scenario import KEYS
+from ottla.simulation.profiles import KEYS
 
 _FAILOVERS: Final = replace(
     KEYS, weights={"deposed leader": 1}, replication_factors=(3,), duration_ms=(7_000, 7_000)

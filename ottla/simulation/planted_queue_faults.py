@@ -11,8 +11,8 @@ from ottla.simulation.backlogs import BacklogWorkload
 from ottla.simulation.job_operators import OperatedQueueWorkload
 from ottla.simulation.machine import Machinery
 from ottla.simulation.planted_fault import SMALL, PlantedFault
+from ottla.simulation.profiles import RESTARTS
 from ottla.simulation.queue_workload import QueueWorkload
-from ottla.simulation.scenario import RESTARTS
 
 _QUEUES: Final = replace(
     SMALL,

@@ -15,7 +15,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import partial
 from itertools import count
 from typing import Any, Final
 
@@ -25,12 +24,9 @@ from ottla.controller.requests import CreateTopics, NewTopic, Request
 from ottla.model.errors import OttlaError, RetriableError, TopicAlreadyExistsError
 from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.model.limits import RESTART_POINT_BYTES
-from ottla.model.replacing import replace
 from ottla.replication.leader import ACKS_ALL
-from ottla.simulation.archive_workload import ArchiveWorkload, archive_settings
+from ottla.simulation.archive_workload import archive_settings
 from ottla.simulation.archives import Archives
-from ottla.simulation.backlogs import BacklogWorkload
-from ottla.simulation.backups import BackupWorkload
 from ottla.simulation.checker import check_replicas, committed_values, read_whole_log
 from ottla.simulation.clients import (
     Load,
@@ -38,12 +34,9 @@ from ottla.simulation.clients import (
     SimulatedConsumer,
     SimulatedProducer,
 )
-from ottla.simulation.crowds import CrowdWorkload
-from ottla.simulation.disasters import DisasterWorkload
 from ottla.simulation.drills import Drills
 from ottla.simulation.events import logged_to
 from ottla.simulation.groups import SimulatedCommitter
-from ottla.simulation.hand_overs import HandOverWorkload, RollingRestarts
 from ottla.simulation.history import History
 from ottla.simulation.invariants import (
     CLEANUP_POLICY_KEY,
@@ -51,17 +44,12 @@ from ottla.simulation.invariants import (
     WRITE_CACHING_KEY,
     Invariants,
 )
-from ottla.simulation.job_operators import OperatedScheduleWorkload, queue_with_or_without_operator
-from ottla.simulation.key_nemesis import KEY_WEIGHTS, KeyNemesis
-from ottla.simulation.key_workload import KeyWorkload
-from ottla.simulation.lost_objects import LossWorkload
+from ottla.simulation.lifetimes import Lifetimes
 from ottla.simulation.machine import ClusterSettings, Machinery
-from ottla.simulation.moves import MoveWorkload
 from ottla.simulation.nemesis import WEIGHTS, Nemesis
 from ottla.simulation.network import Network
 from ottla.simulation.node import BrokerMachine
 from ottla.simulation.people import Operator
-from ottla.simulation.publishers import PublishWorkload
 from ottla.simulation.recovery import (
     Reader,
     check_everything,
@@ -70,13 +58,8 @@ from ottla.simulation.recovery import (
     what_is_not_compacted,
     who_does_not_serve,
 )
-from ottla.simulation.schedules import ScheduleWorkload
-from ottla.simulation.schemas import SchemaWorkload
 from ottla.simulation.service_workload import Plan, ServiceWorkload, partitions_of
-from ottla.simulation.subscribers import SubscribeWorkload
 from ottla.simulation.values import Updates
-from ottla.simulation.voter_nemesis import VOTER_WEIGHTS, VoterNemesis
-from ottla.simulation.voter_workload import VoterWorkload, WatchedEngine
 from ottla.simulation.workload import (
     ACCOUNTS,
     PROCESSED,
@@ -187,7 +170,7 @@ class Scenario:
         self.network = Network(self.world)
         self.history = History()
         archives = Archives(self.world) if profile.has_archive else None
-        self.invariants = Invariants(archives)
+        self.invariants = Invariants(archives, Lifetimes(self.world))
         self._profile = profile
         world = self.world
         brokers = 5 if world.chance(profile.five_brokers) else 3
@@ -290,9 +273,9 @@ class Scenario:
             MIN_INSYNC_KEY: str(world.between(1, min(2, replication_factor))),
             "flush.ms": str(FLUSH_MAX_MS),
             "file.delete.delay.ms": "1000",
-            # The clock of a broker may be an hour behind those of the producers, and more.
-            "message.timestamp.after.max.ms": str(TIMESTAMP_AFTER_MAX_MS),
         }
+        if self._profile.weights.get("clock jump"):  # All clocks may fall behind the producers'.
+            configs["message.timestamp.after.max.ms"] = str(TIMESTAMP_AFTER_MAX_MS)
         if self._profile.has_archive and CLEANUP_POLICY_KEY not in configs:
             configs |= archive_settings(world)
         if self._write_caching:
@@ -531,227 +514,7 @@ class Scenario:
         )
 
 
-def _beside_the_archive(plan: Plan) -> ServiceWorkload:
-    """Choose one: backups may bring a queue, and their checks allow no unclean election."""
-    queue, backlog = queue_with_or_without_operator, BacklogWorkload
-    choices: Sequence[Callable[[Plan], ServiceWorkload]] = (BackupWorkload, queue, backlog, backlog)
-    return plan.world.random.choice(choices)(plan)
-
-
 USUAL: Final = Profile()
-
-TRANSACTIONS: Final = Profile(
-    members=1 / 4,
-    transactions=1.0,
-    compaction=0.0,
-    five_brokers=0.0,
-    topics_max=1,
-    groups=0.0,
-    duration_ms=(5_000, 9_000),
-)
-"""Transactions in every seed, and little else: as fast as a usual one without."""
-
-COMPACTION: Final = replace(
-    TRANSACTIONS,
-    weights={**WEIGHTS, "long absence": 12, "wrong files": 6, "restored backup": 4},
-    compaction=1.0,
-    transactions=0.0,
-    members=0.0,
-    pause_max_ms=(200, 600),
-    poll_max_ms=(300, 600),
-    duration_ms=(7_000, 12_000),
-    replication_factors=(2, 3, 3, 3),
-)
-"""Transactions on a compacted topic in every seed, whose replicas are away or lose files."""
-
-WRONG_FILES: Final = Profile(
-    weights={
-        "wrong files": 8,
-        "wrong journal": 5,
-        "restored backup": 5,
-        "wipe": 2,
-        "power loss": 2,
-        "kill": 2,
-        "crash": 1,
-        "stop": 3,
-        "partition": 1,
-        "preferred leaders": 1,
-        "reassignment": 1,
-        "deleted records": 1,
-    },
-    interval_ms=(300, 1_000),
-    write_caching=0.0,
-    members=0.0,
-    transactions=0.0,
-    topics_max=2,
-    replication_factors=(2, 3, 3, 3),
-)
-"""Most faults change the files of a broker."""
-
-QUEUES: Final = replace(
-    TRANSACTIONS,
-    members=0.0,
-    transactions=1 / 8,
-    compaction=1 / 8,
-    pause_max_ms=(100, 500),
-    poll_max_ms=(500, 1_000),
-    duration_ms=(4_000, 8_000),
-    services=(
-        (1.0, queue_with_or_without_operator),
-        (1 / 2, ScheduleWorkload),
-        (1 / 4, OperatedScheduleWorkload),
-        (1 / 4, PublishWorkload),
-        (1 / 4, SubscribeWorkload),
-        (1 / 2, BacklogWorkload),
-        (1 / 4, HandOverWorkload),
-    ),
-)
-"""Share groups and the other services that brokers run on behalf of clients."""
-
-RESTARTS: Final = replace(
-    QUEUES,
-    nemesis=RollingRestarts,
-    weights={"stop": 3, "preferred leaders": 3, "reassignment": 1},
-    interval_ms=(200, 800),
-    write_caching=0.0,
-    groups=0.0,
-    transactions=0.0,
-    compaction=0.0,
-    hanging_disk_drill=0.0,
-    hanging_leader_drill=0.0,
-    topics_max=1,
-    replication_factors=(2, 3, 3),
-    services=((1.0, partial(HandOverWorkload, is_planned=True)),),
-)
-"""Jobs run while brokers restart one at a time and leaders move. Nothing fails."""
-
-SCHEMAS: Final = replace(
-    QUEUES, transactions=0.0, compaction=0.0, services=((1.0, SchemaWorkload),)
-)
-"""Clients of the schema registry."""
-VOTERS: Final = Profile(
-    machinery=Machinery(engine=WatchedEngine),
-    nemesis=VoterNemesis,
-    founders=(3, 1, 3, 3, 1, 3, 5),
-    weights=VOTER_WEIGHTS,
-    interval_ms=(200, 700),
-    duration_ms=(3_000, 6_000),
-    five_brokers=1.0,
-    write_caching=0.0,
-    groups=0.0,
-    members=0.0,
-    transactions=0.0,
-    compaction=0.0,
-    hanging_disk_drill=0.0,
-    topics_min=0,
-    topics_max=0,
-    services=((1.0, VoterWorkload),),
-)
-"""The voters change all the time. There are no topics, so that a seed is fast."""
-
-MOVES: Final = replace(
-    QUEUES,
-    # An operator's own reassignment could undo a goal.
-    weights={**WEIGHTS, "reassignment": 0},
-    five_brokers=1.0,
-    groups=1 / 2,
-    transactions=1 / 4,
-    topics_max=3,
-    services=((1.0, MoveWorkload),),
-)
-"""The controller moves replicas towards goals."""
-
-BACKUPS: Final = replace(
-    QUEUES,
-    weights={**WEIGHTS, "clock jump": 8, "preferred leaders": 6},
-    interval_ms=(700, 2_500),
-    transactions=1 / 2,
-    compaction=1 / 2,
-    pause_max_ms=(200, 600),
-    duration_ms=(5_000, 9_000),
-    services=((1.0, BackupWorkload),),
-)
-"""Backups beside everything that changes what they copy. Each is restored and checked."""
-
-ARCHIVE: Final = replace(
-    QUEUES,
-    has_archive=True,
-    recovery_max_ms=60_000,  # Slow workers may have to catch up with all jobs of an outage.
-    weights={**WEIGHTS, "deleted records": 4, "reassignment": 4, "preferred leaders": 4},
-    interval_ms=(500, 2_000),
-    transactions=1 / 3,
-    compaction=1 / 12,
-    five_brokers=1 / 6,
-    retention=1 / 3,
-    poll_max_ms=(500, 5_000),
-    duration_ms=(6_000, 10_000),
-    services=(
-        (3 / 4, _beside_the_archive),
-        (1 / 5, SubscribeWorkload),
-        (1.0, ArchiveWorkload),
-    ),
-)
-"""Segments move to a failing store within a second or two, and consumers lag behind that."""
-
-DISASTERS: Final = replace(
-    ARCHIVE, services=((3 / 4, LossWorkload), *ARCHIVE.services, (1.0, DisasterWorkload))
-)
-"""The archive also loses objects, and successors take over from it."""
-
-OVERLOAD: Final = replace(
-    RESTARTS,
-    weights={"preferred leaders": 1},
-    acks_all=1.0,  # NoneStarves counts only these acknowledgements.
-    groups=1 / 2,
-    members=1 / 2,
-    services=(*RESTARTS.services, (1.0, partial(CrowdWorkload, is_only_fault=True))),
-)
-"""Crowds saturate all brokers while jobs run. Nothing fails."""
-
-CROWDS: Final = replace(
-    QUEUES,
-    members=1 / 3,
-    transactions=1 / 3,
-    services=(*QUEUES.services, (1.0, partial(CrowdWorkload, is_only_fault=False))),
-    hanging_disk_drill=1 / 6,
-)
-"""Faults on saturated brokers, where a request may wait for its turn at every step."""
-
-KEYS: Final = replace(
-    SCHEMAS,
-    nemesis=KeyNemesis,
-    weights=KEY_WEIGHTS,
-    interval_ms=(300, 1_000),
-    duration_ms=(4_000, 8_000),
-    recovery_max_ms=40_000,  # The last clients start only after the recovery.
-    five_brokers=1 / 6,
-    write_caching=0.0,
-    hanging_disk_drill=0.0,
-    topics_min=0,
-    topics_max=0,
-    compacts_often=True,
-    services=((1.0, KeyWorkload),),
-)
-"""Reads by key and conditional appends."""
-
-PROFILES: Final = {
-    "usual": USUAL,
-    "transactions": TRANSACTIONS,
-    "compaction": COMPACTION,
-    "wrong-files": WRONG_FILES,
-    "queues": QUEUES,
-    "restarts": RESTARTS,
-    "schemas": SCHEMAS,
-    "moves": MOVES,
-    "backups": BACKUPS,
-    "voters": VOTERS,
-    "archive": ARCHIVE,
-    "disasters": DISASTERS,
-    "overload": OVERLOAD,
-    "crowds": CROWDS,
-    "keys": KEYS,
-}
-"""By their names in ``ottla simulate --profile``."""
 
 
 def run_seed(seed: int, profile: Profile = USUAL) -> Outcome:

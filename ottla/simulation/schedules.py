@@ -2,7 +2,7 @@
 
 ===========================  =====================================================================
 ``ScheduledIsDelivered``     the last version of each id is in its target, unless it was cancelled
-``ScheduledIsNotEarly``      the delivering broker's clock had reached the due time
+``ScheduledIsNotEarly``      the true time and the record's timestamp have reached the due time
 ``CancelledIsNotDelivered``  nor is a version that was replaced or cancelled before it was due
 ``ScheduledKeepsPartition``  a record with a key is in that key's partition
 ===========================  =====================================================================
@@ -23,7 +23,7 @@ from ottla.record.builder import BatchBuilder
 from ottla.record.key_hash import partition_for_key
 from ottla.record.records import Record, iterate_records
 from ottla.replication.leader import ACKS_ALL
-from ottla.simulation.checker import read_whole_log
+from ottla.simulation.checker import committed_values, read_whole_log
 from ottla.simulation.clients import (
     APPEND_TIMEOUT_MS,
     CALL_TIMEOUT_MS,
@@ -34,11 +34,14 @@ from ottla.simulation.clients import (
 from ottla.simulation.conversation import Ask, Produce
 from ottla.simulation.recovery import logs_of
 from ottla.simulation.service_workload import Plan, partitions_of
+from ottla.simulation.true_time import delivery_tolerance_ms, true_ms
 from ottla.simulation.workload import Site
-from ottla.simulation.world import Violation, World
+from ottla.simulation.world import LOOK_INTERVAL_MS, Violation, World
 
 TARGET: Final = "reminders"
 DELAY_MAX_MS: Final = 5_000
+DISTANT_MS: Final = 600_000
+"""Longer than any seed."""
 FIRST_PRODUCER_ID: Final = 1 << 41
 
 _LOG: Final = TopicPartition(SCHEDULED_RECORDS, 0)
@@ -58,10 +61,13 @@ class Version:
 class _SchedulingClient(Client):
     """An idempotent producer with one batch in flight, which it retries until it is accepted."""
 
-    def __init__(self, world: World, site: Site, target: str, *, replaces: bool) -> None:
+    def __init__(
+        self, world: World, site: Site, target: str, *, replaces: bool, distant: float
+    ) -> None:
         super().__init__(world, site.network, next(site.numbers), site.brokers)
         self._target = target
         self._replaces = replaces
+        self._distant = distant
         self.versions: list[Version] = []
         self.latest: dict[bytes, Version] = {}
         self.accepted_count = 0
@@ -105,6 +111,8 @@ class _SchedulingClient(Client):
                 builder.append(key=schedule_id, value=None, headers=headers, timestamp_ms=wall_ms)
                 return
         due_ms = wall_ms + world.between(0, world.random.choice((300, DELAY_MAX_MS)))
+        if self._distant and world.chance(self._distant):
+            due_ms += DISTANT_MS
         self.latest[schedule_id] = version = Version(schedule_id, value, due_ms)
         self.versions.append(version)
         headers.append((schedule_headers.NOT_BEFORE, b"%d" % due_ms))
@@ -142,9 +150,9 @@ class _SchedulingClient(Client):
             return
         if not isinstance(answer, int):
             raise Violation("NoLostWrite", f"the schedule of {self.name} is rejected: {answer}")
-        if not self.world.counts["clock jumps"]:
-            for version in self._superseded:
-                version.is_withdrawn = self.clock.wall_ms() < version.due_ms
+        latest_ms = self.clock.wall_ms() + delivery_tolerance_ms(self.world)
+        for version in self._superseded:
+            version.is_withdrawn = latest_ms < version.due_ms
         self._superseded.clear()
         self.batch, self.accepted_count = None, len(self.versions)
         self.start()
@@ -157,19 +165,42 @@ class ScheduleWorkload:
     replaces = True
     """Whether its clients also replace and cancel their records."""
 
-    def __init__(self, plan: Plan) -> None:
+    def __init__(self, plan: Plan, *, distant: float = 0.0) -> None:
+        """Let the share ``distant`` of the records be due only after the seed's end."""
         self._plan = plan
+        self._distant = distant
         self.topics: Sequence[NewTopic] = [plan.new_topic(self.target, {})]
         self.requests: Sequence[Request] = ()
         self._clients: list[_SchedulingClient] = []
 
     def start(self, site: Site) -> None:
         self._clients = [
-            _SchedulingClient(site.world, site, self.target, replaces=self.replaces)
+            _SchedulingClient(
+                site.world, site, self.target, replaces=self.replaces, distant=self._distant
+            )
             for _ in range(2)
         ]
         for client in self._clients:
             client.start()
+        self._watch(dict.fromkeys(partitions_of(self.topics), 0))
+
+    def _watch(self, seen: dict[TopicPartition, int]) -> None:
+        """Check the batches that were committed since those ``seen``, now and again."""
+        world = self._plan.world
+        for partition, count in seen.items():
+            batches = self._plan.invariants.ledger(partition).committed_batches
+            seen[partition], versions = len(batches), self.versions() if batches[count:] else {}
+            for record in (each for batch in batches[count:] for each in iterate_records(batch)):
+                version = versions[record.value or b""]
+                if (early_ms := version.due_ms - true_ms(world)) > delivery_tolerance_ms(world):
+                    raise Violation("ScheduledIsNotEarly", f"{version} is {early_ms} ms early")
+        world.after(LOOK_INTERVAL_MS, "deliveries", lambda: self._watch(seen))
+
+    def _distant_values(self) -> set[bytes]:
+        """Return the values that are not withdrawn, and will not be due before the seed ends."""
+        end_ms = true_ms(self._plan.world) + DELAY_MAX_MS
+        latest = (each for client in self._clients for each in client.latest.values())
+        return {each.value for each in latest if each.due_ms > end_ms}
 
     def versions(self) -> dict[bytes, Version]:
         """Return all records that clients have sent, by value."""
@@ -185,13 +216,8 @@ class ScheduleWorkload:
         }
 
     def end(self) -> None:
-        """Also correct clocks that are behind, which would postpone deliveries by up to hours."""
         for client in self._clients:
             client.sending = False
-        for machine in self._plan.machines:
-            machine.wall_offset_ms = max(0, machine.wall_offset_ms)
-            if machine.process is not None:
-                machine.process.clock.wall_offset_ms = machine.wall_offset_ms
 
     def missing(self) -> str | None:
         if any(client.batch is not None for client in self._clients):
@@ -202,9 +228,17 @@ class ScheduleWorkload:
             if machine.process is not None and machine.process.started:
                 schedule = machine.process.broker.wired.scheduler.schedule
                 if schedule is not None and schedule.is_loaded:
-                    count = schedule.timetable.pending_count
-                    return f"{count} scheduled records are pending" if count else None
+                    return self._what_is_pending(schedule.timetable.pending_count)
         return "no broker has loaded the scheduled records"
+
+    def _what_is_pending(self, count: int) -> str | None:
+        waiting = self._distant_values()
+        for partition in partitions_of(self.topics) if waiting else ():
+            batches = self._plan.invariants.ledger(partition).committed_batches
+            waiting.difference_update(committed_values(batches).values())  # after clock jumps
+        if count != len(waiting):
+            return f"{count} scheduled records are pending, and {len(waiting)} are not due"
+        return None
 
     def check(self, values: Mapping[TopicPartition, Mapping[Offset, bytes]]) -> None:
         versions = self.versions()
@@ -219,9 +253,8 @@ class ScheduleWorkload:
                     if key and partition_for_key(key, len(partitions)) != partition.partition:
                         raise Violation("ScheduledKeepsPartition", f"{key!r} is in {partition}")
         latest = (each for client in self._clients for each in client.latest.values())
-        self._check_undelivered(
-            {each.value: each for each in latest if each.value not in delivered}
-        )
+        excused = delivered | self._distant_values()
+        self._check_undelivered({each.value: each for each in latest if each.value not in excused})
         self._plan.world.counts["scheduled records"] += len(delivered)
 
     def _check_undelivered(self, versions: Mapping[bytes, Version]) -> None:

@@ -30,6 +30,16 @@ class Table:
         return {key: record for key, record in self._latest.items() if record.value is not None}
 
     @property
+    def tombstones(self) -> list[Record]:
+        """The last committed record of each key that is deleted."""
+        return [record for record in self._latest.values() if record.value is None]
+
+    @property
+    def has_open_transactions(self) -> bool:
+        """Whether some records have no marker yet."""
+        return bool(self._open)
+
+    @property
     def is_compact(self) -> bool:
         """Whether no superseded or aborted record was read."""
         return self.record_count == len(self._latest)

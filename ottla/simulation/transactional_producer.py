@@ -64,6 +64,7 @@ class TransactionalProducer:
         second: bool,
         updates: Updates | None = None,
         open_max_ms: int = 0,
+        timeout_ms: int | None = None,
     ) -> None:
         """Write for ``client``, by the second version of transactions or the first.
 
@@ -75,7 +76,7 @@ class TransactionalProducer:
         self._id = transactional_id
         self._history = history
         self._second = second
-        self._timeout_ms = client.world.between(*TIMEOUT_MS)
+        self._timeout_ms = timeout_ms or client.world.between(*TIMEOUT_MS)
         self._coordinator = Coordinator(
             client, lambda services: services.transactions.coordinator_of(transactional_id)
         )
@@ -91,7 +92,12 @@ class TransactionalProducer:
         return b"%d:%d" % (self._client.number, self._sent)
 
     async def write(
-        self, transaction: Transaction, *, group: CommitOffsets | None = None, commit: bool = True
+        self,
+        transaction: Transaction,
+        *,
+        group: CommitOffsets | None = None,
+        commit: bool = True,
+        before_end: Callable[[], Awaitable[None]] | None = None,
     ) -> bool:
         """Write all of a transaction, with a group's offsets; return whether it is committed.
 
@@ -120,6 +126,8 @@ class TransactionalProducer:
             if group is None:
                 raise
             commit = False  # another member has the partition by now
+        if before_end is not None:
+            await before_end()
         try:
             await self._end(producer, transaction, commit=commit)
         except TransactionAbortableError:  # it has timed out

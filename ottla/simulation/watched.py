@@ -15,7 +15,7 @@ from ottla.model.ids import Offset, TopicPartition
 from ottla.model.image import PartitionImage
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
-from ottla.record.batch import RecordBatch, split_batches
+from ottla.record.batch import RecordBatch, TimestampType, split_batches, with_log_append_time
 from ottla.replication import follower as following
 from ottla.replication import leader as leading
 from ottla.replication.leader import IsrMember
@@ -35,6 +35,9 @@ COORDINATOR_SEGMENT_BYTES_MIN: Final = 1 << 14
 """A coordinator writes all that changes at once in one batch, which has to fit into a segment."""
 
 COMPACTED_SEGMENT_BYTES: Final = 1 << 10
+
+BULK: Final = "bulk"
+"""Topics whose names contain this have the segments that their settings say."""
 
 
 class WatchedFollowing(Following):
@@ -110,6 +113,8 @@ class WatchedPartition(Partition):
 
     def _roll_early(self) -> None:
         """Have segments smaller than a topic may set, so that there are several."""
+        if BULK in self.topic_partition.topic:
+            return
         settings = self.machine.settings
         config = replace(
             self.log.config, segment_bytes=settings.segment_bytes, index_interval_bytes=256
@@ -146,7 +151,11 @@ class WatchedPartition(Partition):
         wall_ms: int | None = None,
         use: Use = Use.RECORDS,
     ) -> Appended:
-        self._appending = self.log.log_end_offset, batches
+        stored = batches
+        if self.log.config.timestamp_type is TimestampType.LOG_APPEND_TIME:
+            wall_ms = self._context.clock.wall_ms() if wall_ms is None else wall_ms
+            stored = [with_log_append_time(batch, now_ms=wall_ms) for batch in batches]
+        self._appending = self.log.log_end_offset, stored
         try:
             appended = super().append(batches, acks=acks, wall_ms=wall_ms, use=use)
         except SimulatedCrash:

@@ -8,7 +8,8 @@ import pytest
 
 from ottla.cli.main import run
 from ottla.cli.tools.simulate_run import summary
-from ottla.simulation.scenario import TRANSACTIONS, run_seed
+from ottla.simulation.profiles import TRANSACTIONS
+from ottla.simulation.scenario import run_seed
 
 
 @pytest.mark.slow

@@ -2,7 +2,8 @@
 
 import pytest
 
-from ottla.simulation.scenario import BACKUPS, run_seed
+from ottla.simulation.profiles import BACKUPS
+from ottla.simulation.scenario import run_seed
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 

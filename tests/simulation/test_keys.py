@@ -4,7 +4,8 @@ import pytest
 
 from ottla.model.replacing import replace
 from ottla.simulation.key_workload import KeyWorkload
-from ottla.simulation.scenario import KEYS, run_seed
+from ottla.simulation.profiles import KEYS
+from ottla.simulation.scenario import run_seed
 
 pytestmark = pytest.mark.timeout(300)
 

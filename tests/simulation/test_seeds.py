@@ -10,7 +10,7 @@ import pytest
 
 from ottla.model.replacing import replace
 from ottla.simulation.job_operators import OperatedQueueWorkload, OperatedScheduleWorkload
-from ottla.simulation.scenario import (
+from ottla.simulation.profiles import (
     ARCHIVE,
     COMPACTION,
     DISASTERS,
@@ -22,9 +22,8 @@ from ottla.simulation.scenario import (
     TRANSACTIONS,
     VOTERS,
     WRONG_FILES,
-    Profile,
-    run_seed,
 )
+from ottla.simulation.scenario import Profile, run_seed
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
