@@ -217,6 +217,7 @@ site: $(SITE)        ## the manual as a searchable site in build/site, with refe
 	@$(PY) -m sphinx --quiet --fail-on-warning --fresh-env --conf-dir docs/site --doctree-dir build/doctrees . build/site
 
 monitoring: $(READY) ## alerts and dashboard, with a real Prometheus
+	@$(PY) -m compat.system_packages faketime || [ $$? = 77 ]
 	@$(PYTEST) tests/monitoring
 
 simulate: $(READY)   ## whole clusters in simulated time; SEEDS=1-200 PROFILE=usual

@@ -210,6 +210,22 @@ groups:
         annotations:
           summary: "A broker rejects Kafka clients: it has too many connections."
           description: "Close unused ones, or raise `max.connections`, `max.connections.per.ip` or the limit of open files (docs/operations.md#open-files)."
+      - alert: OttlaClockWrong
+        expr: 'abs(ottla_clock_offset_seconds{job=~"ottla.*"}) > 5'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A machine's clock is wrong; its broker uses the other machines' time."
+          description: "Synchronize the clock with NTP."
+      - alert: OttlaDeletionsPostponed
+        expr: 'ottla_deletions_are_postponed{job=~"ottla.*"} > 0'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A broker keeps data because its time or settings are in doubt (docs/clocks.md)."
+          description: "`ottla doctor` says why; if the time jumped wrongly, correct it within six hours."
       - alert: OttlaCertificateEnding
         expr: '(ottla_certificate_end_timestamp_seconds{job=~"ottla.*"} - time()) / 86400 < 30'
         for: 5m

@@ -179,7 +179,7 @@ def wire_archive(
         control.catch_up,
         broker_id=control.broker_id,
         incarnation_id=control.incarnation_id,
-        configured=config.values,
+        configured=control.settings.for_controller,
         unique=unique,
         clock=clock,
         check_interval_ms=delay_ms // ROUNDS_PER_DELAY,

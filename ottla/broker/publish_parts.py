@@ -26,7 +26,7 @@ def with_publish(
         Targets(control.metadata, services.access, services.cluster, settings_of),
         forwarder,
         services.quotas,
-        wall_ms=control.surroundings.clock.wall_ms,
+        clock=control.surroundings.clock,
         incarnation_id=control.incarnation_id,
         bytes_max=memory_budget().publish_bytes,
         catch_up=control.catch_up,

@@ -62,6 +62,7 @@ class BrokerSampler:
             delivery=delivery,
             transactions=self._transactions(),
             scheduled=parts.scheduler.sample(),
+            confirmation=parts.control.views.confirmation(),
         )
 
     async def keep_history(self, history: History) -> None:

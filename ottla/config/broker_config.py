@@ -165,11 +165,11 @@ class StorageConfig(Struct, frozen=True, kw_only=True):
     """Of the disk, for what makes room."""
     disk_timeout_ms: int
     retention_check_interval_ms: int
+    clock_jump_delay_ms: int
     verification_interval_ms: int
     """0: never."""
     verification_bytes_per_second: int
     checkpoint_interval_ms: int
-    producer_id_expiration_ms: int
 
 
 class DiagnosticsConfig(Struct, frozen=True, kw_only=True):
@@ -447,10 +447,10 @@ def _storage(reader: _Reader, default_log_dir: Path) -> StorageConfig:
         reserve_bytes=reader.number("log.disk.reserve.bytes"),
         disk_timeout_ms=reader.number("log.disk.timeout.ms"),
         retention_check_interval_ms=reader.number("log.retention.check.interval.ms"),
+        clock_jump_delay_ms=reader.number("clock.jump.delay.ms"),
         verification_interval_ms=reader.number("log.verification.interval.ms"),
         verification_bytes_per_second=reader.number("log.verification.max.bytes.per.second"),
         checkpoint_interval_ms=reader.number("log.flush.offset.checkpoint.interval.ms"),
-        producer_id_expiration_ms=reader.number("producer.id.expiration.ms"),
     )
 
 

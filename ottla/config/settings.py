@@ -496,6 +496,14 @@ _OWN_ROWS: Final = (
         documentation="How often the broker checks for segments that retention can delete.",
     ),
     BrokerSetting(
+        key="clock.jump.delay.ms",
+        section=Section.STORAGE,
+        kind=Number(minimum=0, maximum=INT32_MAX, unit="ms"),
+        default="21600000",
+        documentation="If the clocks of all brokers jump ahead by more than a day, data expires "
+        "for this long as if they had not, so that a wrong clock can be corrected.",
+    ),
+    BrokerSetting(
         key="log.verification.interval.ms",
         section=Section.STORAGE,
         kind=Number(minimum=0, maximum=INT64_MAX, unit="ms"),

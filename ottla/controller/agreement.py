@@ -31,7 +31,7 @@ from msgspec import Struct
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage
 from ottla.model.limits import CLOCK_TOLERANCE_MS
-from ottla.model.metadata_levels import LATEST_LEVEL
+from ottla.model.metadata_levels import BROKER_VIEWS
 
 JUMP_MS: Final = 24 * 3_600_000
 """A larger step of the confirmed time postpones deletions. A night's sleep of a laptop does not."""
@@ -69,7 +69,7 @@ class Electorate(Struct, frozen=True, kw_only=True):
         # A restored broker that has never started has no host.
         registered = {each.broker_id: each for each in image.brokers.values() if each.host}
         members = {me, *(each for each in voters if each not in registered)} | {
-            each for each, broker in registered.items() if broker.metadata_level >= LATEST_LEVEL
+            each for each, broker in registered.items() if broker.metadata_level >= BROKER_VIEWS
         }
         hosts = {each: registered[each].host for each in members if each in registered}
         if len(set(hosts.values())) == 1:

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from msgspec import Struct, field
 
 from ottla.model.administration import ArchiveStatus, KeyIndexStatus
+from ottla.model.confirmation import Confirmation
 
 
 class PartitionSample(Struct, frozen=True, kw_only=True):
@@ -137,3 +138,4 @@ class BrokerSample(Struct, frozen=True, kw_only=True):
     delivery: DeliverySample = field(default_factory=DeliverySample)
     transactions: TransactionsSample = field(default_factory=TransactionsSample)
     scheduled: ScheduledSample = field(default_factory=ScheduledSample)
+    confirmation: Confirmation = field(default_factory=Confirmation)

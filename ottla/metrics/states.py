@@ -17,6 +17,7 @@ from ottla.metrics.samples import (
     TransactionsSample,
 )
 from ottla.metrics.scheduled import scheduled_metrics
+from ottla.model.confirmation import Confirmation
 
 
 def state_gauges(sample: BrokerSample) -> Iterable[Metric]:
@@ -43,6 +44,7 @@ def state_gauges(sample: BrokerSample) -> Iterable[Metric]:
         sample.failed_compactions,
     )
     yield from _cluster_gauges(sample.cluster)
+    yield from _confirmation_gauges(sample.confirmation)
     yield from _partition_totals(sample.partitions)
     yield from _partition_gauges(sample.partitions)
     yield from _archive_gauges(sample.partitions)
@@ -69,6 +71,22 @@ def _cluster_gauges(cluster: ClusterSample) -> Iterable[Metric]:
         "ottla_cluster_leaderless_partitions",
         "Offline partitions in the whole cluster, according to this broker's metadata.",
         cluster.leaderless_partitions,
+    )
+
+
+def _confirmation_gauges(confirmation: Confirmation) -> Iterable[Metric]:
+    yield single(
+        "ottla_clock_offset_seconds",
+        "How far this machine's clock is ahead of the time that most brokers' machines have.",
+        confirmation.clock_ahead_ms / 1000,
+    )
+    yield single(
+        "ottla_deletions_are_postponed",
+        "1 while this broker keeps data because its peers have not confirmed its time or its "
+        "settings, or because the time jumped ahead; ottla doctor says which.",
+        not confirmation.is_confirmed
+        or confirmation.postponed_ms > 0
+        or bool(confirmation.replaced_settings),
     )
 
 

@@ -230,6 +230,7 @@ class World:
         self.image = ClusterImage(cluster_id="c" * 22, metadata_level=LATEST_LEVEL)
         self.metadata = MetadataCache(self.image)
         self.propose_isr: Callable[[Partition, ProposeIsr], None] = lambda _, __: None
+        self.static_settings: dict[str, str] = {}
         self.replicas = ReplicaManager(
             broker_id=broker_id,
             logs=self.logs,
@@ -247,7 +248,7 @@ class World:
             metadata=self.metadata,
             settings_of=lambda topic_configs, image: PartitionSettings.of(
                 topic_configs,
-                broker_configs=image.settings_of_broker(broker_id, {}),
+                broker_configs=image.settings_of_broker(broker_id, self.static_settings),
                 producer_id_expiration_ms=86_400_000,
                 metadata_level=image.metadata_level,
             ),

@@ -20,13 +20,13 @@ SETTINGS = {
 }
 
 
-def cluster_of(job: Job, settings=(), **options) -> ClusterProcesses:
+def cluster_of(job: Job, settings=(), launcher=launch, **options) -> ClusterProcesses:
     ports = {number: {"http.listen": f"127.0.0.1:{port}"} for number, port in enumerate(job.ports)}
     return ClusterProcesses(
         size=len(ports),
         settings=SETTINGS | dict(settings),
         settings_of=ports,
-        launcher=launch,
+        launcher=launcher,
         **options,
     )
 

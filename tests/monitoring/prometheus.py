@@ -38,6 +38,7 @@ SIZES = {
     "broken": 1,
     "closed": 1,
     "upgraded": 2,
+    "clocks": 3,
 }
 
 

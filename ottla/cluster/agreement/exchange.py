@@ -20,6 +20,7 @@ from ottla.cluster.agreement.settings import ConfirmedSettings
 from ottla.cluster.controller.broker_sessions import SessionAnswer
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.controller.agreement import BrokerView, Electorate
+from ottla.model.confirmation import Confirmation
 from ottla.model.ids import BrokerId
 
 ROUND_TRIP_MAX_MS: Final = 2_000
@@ -39,8 +40,8 @@ class ViewExchange:
         voters: Callable[[], Collection[BrokerId]],
     ) -> None:
         self._broker_id = broker_id
-        self.clock: Final = clock
-        self.settings: Final = settings
+        self._clock = clock
+        self._settings = settings
         self._applied = applied
         self._voters = voters
         self._controller_ahead_ms: int | None = None
@@ -48,19 +49,35 @@ class ViewExchange:
         self.confirmed: Final = asyncio.Event()
         """Set once peers have confirmed both the time and the settings."""
 
+    def confirmation(self) -> Confirmation:
+        """Describe what peers have confirmed."""
+        clock, postponed_ms = self._clock, self._clock.postponed_ms
+        set_in_cluster = self._applied.image.settings_of_broker(self._broker_id, {})
+        return Confirmation(
+            is_confirmed=self.confirmed.is_set(),
+            clock_ahead_ms=clock.ahead_ms or 0,
+            jumped_by_ms=clock.wall_ms() - clock.expiry_ms() if postponed_ms else 0,
+            postponed_ms=postponed_ms,
+            replaced_settings={
+                key: value
+                for key, value in self._settings.replaced.items()
+                if key not in set_in_cluster
+            },
+        )
+
     def session_ended(self) -> None:
         """Forget the controller's clock, because the next session may be with another."""
         self._controller_ahead_ms = None
 
     def view(self) -> BrokerView:
         """Return the view for the next heartbeat."""
-        ahead_ms, clock = self._controller_ahead_ms, self.clock
+        ahead_ms, clock = self._controller_ahead_ms, self._clock
         clock_ms = None if ahead_ms is None else clock.machine_offset_ms - ahead_ms
-        return BrokerView(self._broker_id, clock_ms, clock.is_right, self.settings.own)
+        return BrokerView(self._broker_id, clock_ms, clock.is_right, self._settings.own)
 
     def answered(self, answer: SessionAnswer, *, controller: BrokerId, sent_ms: int) -> None:
         """Count the views in the response to a heartbeat that was sent at ``sent_ms``."""
-        round_trip_ms = self.clock.now_ms() - sent_ms
+        round_trip_ms = self._clock.now_ms() - sent_ms
         if round_trip_ms > ROUND_TRIP_MAX_MS:
             self._controller_ahead_ms = None
             return
@@ -70,14 +87,14 @@ class ViewExchange:
         else:
             self._controller_ahead_ms = answer.monotonic_ms - answered_ms
             self._count(answer.views, self._controller_ahead_ms)
-        if self.clock.is_confirmed and self.settings.is_confirmed:
+        if self._clock.is_confirmed and self._settings.is_confirmed:
             self.confirmed.set()
 
     def _count(self, views: Collection[BrokerView], ahead_ms: int) -> None:
         electorate = Electorate.of(self._applied.image, me=self._broker_id, voters=self._voters())
         peers = [each for each in views if each.broker_id != self._broker_id]
-        self.settings.count({each.broker_id: each.settings for each in peers}, electorate)
-        self.clock.count(
+        self._settings.count({each.broker_id: each.settings for each in peers}, electorate)
+        self._clock.count(
             {
                 each.broker_id: each.clock_ms + ahead_ms
                 for each in peers
@@ -91,8 +108,8 @@ class ViewExchange:
         self, answer: SessionAnswer, controller: BrokerId, answered_ms: int
     ) -> None:
         me = self._broker_id
-        if not self.settings.is_confirmed:
-            self.settings.count({}, Electorate.of_all((), me=me))
+        if not self._settings.is_confirmed:
+            self._settings.count({}, Electorate.of_all((), me=me))
         offsets = {
             each.broker_id: each.heard_at_ms - answered_ms
             for each in answer.positions
@@ -100,4 +117,4 @@ class ViewExchange:
         }
         # Until its own first heartbeat, a controller is missing from the positions.
         if offsets or not answer.positions:
-            self.clock.count(offsets, Electorate.of_all(offsets, me=me), confirmed=())
+            self._clock.count(offsets, Electorate.of_all(offsets, me=me), confirmed=())

@@ -46,7 +46,7 @@ from ottla.model.limits import GIB
 from ottla.model.replacing import replace
 from ottla.replication.leader import PartitionLeader
 from ottla.runtime.backoff import backoff_delay_ms
-from ottla.runtime.clock import Clock
+from ottla.runtime.clock import BrokerClock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.objects import StoreError
 from ottla.runtime.scheduler import give_way, paced
@@ -136,7 +136,7 @@ class Archiver:
         metadata: MetadataCache,
         maintenance: Maintenance,
         readers: Executor,
-        clock: Clock,
+        clock: BrokerClock,
         unique: Callable[[], str],
         retention_check_ms: int,
         sizes: ArchiveSizes,
@@ -347,11 +347,11 @@ class Archiver:
             for segment in partition.log.segments.all
             if segment.base_offset >= archive.end_offset
         )
-        wall_ms = self._clock.wall_ms()
+        expired_before_ms = self._clock.expiry_ms() - settings.retention_ms
         return await first_kept(
             archive.manifest,
             self._objects.loader(partition),
-            expired_before_ms=wall_ms - settings.retention_ms if settings.retention_ms >= 0 else -1,
+            expired_before_ms=expired_before_ms if settings.retention_ms >= 0 else -1,
             excess_bytes=size_bytes - settings.retention_bytes
             if settings.retention_bytes >= 0
             else -1,

@@ -135,6 +135,7 @@ class ReplicaManager:
         self._unrestarted: set[TopicPartition] = set()
         """The partitions that have no role, because their logs could not begin anew."""
         self._may_resume = False
+        self._has_new_defaults = False
         self._rebuilding: set[TopicPartition] = set()
         self._leaderless: set[TopicPartition] = set()
         self._settings = TopicSettingsCache(settings_of)
@@ -244,6 +245,13 @@ class ReplicaManager:
             self._may_resume = True
             self._arrived.set()
 
+    def defaults_changed(self) -> None:
+        """Give all partitions their settings again, because ``settings_of`` has new defaults."""
+        self._settings.defaults_changed()
+        if not self._is_first or self._carrying_out:
+            self._has_new_defaults = True
+            self._arrived.set()
+
     async def run(self) -> None:
         """Apply images, one after another, until cancelled."""
         while True:
@@ -282,7 +290,8 @@ class ReplicaManager:
         while some := list(islice(new, LOGS_MADE_AT_ONCE_MAX)):
             await self._make(some, image)
         unrestarted, self._unrestarted = sorted(self._unrestarted), set()
-        changed = dict.fromkeys([*comparison.touched(), *unrestarted])
+        touched = self._partitions if self._has_new_defaults else comparison.touched()
+        changed, self._has_new_defaults = dict.fromkeys([*touched, *unrestarted]), False
         await self._give_roles(image, changed, slice_s=ROLES_SLICE_S)
         self._is_first = False
         self._deleted_earlier.clear()

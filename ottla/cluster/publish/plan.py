@@ -28,6 +28,7 @@ from ottla.record.batch import HEADER_BYTES, RecordBatch
 from ottla.record.builder import BatchBuilder, size_upper_bound
 from ottla.record.key_placement import key_rejection
 from ottla.record.validation import RecordCheck, check_batch_size, checked_records
+from ottla.runtime.clock import BrokerClock
 
 PUBLISHER_NAME_BYTES_MAX: Final = 255
 
@@ -60,11 +61,16 @@ class Plan:
     """The chunks of one request. A numbered request has one for each partition."""
 
     def __init__(
-        self, publication: Publication, topic: TopicImage, settings: PartitionSettings, wall_ms: int
+        self,
+        publication: Publication,
+        topic: TopicImage,
+        settings: PartitionSettings,
+        clock: BrokerClock,
     ) -> None:
         self.topic: Final = topic
         self.settings: Final = settings
-        self.wall_ms: Final = wall_ms
+        self.wall_ms: Final = clock.wall_ms()
+        self._clock = clock
         self.chunks: Final[list[PublishChunk]] = []
         self.record_count = 0
         self.size_bytes = 0
@@ -131,12 +137,13 @@ class Plan:
         self._unchecked = []
 
     def _check(self, records: Sequence[RecordToPublish], schema_check: RecordCheck | None) -> None:
+        batch = RecordBatch.at(build(records, self.wall_ms))
         try:
             checked_records(
-                RecordBatch.at(build(records, self.wall_ms)),
+                batch,
                 self.settings.rules,
                 key_required=self.settings.is_compacted,
-                now_ms=self.wall_ms,
+                now_ms=self._clock.plausible_ms(batch.header.max_timestamp),
                 check=schema_check,
             )
         except RefusedBatchError as error:

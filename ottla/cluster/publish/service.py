@@ -9,7 +9,7 @@ at any broker builds the same batches, and each leader recognises those that it 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
@@ -43,6 +43,7 @@ from ottla.model.limits import KIB
 from ottla.model.publishers import publisher_id
 from ottla.record.key_hash import partition_for_key
 from ottla.runtime.busy_time import measured
+from ottla.runtime.clock import BrokerClock
 from ottla.runtime.scheduler import give_way
 from ottla.schemas.required_ids import UnknownSchemaIdError
 
@@ -101,7 +102,7 @@ class BrokerPublishService:
         forwarder: Forwarder,
         quotas: QuotasService,
         *,
-        wall_ms: Callable[[], int],
+        clock: BrokerClock,
         incarnation_id: bytes,
         bytes_max: int,
         quiet_ms: int = QUIET_MS,
@@ -112,7 +113,7 @@ class BrokerPublishService:
         self._catch_up = catch_up
         self._forwarder = forwarder
         self._quotas = quotas
-        self._wall_ms = wall_ms
+        self._clock = clock
         self._gathering = Gathering(quiet_ms)
         self._in_progress = 0
         self._large = asyncio.Semaphore(LARGE_REQUESTS_MAX)
@@ -169,7 +170,7 @@ class BrokerPublishService:
     async def _plan(self, publication: Publication, deadline: Deadline) -> tuple[Plan, list[bytes]]:
         topic, settings = await self._targets.find(publication)
         await self._wait_for_memory(topic.name, deadline)
-        plan = Plan(publication, topic, settings, self._wall_ms())
+        plan = Plan(publication, topic, settings, self._clock)
         records = iter(publication.records)
         is_complete = await self._add_slice(publication, plan, records, FIRST_SLICE_UNITS)
         if not plan.record_count:

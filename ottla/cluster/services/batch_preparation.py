@@ -15,6 +15,7 @@ from ottla.record.batch import RecordBatch, crc_matches
 from ottla.record.records import iterate_records
 from ottla.record.rewriting import recompressed
 from ottla.record.validation import RecordCheck, checking_records, need_records
+from ottla.runtime.clock import BrokerClock
 from ottla.runtime.decoding import INLINE_BYTES_MAX, decode_on_thread
 from ottla.runtime.memory import memory_budget
 from ottla.runtime.scheduler import in_slices
@@ -23,7 +24,8 @@ from ottla.runtime.scheduler import in_slices
 class BatchPreparation:
     """Prepares the batches of one produce service."""
 
-    def __init__(self) -> None:
+    def __init__(self, clock: BrokerClock) -> None:
+        self._clock = clock
         self._large = asyncio.Semaphore(memory_budget().decompressions)
         """Bounds the memory of the decompressed batches that are being checked."""
 
@@ -43,24 +45,20 @@ class BatchPreparation:
             return batch
         rules, codec = settings.rules, settings.codec
         if check or settings.is_compacted or need_records(batch.header, rules, now_ms=wall_ms):
-            batch = await self._checked(batch, settings, check, wall_ms)
+            batch = await self._checked(batch, settings, check)
         if codec is None or batch.header.codec is codec:
             return batch
         return await decode_on_thread(partial(recompressed, batch, codec))
 
     async def _checked(
-        self,
-        batch: RecordBatch,
-        settings: PartitionSettings,
-        check: RecordCheck | None,
-        wall_ms: int,
+        self, batch: RecordBatch, settings: PartitionSettings, check: RecordCheck | None
     ) -> RecordBatch:
         checking = partial(
             checking_records,
             batch,
             settings.rules,
             key_required=settings.is_compacted,
-            now_ms=wall_ms,
+            now_ms=self._clock.plausible_ms(batch.header.max_timestamp),
             check=check,
         )
         try:

@@ -384,6 +384,17 @@ async def test_retention_counts_the_log_too_but_expires_only_archived_chunks(
     assert events("archive.records_expired") == [{"partition": WEB, "start_offset": start}][:start]
 
 
+@pytest.mark.parametrize("doubt", [{"is_confirmed": False}, {"jumped_by_ms": 10**10}], ids=str)
+async def test_archived_records_do_not_expire_by_a_doubtful_time(world, doubt):
+    await world.archive(4)
+    await world.configure(retention_ms="86400000")
+    vars(world.clock).update(doubt)
+
+    await world.round(CHECK_MS if world.clock.is_confirmed else 10**10)
+
+    assert world.archived.start == 0
+
+
 @pytest.mark.parametrize("needed", [0, 1])
 async def test_expiry_stops_at_what_a_queue_needs(world, events, needed):
     async def refresh():

@@ -42,6 +42,7 @@ from ottla.record.key_hash import partition_for_key
 from ottla.record.records import iterate_records
 from ottla.runtime.scheduler import SLICE_S, Scheduler
 from ottla.runtime.system_clock import SystemClock
+from tests.cluster.world import ManualClock
 
 NOW_MS = 1_700_000_000_000
 
@@ -95,7 +96,7 @@ TOPICS = [
 ]
 
 
-def new_service(*, level=3, bytes_max=256 * MIB, wall_ms=NOW_MS, **quotas):
+def new_service(*, level=3, bytes_max=256 * MIB, wall_ms=NOW_MS, machine_ahead_ms=0, **quotas):
     metadata = MetadataCache(
         ClusterImage(
             cluster_id="c",
@@ -110,14 +111,15 @@ def new_service(*, level=3, bytes_max=256 * MIB, wall_ms=NOW_MS, **quotas):
             configs, broker_configs={}, producer_id_expiration_ms=1, metadata_level=level
         )
 
-    sent = HeldForwarder()
+    sent, clock = HeldForwarder(), ManualClock()
+    clock.wall_set_by_ms, clock.machine_ahead_ms = wall_ms - clock.wall_ms(), machine_ahead_ms
     service = BrokerPublishService(
         Targets(metadata, BrokerAccessService(None, metadata, None), None, settings_of),
         sent,
         BrokerQuotasService(
             metadata, windows=QuotaWindows(samples=1, size_ms=1_000), clock=SystemClock()
         ),
-        wall_ms=lambda: wall_ms,
+        clock=clock,
         incarnation_id=b"one run",
         bytes_max=bytes_max,
         quiet_ms=0,
@@ -453,3 +455,14 @@ async def test_records_wait_for_the_quota_before_they_are_appended(quota):
     assert not sent
     assert not task.done()
     task.cancel()
+
+
+async def test_record_stamped_by_a_machine_that_has_just_woken_up_is_accepted():
+    ahead_ms = 36_000_000
+    service, sent = new_service(machine_ahead_ms=ahead_ms)
+    record = RecordToPublish(value=b"a", timestamp_ms=NOW_MS + ahead_ms)
+
+    (task,) = await begin(service, Publication("one", [record]))
+    sent[0].commit(7)
+
+    assert (await task).positions == [(0, 7)]
