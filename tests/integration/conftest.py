@@ -5,12 +5,14 @@ from __future__ import annotations
 import gc
 import warnings
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.forked_brokers import launch
+from tests.integration.wall_clocks import WallClocks
 
 
 @pytest.fixture
@@ -25,6 +27,13 @@ def shared_broker() -> Iterator[BrokerProcess]:
     """An ephemeral broker for the tests of one file, each on topics of its own."""
     with BrokerProcess(launcher=launch) as process:
         yield process
+
+
+@pytest.fixture
+def clocks(tmp_path: Path) -> Iterator[WallClocks]:
+    """A launcher of brokers whose wall clocks the test can set."""
+    with closing(WallClocks(tmp_path)) as launcher:
+        yield launcher
 
 
 @pytest.fixture(scope="session", autouse=True)

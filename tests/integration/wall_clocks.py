@@ -13,13 +13,17 @@ from typing import IO, Final
 
 import pytest
 
+from ottla.client import Admin
 from ottla.testing.broker_process import Child, spawn
+from ottla.testing.cluster_processes import ClusterProcesses
+from tests.polling import until
 
 MINUTE_S: Final = 60
 HOUR_S: Final = 60 * MINUTE_S
 DAY_S: Final = 24 * HOUR_S
 YEAR_S: Final = 365 * DAY_S
 
+_SHARED_MEMORY: Final = Path("/dev/shm")
 _CACHE_S: Final = 1
 """How long libfaketime keeps an offset before it reads the file again."""
 
@@ -32,6 +36,13 @@ class WallClocks:
         self._library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
         if self._library is None:
             pytest.skip("libfaketime is not installed")
+        self._pids: list[int] = []
+
+    def close(self) -> None:
+        """Remove the shared memory that libfaketime leaves when its process is killed."""
+        for pid in self._pids:
+            for name in (f"faketime_shm_{pid}", f"sem.faketime_sem_{pid}"):
+                (_SHARED_MEMORY / name).unlink(missing_ok=True)
 
     def __call__(
         self, arguments: Sequence[str], environment: Mapping[str, str], stderr: IO[bytes]
@@ -48,13 +59,26 @@ class WallClocks:
             "FAKETIME_FORCE_MONOTONIC_FIX": "0",
             "NO_FAKE_STAT": "1",
         }
-        return spawn(arguments, {**environment, **faked}, stderr)
+        child = spawn(arguments, {**environment, **faked}, stderr)
+        self._pids.append(child.pid)
+        return child
 
     def set(self, *broker_ids: int, ahead_s: int) -> None:
         """Put brokers' clocks ahead of the true time, or behind it; return when they show it."""
         for broker_id in broker_ids:
             self._write(broker_id, ahead_s)
         time.sleep(2 * _CACHE_S)  # the cache counts whole seconds
+
+    async def jump(self, cluster: ClusterProcesses, broker_id: int, *, ahead_s: int) -> None:
+        """Change the clock of a running broker, and wait until the broker reports that time."""
+        self._write(broker_id, ahead_s)
+        async with Admin(cluster.bootstrap) as admin:
+
+            async def is_shown() -> bool:
+                shown_s = (await admin.describe_broker(broker_id)).machine.now_ms / 1000
+                return abs(shown_s - time.time() - ahead_s) < MINUTE_S
+
+            await until(is_shown, f"the clock of broker {broker_id} is not set", interval_s=0.1)
 
     def _write(self, broker_id: int, ahead_s: int) -> None:
         staged = self._directory / "clock.new"

@@ -1,0 +1,136 @@
+"""Power cuts lose nothing that a client was told is stored, and raise no false alarm."""
+
+from __future__ import annotations
+
+import asyncio
+import operator
+import random
+import time
+from contextlib import asynccontextmanager
+
+import pytest
+
+from ottla.testing.forked_brokers import launch
+from tests.chaos import applications, transaction_clients
+from tests.chaos.applications import Applications
+from tests.chaos.cluster import HEALED_TIMEOUT_S, controller_of, wait_healed
+from tests.chaos.power import powered_cluster
+from tests.chaos.transactions import BROKER_SETTINGS, TransactionWorkload
+from tests.commands import run_ottla
+from tests.integration.cluster_load import account_is_clean, healed, load
+from tests.integration.loop_disk import FILE_SYSTEMS, MIB
+from tests.polling import until
+
+pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(300)]
+
+SETTINGS = {
+    **BROKER_SETTINGS,
+    "offsets.topic.num.partitions": "3",
+    "group.initial.rebalance.delay.ms": "0",
+    "log.flush.offset.checkpoint.interval.ms": "3000",  # so that cuts also meet checkpoints
+}
+PLAIN = "plain"
+COMPACTED = f"compaction.finished partition={transaction_clients.TOPIC}-0"
+
+
+@pytest.fixture(params=FILE_SYSTEMS)
+def cluster(request, tmp_path):
+    with powered_cluster(
+        tmp_path, request.param, free_bytes=300 * MIB, settings=SETTINGS, launcher=launch
+    ) as cluster:
+        yield cluster
+
+
+async def power_cycle_twice(cluster, *victims):
+    """Return how many of the second cuts interrupted a recovery."""
+    await asyncio.gather(*map(cluster.cut_power, victims))
+    interrupted = await asyncio.gather(
+        *(cluster.cut_power_in_recovery(each, open_logs=random.randint(1, 12)) for each in victims)
+    )
+    await asyncio.gather(*map(cluster.start, victims))
+    return sum(interrupted)
+
+
+@asynccontextmanager
+async def every_broker_logs(cluster, event, *, times=1):
+    """After the block, wait until each broker has logged an event since the block began."""
+
+    def counts():
+        return [broker.stderr().count(event) for broker in cluster.brokers]
+
+    goals = [count + times for count in counts()]
+    yield
+    await until(lambda: all(map(operator.ge, counts(), goals)), event, timeout_s=60, interval_s=0.1)
+
+
+async def check_disks(cluster):
+    """Stop the brokers; their replicas must be intact and have the same bytes."""
+    topics = (PLAIN, *applications.TOPICS)
+    for topic in topics:
+        await wait_healed(cluster.bootstrap, topic)
+    assert await asyncio.to_thread(cluster.processes.stop) == [0, 0, 0]
+    for topic in topics:
+        first, *rest = cluster.replica_digests(topic)
+        assert first
+        assert rest == [first, first]
+    for disk in cluster.disks:
+        await asyncio.to_thread(run_ottla, "log", "verify", disk.directory)
+    assert cluster.false_alarms() == []
+
+
+async def test_power_cuts_under_load_lose_nothing_that_was_confirmed(cluster):
+    everyone = cluster.broker_ids
+    async with (
+        load(cluster.bootstrap, PLAIN) as plain,
+        TransactionWorkload(cluster, seed=1) as transactions,
+        Applications(cluster.bootstrap) as others,
+    ):
+
+        async def everything_works():
+            await plain.wait_acknowledged_everywhere(
+                after_s=time.monotonic(), timeout_s=HEALED_TIMEOUT_S
+            )
+            await transactions.wait_committing()
+            await others.wait_working()
+
+        await everything_works()
+        interrupted = 0
+        for victims in ([await controller_of(cluster.bootstrap)], everyone):
+            await cluster.power_cycle(*victims)
+            await everything_works()
+            interrupted += await power_cycle_twice(cluster, *victims)
+            await everything_works()
+        await others.finish()
+        await cluster.power_cycle(*everyone)
+
+        assert interrupted
+        # The verdict also requires that compaction has removed tombstones, and then markers.
+        async with every_broker_logs(cluster, COMPACTED, times=3):
+            await others.check_stored()
+            await account_is_clean(plain)
+        verdict = await transactions.finish()
+        assert verdict.is_clean, verdict.table()
+
+    await check_disks(cluster)
+
+
+async def test_disks_that_another_program_fills_lose_nothing_even_in_a_power_cut(cluster):
+    """The reserve is gone too, so the brokers' writes fail with ENOSPC."""
+    async with load(cluster.bootstrap, PLAIN) as plain, Applications(cluster.bootstrap) as others:
+        await others.wait_working()
+        for loses_power in (False, True):
+            async with every_broker_logs(cluster, "storage.directory_full"):
+                await asyncio.gather(*(asyncio.to_thread(disk.fill) for disk in cluster.disks))
+            if loses_power:
+                await asyncio.gather(*map(cluster.cut_power, cluster.broker_ids))
+            for disk in cluster.disks:
+                disk.clear()
+            if loses_power:
+                await asyncio.gather(*map(cluster.start, cluster.broker_ids))
+            await healed(cluster.bootstrap, PLAIN, plain)
+            await others.wait_working()
+        await others.finish()
+
+        await others.check_stored()
+        await account_is_clean(plain)
+    await check_disks(cluster)
