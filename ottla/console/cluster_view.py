@@ -15,7 +15,7 @@ from ottla.client.admin.values import (
     TopicDescription,
 )
 from ottla.console.rates import Amount
-from ottla.health.machine_checks import disk_growth
+from ottla.health.disk_checks import disk_growth
 from ottla.model.administration import BrokerDescription
 from ottla.model.errors import OttlaError, RefusedError
 from ottla.model.ids import NO_BROKER

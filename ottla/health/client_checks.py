@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator
 from typing import Final
 
 from ottla.client.admin.queue_state import QueueDescription
+from ottla.health.commands import about
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding, Severity
 from ottla.model.metadata_levels import KEPT_JOBS
@@ -28,7 +28,7 @@ def check_groups(facts: Facts) -> Iterator[Finding]:
                 problem=f"Group {group.group_id} has been rebalancing for more than "
                 f"{duration(watched_ms)} ({group.state}) and may read nothing.",
                 remedy="Find the member that does not respond, and restart it.",
-                command=f"ottla group describe {_argument(group.group_id)}",
+                command=about(group.group_id, "ottla group describe NAME"),
                 group=group.group_id,
             )
             continue
@@ -40,7 +40,7 @@ def check_groups(facts: Facts) -> Iterator[Finding]:
                 problem=f"{counted(len(idle), 'member')} of {len(group.members)} in group "
                 f"{group.group_id} {plural(len(idle), 'has', 'have')} no partition to read.",
                 remedy="Start fewer members, or give the topic more partitions.",
-                command=f"ottla group describe {_argument(group.group_id)}",
+                command=about(group.group_id, "ottla group describe NAME"),
                 group=group.group_id,
             )
 
@@ -66,7 +66,7 @@ def check_backlogs(facts: Facts) -> Iterator[Finding]:
             if is_progressing
             else "Check whether a consumer hangs or keeps failing on one record.",
             group=name,
-            command=f"ottla group lag {_argument(name)}",
+            command=about(name, "ottla group lag NAME"),
         )
     if empty := [name for name in facts.backlogs if name not in active]:
         age_ms = max(facts.backlogs[name].age_ms for name in empty)
@@ -76,7 +76,7 @@ def check_backlogs(facts: Facts) -> Iterator[Finding]:
             problem=f"Records have waited up to {duration(age_ms)} for "
             f"{counted(len(empty), 'group')} without members: {named(empty)}.",
             remedy="Start the consumers, or delete a group that is no longer used.",
-            command=f"ottla group lag {_argument(empty[0])}",
+            command=about(empty[0], "ottla group lag NAME"),
             group=empty[0],
         )
 
@@ -91,7 +91,7 @@ def check_queues(facts: Facts) -> Iterator[Finding]:
                 check="queues",
                 problem=problem,
                 remedy=remedy,
-                command=f"ottla queue describe {_argument(name)}",
+                command=about(name, "ottla queue describe NAME"),
                 queue=name,
             )
         if _may_lose_jobs(queue, facts):
@@ -102,7 +102,7 @@ def check_queues(facts: Facts) -> Iterator[Finding]:
                 "unfinished.",
                 remedy="Keep them until they are finished; a backlog then takes disk space without "
                 "a limit.",
-                command=f"ottla queue alter {_argument(name)} --config {KEEP_UNFINISHED}=true",
+                command=about(name, f"ottla queue alter NAME --config {KEEP_UNFINISHED}=true"),
                 queue=name,
             )
         if queue.dead and queue.dead_letter_ids:
@@ -111,7 +111,7 @@ def check_queues(facts: Facts) -> Iterator[Finding]:
                 check="queues",
                 problem=f"Queue {name} has {counted(queue.dead, 'dead letter')}.",
                 remedy="Fix their cause, then resend or discard them.",
-                command=f"ottla queue dead-letters {_argument(name)}",
+                command=about(name, "ottla queue dead-letters NAME"),
                 queue=name,
             )
 
@@ -157,21 +157,35 @@ def _problems_of_queue(queue: QueueDescription, now_ms: int) -> Iterator[tuple[S
 
 
 def check_transactions(facts: Facts) -> Iterator[Finding]:
-    """Find transactions that should have ended, for which readers wait."""
+    """Find transactions that should have ended, for which readers wait.
+
+    The earliest clock counts, so that no wrong one has a healthy transaction aborted.
+    """
+    machines = (answer.broker.machine for answer in facts.answers.values())
+    now_ms = min([facts.now_ms, *(each.now_ms for each in machines if each and each.now_ms)])
     for transaction in facts.transactions:
-        if transaction.started_at_ms is None or not transaction.is_hanging(facts.now_ms):
+        if transaction.started_at_ms is None or not transaction.is_hanging(now_ms):
             continue
-        yield Finding(
-            severity=Severity.ERROR,
-            check="transactions",
-            problem=f"Transaction {transaction.transactional_id} has been open for "
-            f"{duration(facts.now_ms - transaction.started_at_ms)}; read_committed consumers "
-            f"are blocked in {named(transaction.partitions) or 'its partitions'}.",
-            remedy="Abort it; its producer must then be restarted.",
-            command=f"ottla transaction abort {_argument(transaction.transactional_id)}",
+        name = transaction.transactional_id
+        problem = (
+            f"Transaction {name} has been open for {duration(now_ms - transaction.started_at_ms)}; "
+            "read_committed consumers are blocked in "
+            f"{named(transaction.partitions) or 'its partitions'}."
         )
-
-
-def _argument(name: str) -> str:
-    """Return a name that a client chose as one argument of a command that is copied to a shell."""
-    return f"-- {shlex.quote(name)}" if name.startswith("-") else shlex.quote(name)
+        if transaction.state == "Ongoing":
+            yield Finding(
+                severity=Severity.ERROR,
+                check="transactions",
+                problem=problem,
+                remedy="Abort it, which discards its records and offsets; its producer must then "
+                "be restarted.",
+                command=about(name, "ottla transaction abort NAME"),
+            )
+        else:
+            yield Finding(
+                severity=Severity.ERROR,
+                check="transactions",
+                problem=problem,
+                remedy=f"Its outcome is decided ({transaction.state}). It completes when each of "
+                "its partitions has a leader and enough in-sync replicas.",
+            )

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from ottla.client.admin.values import PartitionDescription
+from ottla.health.commands import about
 from ottla.health.facts import Facts, number
 from ottla.health.finding import Finding, Severity, first_topics
 from ottla.model.ids import NO_BROKER
@@ -125,7 +126,8 @@ def check_quorum(facts: Facts) -> Iterator[Finding]:
                 check="metadata quorum",
                 problem=f"Voter {node.broker_id} is rejected because it has lost its data "
                 "directory.",
-                remedy="Mount the old disk if it still exists; otherwise readmit the voter.",
+                remedy="Mount the old disk if it still exists; otherwise readmit the voter. It "
+                "gets back only the records that other replicas have.",
                 command=f"ottla cluster readmit-voter {node.broker_id}",
             )
 
@@ -185,11 +187,17 @@ def check_partitions(facts: Facts) -> Iterator[Finding]:
             topics=first_topics(name.rpartition("-")[0] for name in lacking),
             caused_by="brokers" if is_explained else "",
         )
+    full = {
+        broker_id
+        for broker_id, answer in facts.answers.items()
+        if any(each.is_full for each in answer.broker.log_directories)
+    }
     elsewhere = [
         name
         for name, part in partitions
         if part.leader not in (NO_BROKER, part.replicas[0])
         and part.replicas[0] in part.in_sync_replicas
+        and part.replicas[0] not in full  # which has handed over its partitions
     ]
     if len(elsewhere) > LEADERS_ELSEWHERE_SHARE_MAX * len(partitions):
         yield Finding(
@@ -253,7 +261,8 @@ def check_replication(facts: Facts) -> Iterator[Finding]:
             problem=f"{counted(len(single), 'topic')} {plural(len(single), 'has', 'have')} "
             "partitions with one replica "
             f"although there are {len(facts.cluster.brokers)} brokers: {named(single)}.",
-            remedy="Raise the replication factor.",
+            remedy="Raise the replication factor of each; every new replica takes the space of its "
+            "partition.",
             command=_more_replicas(facts, single[0]),
             topics=first_topics(single),
         )
@@ -266,14 +275,24 @@ def check_replication(facts: Facts) -> Iterator[Finding]:
     for (needed, replicas), names in sorted(by_problem.items()):
         if replicas == 1 and needed <= 2:  # noqa: PLR2004 -- the default; it is reported above
             continue
+        lower = max(1, replicas - 1)
+        remedy = (
+            "Set min.insync.replicas below the replication factor in each. Then an acknowledged "
+            f"record may be on only {counted(lower, 'broker')}, and is lost with "
+            f"{plural(lower, 'its disk', 'their disks')}."
+        )
+        command = about(names[0], f"ottla topic alter NAME --config min.insync.replicas={lower}")
+        if needed < REPLICAS_FOR_FAILOVER <= len(_usable_brokers(facts)) and (
+            more := _more_replicas(facts, names[0])
+        ):
+            remedy, command = "Raise the replication factor of each above that number.", more
         yield Finding(
             severity=Severity.WARNING,
             check="settings",
             problem=f"min.insync.replicas is {needed} and there are {counted(replicas, 'replica')} "
             f"of {named(names)}, so writes with acks=all fail if one replica is down.",
-            remedy="Set min.insync.replicas below the replication factor.",
-            command=f"ottla topic alter {names[0]} --config min.insync.replicas="
-            f"{max(1, replicas - 1)}",
+            remedy=remedy,
+            command=command,
         )
 
 
@@ -296,8 +315,9 @@ def check_retention(facts: Facts) -> Iterator[Finding]:
             problem=f"{counted(len(late), 'topic')} may keep records for {duration(segment_ms)} "
             f"(segment.ms) instead of {duration(retention_ms)} (retention.ms): "
             f"{named([each for each, *_ in late])}.",
-            remedy="Lower segment.ms: retention deletes only closed segments.",
-            command=f"ottla topic alter {name} --config segment.ms={shorter_ms}",
+            remedy=f"Lower segment.ms, because retention deletes only closed segments. Topic "
+            f"{name} then loses its records soon after they are {duration(retention_ms)} old.",
+            command=about(name, f"ottla topic alter NAME --config segment.ms={shorter_ms}"),
             topics=first_topics(each for each, *_ in late),
         )
 
@@ -363,12 +383,17 @@ def check_versions(facts: Facts) -> Iterator[Finding]:
         )
 
 
+def _usable_brokers(facts: Facts) -> set[int]:
+    return {b.broker_id for b in facts.cluster.brokers if not (b.is_fenced or b.is_draining)}
+
+
 def _more_replicas(facts: Facts, name: str) -> str:
+    """Return a command that adds replicas to a topic; empty if it would fail, or remove one."""
     topic = next(each for each in facts.topics if each.name == name)
-    usable = {b.broker_id for b in facts.cluster.brokers if not (b.is_fenced or b.is_draining)}
+    usable = _usable_brokers(facts)
     single = {each.replicas[0] for each in topic.partitions if len(each.replicas) == 1}
-    if len(usable) == 1 or not single <= usable:
-        return ""  # the replicas could not be copied
     most = max(len(each.replicas) for each in topic.partitions)
+    if len(usable) < max(2, most) or not single <= usable:
+        return ""
     replication_factor = min(max(REPLICAS_FOR_FAILOVER, most), len(usable))
-    return f"ottla topic alter {name} --replication-factor {replication_factor}"
+    return about(name, f"ottla topic alter NAME --replication-factor {replication_factor}")

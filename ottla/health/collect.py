@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections import Counter, defaultdict
 from collections.abc import Awaitable, Sequence
 from typing import Final, TypeVar
 
@@ -56,6 +57,8 @@ _SETTINGS: Final = (
     "segment.bytes",
     "max.message.bytes",
     "remote.log.copy.disable",
+    "key.index",
+    "restore.incomplete",
     *RULED_KEYS,
 )
 _OWN: Final = (ConfigSource.DYNAMIC_TOPIC_CONFIG, ConfigSource.DYNAMIC_GROUP_CONFIG)
@@ -89,6 +92,7 @@ class Collector:
         self._looks_twice = watch is None
         self._watch = watch or GroupWatch()
         self._unseen: list[str] = []
+        self._has_all_readers = True
         self._loads: dict[int, BrokerLoad] = {}
         self._hidden_brokers: set[int] = set()
 
@@ -148,6 +152,8 @@ class Collector:
                 for lag, seen in groups
                 if seen.rebalancing_ms
             },
+            unread=_unread([lag for lag, _ in groups]),
+            has_all_readers=self._has_all_readers and queues is not None,
             transactions=tuple(transactions),
             queues=tuple(queues or ()),
             backlogs={lag.group.group_id: seen.backlog for lag, seen in groups if seen.backlog},
@@ -246,6 +252,7 @@ class Collector:
     async def _groups(self) -> list[tuple[GroupLag, Observation]]:
         listing = self._admin.list_groups(types=CONSUMER_GROUP_TYPES)
         if (listed := await self._seen("groups", listing)) is None:
+            self._has_all_readers = False
             return []
         self._has_connect_workers = any(
             each.protocol_type == "connect" and each.state not in {"Empty", "Dead"}
@@ -254,6 +261,7 @@ class Collector:
         listed.sort(key=lambda each: each.state == "Empty")
         names = [each.group_id for each in listed if each.state != "Dead"]
         self._leave_out("groups", len(names))
+        self._has_all_readers &= len(names) <= DESCRIBED_MAX
         found = await self._observe(names[:DESCRIBED_MAX])
         again = [name for name, (_, seen) in found.items() if seen.needs_second_look]
         if again and self._looks_twice:
@@ -265,23 +273,25 @@ class Collector:
         try:
             lags = await lags_of_groups(self._admin, names)
         except OttlaError as error:
-            self._unseen.append(f"lags of groups: {error}")
+            self._miss_readers(f"lags of groups: {error}")
             return {}
         found = {}
         for name, lag in lags.items():
             if not isinstance(lag, OttlaError):
                 found[name] = lag, self._watch.observe(lag, _now_ms())
+                self._has_all_readers &= not lag.unavailable
             elif not isinstance(lag, GroupIdNotFoundError):
-                self._unseen.append(f"group {name}: {lag}")
+                self._miss_readers(f"group {name}: {lag}")
         return found
 
     async def _queues(self, topics: Sequence[TopicDescription]) -> list[QueueDescription]:
         names = await list_queues(self._admin, [each.name for each in topics])
         self._leave_out("queues", len(names))
+        self._has_all_readers &= len(names) <= DESCRIBED_MAX
         queues = []
         for name, found in (await describe_queues(self._admin, names[:DESCRIBED_MAX])).items():
             if isinstance(found, OttlaError):
-                self._unseen.append(f"queue {name}: {found}")
+                self._miss_readers(f"queue {name}: {found}")
             else:
                 queues.append(found)
         return queues
@@ -297,9 +307,22 @@ class Collector:
         )
         return [each for each in found if each is not None]
 
+    def _miss_readers(self, reason: str) -> None:
+        self._unseen.append(reason)
+        self._has_all_readers = False
+
     def _leave_out(self, what: str, count: int) -> None:
         if count > DESCRIBED_MAX:
             self._unseen.append(f"{count - DESCRIBED_MAX:,} of {count:,} {what}: too many to ask")
+
+
+def _unread(lags: Sequence[GroupLag]) -> dict[str, Counter[str]]:
+    found: dict[str, Counter[str]] = defaultdict(Counter)
+    for group, partitions in lags:
+        for each in partitions:
+            if each.records:
+                found[each.topic_partition.topic][group.group_id] += each.records
+    return dict(found)
 
 
 def _endpoints(

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator
 from typing import Final
 
 from ottla.connect.problems import FAILURES, Problem, problems_of
+from ottla.health.commands import about
 from ottla.health.connector_facts import WORKER_SETTING
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding, Severity
@@ -71,6 +71,6 @@ def _described(name: str, severity: Severity, text: str, remedy: str) -> Finding
         check=_CHECK,
         problem=f"Connector {name} {text}",
         remedy=remedy,
-        command=f"ottla connect describe {shlex.quote(name)}",
+        command=about(name, "ottla connect describe NAME"),
         connector=name,
     )

@@ -98,6 +98,10 @@ class Facts:
     """For how long groups were watched that did not finish to rebalance meanwhile."""
     backlogs: Mapping[str, Backlog] = field(default_factory=dict)
     """By group."""
+    unread: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    """By topic, the lag of each group that has one."""
+    has_all_readers: bool = True
+    """Whether the progress of every group and queue was seen."""
     queues: tuple[QueueDescription, ...] = ()
     transactions: tuple[TransactionDescription, ...] = ()
     connect: ConnectFacts | None = None

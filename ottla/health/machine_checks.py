@@ -1,18 +1,14 @@
-"""Checks of machines: clocks, files, disks, memory, and whether clients reach the brokers."""
+"""Checks of machines: clocks, files, memory, and whether clients reach the brokers."""
 
 from __future__ import annotations
 
 import ipaddress
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterator
 from typing import Final
 
-from ottla.health.archive_checks import archives_of
-from ottla.health.facts import NO_RESPONSE, Endpoint, Facts, number
+from ottla.health.facts import NO_RESPONSE, Endpoint, Facts
 from ottla.health.finding import Finding, Severity
-from ottla.model.administration import BrokerDescription, LogDirectory
-from ottla.model.limits import DISK_GROWTH_MEASURED_MIN_MS
-from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.model.wording import as_size, duration, named
 
 CLOCK_DIFFERENCE_MAX_MS: Final = 1_000
@@ -23,11 +19,6 @@ OPEN_FILES_SHARE_HIGH: Final = 0.4
 OPEN_FILES_FEW: Final = 4_096
 """Connections get half of them, logs a quarter."""
 
-LOCAL_ADVISED_MS: Final = 600_000
-RETENTION_ADVISED_MS: Final = 86_400_000
-DISK_LEFT_SHARE_MIN: Final = 0.1
-DISK_FULL_SOON_HOURS: Final = 7 * 24
-DISK_FULL_NOW_HOURS: Final = 24
 MEMORY_LEFT_SHARE_MIN: Final = 0.05
 SWAP_USED_SHARE_MAX: Final = 0.1
 """Of the memory."""
@@ -62,7 +53,6 @@ def check_clocks(facts: Facts) -> Iterator[Finding]:
             problem=f"The clock of this machine is {duration(abs(difference_ms))} "
             f"{'behind' if difference_ms > 0 else 'ahead of'} those of all brokers.",
             remedy=remedy,
-            command="timedatectl set-ntp true",
         )
         return
     for broker_id, difference_ms in sorted(ahead.items()):
@@ -72,7 +62,6 @@ def check_clocks(facts: Facts) -> Iterator[Finding]:
             problem=f"The clock of broker {broker_id} is {duration(abs(difference_ms))} "
             f"{'ahead of' if difference_ms > 0 else 'behind'} this machine's.",
             remedy=remedy,
-            command="timedatectl set-ntp true",
         )
 
 
@@ -83,14 +72,16 @@ def check_open_files(facts: Facts) -> Iterator[Finding]:
         if machine is None or not machine.open_files_max:
             continue
         used, most = machine.open_files, machine.open_files_max
-        remedy = "Raise the limit where the broker is started, and restart it."
+        remedy = (
+            "Raise the hard limit where the broker is started (LimitNOFILE in systemd, --ulimit "
+            "nofile in Docker, or limits.conf), and restart it."
+        )
         if used > OPEN_FILES_SHARE_MAX * most:
             yield Finding(
                 severity=Severity.ERROR,
                 check="open files",
                 problem=f"Broker {broker_id} has {used:,} of {most:,} files and connections open.",
                 remedy=remedy,
-                command="ulimit -n 1048576",
             )
         elif used > OPEN_FILES_SHARE_HIGH * most:
             yield Finding(
@@ -99,7 +90,6 @@ def check_open_files(facts: Facts) -> Iterator[Finding]:
                 problem=f"Broker {broker_id} has {used:,} of {most:,} files and connections open; "
                 f"it refuses Kafka connections beyond {most // 2:,}.",
                 remedy=remedy,
-                command="ulimit -n 1048576",
             )
         elif most < OPEN_FILES_FEW:
             yield Finding(
@@ -107,80 +97,7 @@ def check_open_files(facts: Facts) -> Iterator[Finding]:
                 check="open files",
                 problem=f"Broker {broker_id} may open only {most:,} files and connections.",
                 remedy=remedy,
-                command="ulimit -n 1048576",
             )
-
-
-def disk_growth(broker: BrokerDescription) -> int | None:
-    """Return the bytes per hour by which a broker's disk fills; ``None`` if it is too early."""
-    machine = broker.machine
-    if machine is None or machine.now_ms - broker.started_at_ms < DISK_GROWTH_MEASURED_MIN_MS:
-        return None  # brokers of 0.2.0 report a growth after ten minutes
-    return machine.disk_growth_bytes_per_hour
-
-
-def check_disks(facts: Facts) -> Iterator[Finding]:
-    """Look at failures, free space and growth of each broker's disk."""
-    for broker_id, answer in sorted(facts.answers.items()):
-        growth = disk_growth(answer.broker)
-        for directory in answer.broker.log_directories:
-            where = f"The disk of broker {broker_id} with {directory.path}"
-            if directory.is_stalled:
-                yield Finding(
-                    severity=Severity.ERROR,
-                    check="disks",
-                    problem=f"Broker {broker_id} takes no records: {directory.error}.",
-                    remedy="The broker resumes when the disk responds; otherwise replace the disk.",
-                )
-                continue
-            if directory.error is not None and not directory.is_full:
-                yield Finding(
-                    severity=Severity.ERROR,
-                    check="disks",
-                    problem=f"{where} failed: {directory.error}.",
-                    remedy="Replace the disk, or restart the broker if the disk is healthy.",
-                )
-                continue
-            if directory.total_bytes <= 0:
-                continue
-            free, free_share = directory.usable_bytes, answer.broker.free_share(directory)
-            hours = free / growth if growth is not None and growth > 0 else None
-            when = "" if hours is None else f"; it will be full in {duration(hours * 3_600_000)}"
-            left = f"{as_size(free)} ({free_share:.0%}) free"
-            is_short = free_share < DISK_LEFT_SHARE_MIN
-            is_soon = hours is not None and hours < DISK_FULL_SOON_HOURS
-            if not (directory.is_full or is_short or is_soon):
-                continue
-            is_urgent = directory.is_full or (hours is not None and hours < DISK_FULL_NOW_HOURS)
-            yield Finding(
-                severity=Severity.ERROR if is_urgent else Severity.WARNING,
-                check="disks",
-                problem=f"{where} is full, so writes are rejected."
-                if directory.is_full
-                else f"{where} has {left}{when}.",
-                remedy="Enlarge the disk, or shorten the retention of its largest topic.",
-                command=_shorten_largest(facts, directory),
-            )
-
-
-def _shorten_largest(facts: Facts, directory: LogDirectory) -> str:
-    """Return a command that shortens the retention of the largest topic that has one."""
-    sizes: Counter[str] = Counter()
-    for partition in directory.partitions:
-        if partition.topic_partition.topic not in INTERNAL_TOPICS:
-            sizes[partition.topic_partition.topic] += partition.size_bytes
-    archived = {each.topic for each in archives_of(facts)}
-    for name, _ in sizes.most_common():
-        settings = facts.topic_settings.get(name, {})
-        if name in archived:  # whose retention.ms would delete records from the archive instead
-            return f"ottla topic alter {name} --config local.retention.ms={LOCAL_ADVISED_MS}"
-        if "delete" in settings.get("cleanup.policy", "delete"):
-            now_ms = number(settings, "retention.ms") or -1
-            shorter_ms = (
-                RETENTION_ADVISED_MS if now_ms < 0 else min(RETENTION_ADVISED_MS, now_ms // 2)
-            )
-            return f"ottla topic alter {name} --config retention.ms={shorter_ms}"
-    return ""
 
 
 def check_file_systems(facts: Facts) -> Iterator[Finding]:
@@ -238,7 +155,6 @@ def check_memory(facts: Facts) -> Iterator[Finding]:
                 problem=f"The machine of broker {broker_id} has "
                 f"{as_size(machine.available_memory_bytes)} of memory left.",
                 remedy="Stop other programs there, or give it more memory.",
-                command="ps aux --sort=-rss | head",
             )
         if machine.used_swap_bytes > SWAP_USED_SHARE_MAX * machine.memory_bytes:
             yield Finding(
@@ -246,8 +162,7 @@ def check_memory(facts: Facts) -> Iterator[Finding]:
                 check="memory",
                 problem=f"The machine of broker {broker_id} has swapped "
                 f"{as_size(machine.used_swap_bytes)} of memory to disk, which stalls brokers.",
-                remedy="Give it more memory, or reduce swapping.",
-                command="sysctl vm.swappiness=1",
+                remedy="Give it more memory, or stop other programs there.",
             )
 
 
@@ -271,7 +186,7 @@ def check_addresses(facts: Facts) -> Iterator[Finding]:
     for listener, endpoints in failed.items():
         first = endpoints[0]
         setting = "grpc.advertised" if listener == GRPC else "advertised.listeners"
-        example = "HOST:PORT" if listener == GRPC else f"{listener}://HOST:{first.address.port}"
+        example = "HOST:PORT" if listener == GRPC else _advertised_listeners(facts, first)
         addresses = named([str(each.address) for each in endpoints])
         # Others may be meant for other networks, as in docker-compose.yml.
         is_other_network = listener != GRPC and all(e.broker_id in reached for e in endpoints)
@@ -286,10 +201,21 @@ def check_addresses(facts: Facts) -> Iterator[Finding]:
             f"{named([each.broker_id for each in endpoints])} at {addresses}, {reason}.",
             remedy="No action is needed if that listener is for another network."
             if is_other_network
-            else "If the broker runs and is not overloaded, advertise an address that clients "
-            "reach.",
+            else "If the broker runs and is not overloaded, add this setting to its others, with "
+            "a HOST that clients reach.",
             command="" if is_other_network else f"ottla broker --set {setting}={example}",
         )
+
+
+def _advertised_listeners(facts: Facts, wrong: Endpoint) -> str:
+    """Return a broker's setting with a placeholder for one host; its other listeners stay."""
+    addresses = {
+        each.listener: str(each.address)
+        for each in facts.endpoints
+        if each.broker_id == wrong.broker_id and each.listener != GRPC
+    }
+    addresses[wrong.listener] = f"HOST:{wrong.address.port}"
+    return ",".join(f"{name}://{address}" for name, address in addresses.items())
 
 
 def _is_loopback(host: str) -> bool:

@@ -9,6 +9,7 @@ from typing import Final
 from ottla.config.archive_settings import ARCHIVE_LOCATION
 from ottla.config.setting_rules import group_conflicts, topic_conflicts
 from ottla.health.archive_checks import archives_of
+from ottla.health.commands import about
 from ottla.health.facts import Facts, number
 from ottla.health.finding import Finding, Severity, first_topics
 from ottla.health.public_settings import shown
@@ -151,11 +152,13 @@ def check_retained_sizes(facts: Facts) -> Iterator[Finding]:
     }
     if topics:
         name, kept = next(iter(topics.items()))
+        segment_bytes = max(MIB, kept // 4)
         yield Finding(
             severity=Severity.WARNING,
             check="settings",
             problem=f"{counted(len(topics), 'topic')} may keep a whole segment (segment.bytes) of "
             f"each partition, which is more than retention.bytes: {named(list(topics))}.",
-            remedy="Lower segment.bytes: retention deletes only closed segments.",
-            command=f"ottla topic alter {name} --config segment.bytes={max(MIB, kept // 4)}",
+            remedy=f"Lower segment.bytes, because retention deletes only closed segments. Topic "
+            f"{name} then keeps little more than the newest {as_size(kept)} of each partition.",
+            command=about(name, f"ottla topic alter NAME --config segment.bytes={segment_bytes}"),
         )

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import os
 import time
+from collections.abc import Iterator
+from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
 from typing import Final
@@ -16,6 +18,9 @@ from ottla.runtime.memory import memory_limit_bytes
 from ottla.runtime.posix import open_files_limit
 
 _PROC: Final = Path("/proc")
+
+_BLOCK_BYTES: Final = 512
+"""The unit of ``st_blocks``."""
 
 
 def describe_machine(data: Path, *, proc: Path = _PROC) -> Machine:
@@ -49,6 +54,14 @@ def disk_inodes(data: Path) -> tuple[int, int]:
         return 0, 0
     # A file system without a limit may report the largest unsigned number.
     return (status.f_files, status.f_favail) if 0 < status.f_files < 2**63 else (0, 0)
+
+
+def allocated_files(directory: Path) -> Iterator[tuple[str, int]]:
+    """Yield the name and the space, as ``du`` counts it, of each file that stays long enough."""
+    for parent, _, names in os.walk(directory):
+        for name in (".", *names):
+            with suppress(OSError):
+                yield name, os.lstat(f"{parent}/{name}").st_blocks * _BLOCK_BYTES
 
 
 def _reserved_bytes(data: Path) -> int:

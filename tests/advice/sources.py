@@ -60,7 +60,8 @@ def path_of(command):
 def shape(command):
     """Return the subcommand and its options without values: ``cluster rebalance --cancel``."""
     path = " ".join(path_of(command))
-    return " ".join([path, *re.findall(r"(?<= )--[a-z-]+", command.partition(path)[2])])
+    options = re.findall(r"(?<= )--[a-z-]+", command.partition(path)[2])
+    return " ".join([path, *dict.fromkeys(options)])
 
 
 @cache
@@ -81,6 +82,38 @@ def all_advice():
             for command, before in commands_in(text)
         ]
     return found
+
+
+def commands_of_findings():
+    """Return ``(FILE:FUNCTION, shape)`` for each place where a check writes a command."""
+    found = []
+    for source, tree in _checks():
+        for node in tree.body:
+            place = f"{source}:{getattr(node, 'name', '')}"
+            texts = [text for text, _ in _strings(node, is_help=False)]
+            found += [(place, shape(each)) for text in texts for each, _ in commands_in(text)]
+            found += [
+                (place, text)  # the command of another program
+                for argument in _command_arguments(node)
+                for text, _ in _strings(argument, is_help=False)
+                if text and not text.startswith("ottla ")
+            ]
+    return found
+
+
+def findings_with_commands():
+    """Return the file of each finding that is built with a command, wherever that is written."""
+    return [source for source, tree in _checks() for _ in _command_arguments(tree)]
+
+
+def _checks():
+    for file in sorted((PACKAGE / "health").glob("*.py")):
+        yield file.relative_to(PACKAGE).as_posix(), ast.parse(file.read_text())
+
+
+def _command_arguments(tree):
+    nodes = ast.walk(tree)
+    return [each.value for each in nodes if isinstance(each, ast.keyword) and each.arg == "command"]
 
 
 def _strings(node, *, is_help):

@@ -2,17 +2,29 @@
 
 A situation test passes the real message to ``user.follow(SOURCE, COMMAND, ...)`` or ``user.copy``.
 These tests find those calls, so new advice fails here until it has one.
+
+A finding of ``ottla doctor`` needs more: ``with user.resolving("FILE:FUNCTION", COMMAND, WORDS)``
+sees it end, with nothing else lost. WORDS are from its problem, and differ for each finding.
 """
 
 import ast
 import shlex
+from collections import Counter
+from functools import cache
 from pathlib import Path
 
 import click
 import pytest
 
 from ottla.cli.main import cli
-from tests.advice.sources import VALUE, all_advice, commands_in, path_of
+from tests.advice.sources import (
+    VALUE,
+    all_advice,
+    commands_in,
+    commands_of_findings,
+    findings_with_commands,
+    path_of,
+)
 
 HERE = Path(__file__).parent
 SITUATIONS = [*HERE.glob("test_*.py"), HERE.parent / "upgrade" / "test_advice.py"]
@@ -26,6 +38,9 @@ MENTIONS = {
     ("security/expiry.py", "certs create"),
 }
 """These name a command as the origin of something; they do not recommend it."""
+
+FINDINGS_OF = {"health/disk_remedies.py": "health/disk_checks.py"}
+"""Files that write commands for the findings of another file."""
 
 
 def parse(command):
@@ -41,13 +56,32 @@ def parse(command):
         current.make_context(path[-1], arguments)
 
 
-def followed():
-    return {
-        (call.args[0].value, call.args[1].value)
+@cache
+def calls():
+    return [
+        node
         for file in SITUATIONS
-        for call in ast.walk(ast.parse(file.read_text()))
-        if isinstance(call, ast.Call) and getattr(call.func, "attr", "") in {"follow", "copy"}
+        for node in ast.walk(ast.parse(file.read_text()))
+        if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute)
+    ]
+
+
+def arguments_of(methods, count):
+    """Return the first arguments of each call of the user's methods."""
+    return {
+        tuple(getattr(each, "value", None) or each.id for each in call.args[:count])
+        for call in calls()
+        if call.func.attr in methods and getattr(call.func.value, "id", "") == "user"
     }
+
+
+def resolved():
+    return [(place, command) for place, command, _ in arguments_of({"resolving"}, 3)]
+
+
+def followed():
+    of_findings = {(place.partition(":")[0], command) for place, command in resolved()}
+    return arguments_of({"follow", "copy"}, 2) | of_findings
 
 
 def recommended():
@@ -86,6 +120,18 @@ def test_invalid_command_is_noticed(command):
 
 def test_every_recommended_command_is_followed_by_a_test():
     assert recommended() - MENTIONS == followed()
+
+
+def test_every_command_of_a_finding_is_seen_to_resolve_it():
+    assert Counter(commands_of_findings()) - Counter(resolved()) == {}
+    assert set(resolved()) <= set(commands_of_findings())
+
+
+def test_finding_that_shares_its_command_is_resolved_too():
+    files = (place.partition(":")[0] for place, _ in resolved())
+    tested = Counter(FINDINGS_OF.get(each, each) for each in files)
+
+    assert Counter(findings_with_commands()) - tested == {}
 
 
 def test_mentions_still_exist():

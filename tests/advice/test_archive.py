@@ -54,9 +54,9 @@ def test_lost_objects_are_rebuilt_taken_from_a_backup_or_given_up(user, tmp_path
 
     with cluster_in(tmp_path / "data", store) as cluster:
         user.connect_to(cluster.bootstrap)
-        finding = eventually(lambda: user.finding("offsets 0 to 19 of events-0"))
+        eventually(lambda: user.finding("offsets 0 to 19 of events-0"))
         archive(cluster, range(30, 40))
-        user.follow("health/archive_checks.py", "archive repair", finding, status=1)
+        user.run("archive", "repair", status=1)
         user.follow("cluster/archive/objects.py", "archive repair", read(cluster, 39), status=1)
         damaged = user.run("archive", "verify", "--quick", status=1)
         advice = user.follow("cli/archive/run.py", "archive repair", damaged, status=1)
@@ -77,6 +77,28 @@ def test_lost_objects_are_rebuilt_taken_from_a_backup_or_given_up(user, tmp_path
         assert read(cluster, 39) == [*range(10), *range(20, 40)]
         assert "intact" in user.run("archive", "verify")
         assert user.finding("archived offsets") is None
+
+
+def test_lost_chunk_is_repaired_from_the_local_segment(user, tmp_path):
+    store = tmp_path / "store"
+    with cluster_in(tmp_path / "data", store) as cluster, Admin(cluster.bootstrap) as admin:
+        user.connect_to(cluster.bootstrap)
+        settings = {"remote.storage.enable": "true", "segment.bytes": str(MIB)}
+        admin.create_topics([NewTopic("events", 1, 1, settings)])
+        with Producer(cluster.bootstrap) as producer:
+            for _ in range(2):
+                producer.send_and_wait("events", random.Random(1).randbytes(700_000))
+        eventually(lambda: "intact" in user.run("archive", "verify"))
+        held = user.holdings()
+    chunks_in(store)[0].unlink()
+
+    with cluster_in(tmp_path / "data", store) as cluster:
+        user.connect_to(cluster.bootstrap)
+        user.run("archive", "verify", status=1)
+        with user.resolving(
+            "health/archive_checks.py:check_reads", "archive repair", "of events-0", held=held
+        ) as advice:
+            assert "repaired" in advice.follow()
 
 
 def test_chunk_that_only_followers_have_is_taken_from_one(user, tmp_path):

@@ -6,7 +6,6 @@ import signal
 
 import pytest
 
-from ottla.client import TopicPartition
 from ottla.client.blocking import Admin, Producer
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.advice.user import eventually, page, read_until, running
@@ -55,37 +54,6 @@ def partition(cluster):
 def stop(user, cluster, broker_id):
     cluster.brokers[broker_id].stop()
     return eventually(lambda: user.finding("is not serving"))
-
-
-def test_single_replica_gets_more_on_brokers_that_run(user, cluster):
-    place(user, 0)
-    down = stop(user, cluster, 1)
-    assert "fenced" in user.follow("health/cluster_checks.py", "cluster status", down)
-
-    user.follow(
-        "health/cluster_checks.py",
-        "topic alter --replication-factor",
-        user.finding("with one replica"),
-    )
-
-    assert sorted(partition(cluster).in_sync_replicas) == [0, 2, SPARE]
-    user.run("topic", "alter", "web", "--config", "min.insync.replicas=3")
-    user.follow("health/cluster_checks.py", "topic alter --config", user.finding("min.insync"))
-    eventually(lambda: user.finding("min.insync") is None)
-
-
-def test_uneven_leaders_are_elected_and_spread(user, cluster):
-    user.run("topic", "create", "web", "--partitions", "12")
-    with Admin(cluster.bootstrap) as admin:
-        admin.reassign({TopicPartition("web", number): [0, 1, 2] for number in range(12)})
-    eventually(lambda: "+" not in user.run("topic", "describe", "web"))
-
-    elsewhere = eventually(lambda: user.finding("not led by their preferred"))
-    user.follow("health/cluster_checks.py", "cluster elect-leaders", elsewhere)
-    eventually(lambda: user.finding("not led by their preferred") is None)
-    user.follow("health/cluster_checks.py", "cluster rebalance", user.finding("its share"), "--yes")
-
-    assert user.finding("its share") is None
 
 
 def interrupt(*arguments):
@@ -146,8 +114,6 @@ def test_drained_broker_is_undrained(user, cluster):
 def test_offline_partition_gets_a_leader_and_lost_records_are_dumped(user, cluster):
     place(user, SPARE, 0)
     stop(user, cluster, 0)
-    lacking = user.finding("under-replicated")
-    assert "web-0" in user.follow("health/cluster_checks.py", "cluster status", lacking)
     with Producer(cluster.bootstrap) as producer:
         producer.send_and_wait("web", b"only on one broker")
     cluster.brokers[SPARE].stop()
@@ -161,8 +127,7 @@ def test_offline_partition_gets_a_leader_and_lost_records_are_dumped(user, clust
     eventually(lambda: partition(cluster).leader == 0)
 
     cluster.brokers[SPARE].start()
-    kept = eventually(lambda: user.finding("keeps records"))
-    assert "only on one" in user.follow("health/cluster_checks.py", "log dump --records", kept)
+    eventually(lambda: user.finding("keeps records"))
     (directory,) = cluster.directory_of(SPARE).glob("web-0.*-truncated")
     shown = user.at_terminal("cluster", "status")
     dumped = user.follow(

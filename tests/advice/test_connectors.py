@@ -1,10 +1,12 @@
 """The commands that warnings and ``ottla doctor`` recommend for connectors work."""
 
 import json
+from contextlib import ExitStack
 
 import pytest
 
-from ottla.testing.broker_process import BrokerProcess
+from ottla.testing.broker_process import BrokerProcess, free_port
+from tests.advice.user import read_until, running
 from tests.connect.fake_worker import FakeWorker
 
 
@@ -29,13 +31,15 @@ def broker():
 
 
 @pytest.mark.integration
-def test_doctor_finds_a_missing_worker_and_a_failed_connector(user, broker, tmp_path):
+@pytest.mark.slow
+@pytest.mark.timeout(120)
+def test_missing_worker_is_started(user, broker, tmp_path, fake_java):
     user.connect_to(broker.grpc_address)
-    running = '{"state": "RUNNING"}'
+    started = '{"state": "RUNNING"}'
     statuses = [
-        ("status-connector-shop", running),
-        ("status-connector-removed", running),
-        ("status-task-removed-0", running),
+        ("status-connector-shop", started),
+        ("status-connector-removed", started),
+        ("status-task-removed-0", started),
         ("status-connector-removed", None),
         ("status-connector-junk", "["),
     ]
@@ -43,17 +47,32 @@ def test_doctor_finds_a_missing_worker_and_a_failed_connector(user, broker, tmp_
     file.write_text("\n".join(json.dumps({"key": key, "value": value}) for key, value in statuses))
     user.run("produce", "connect-status", "--json", file)
 
-    missing = user.run("doctor", status=1)
-    assert "No Kafka Connect worker is running for connector shop:" in missing
-    user.copy("health/connector_checks.py", "connect up", missing)
+    port = free_port()
+    user.set_variable("OTTLA_CONNECT_WORKER", f"http://127.0.0.1:{port}")
 
+    with (
+        ExitStack() as stack,
+        user.resolving(
+            "health/connector_checks.py:check_worker",
+            "connect up",
+            "No Kafka Connect worker is running for connector shop:",
+        ) as advice,
+    ):
+        where = ("--kafka", broker.kafka_address, "--port", port)
+        read_until(stack.enter_context(running(*advice.arguments(), *where)), "Stop")
+
+
+@pytest.mark.integration
+@pytest.mark.slow
+def test_failed_connector_is_described_and_restarted(user, broker):
+    user.connect_to(broker.grpc_address)
     with FakeWorker() as worker:
         user.set_variable("OTTLA_CONNECT_WORKER", worker.url)
         worker.capture("shop")
         worker.fail("shop", "a.B: no login")
-        failed = user.run("doctor", status=1)
 
-        assert "No Kafka Connect worker" not in failed
-        assert "retained WAL" in user.follow(
-            "health/connector_checks.py", "connect describe", failed
-        )
+        with user.resolving(
+            "health/connector_checks.py:_described", "connect describe", "Connector shop has failed"
+        ) as advice:
+            assert "no login" in advice.follow()
+            user.run("connect", "restart", "shop")

@@ -1,6 +1,5 @@
 """Advice on settings, certificates, starting brokers and connectors works."""
 
-import hashlib
 import socket
 import ssl
 from datetime import UTC, datetime, timedelta
@@ -8,8 +7,7 @@ from datetime import UTC, datetime, timedelta
 import grpc
 import pytest
 
-from ottla.connect.jars import LOCK, InstalledJars
-from ottla.connect.plugin import PACKAGE, plugin_directory
+from ottla.connect.plugin import PACKAGE
 from ottla.connect.postgres import DEBEZIUM_CLASS
 from ottla.model.errors import InvalidConfigError
 from ottla.security.certificates import Authority
@@ -20,7 +18,6 @@ from ottla.v1 import lags_pb2, lags_pb2_grpc
 from tests.advice.user import eventually, page, read_until, running
 from tests.cli.test_certs_renew import days_left, write
 from tests.connect.fake_worker import FakeWorker
-from tests.integration.test_connect_up import JAVA
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(180)]
 
@@ -83,15 +80,14 @@ def test_unreachable_advertised_address_is_replaced(user, tmp_path):
     wrong = ("--set", f"advertised.listeners=PLAINTEXT://127.0.0.1:{free_port()}")
     with BrokerProcess(subcommand=("broker",), arguments=wrong, data_directory=tmp_path) as broker:
         user.connect_to(broker.grpc_address)
-        advice = user.finding("cannot reach")
-        *command, setting = user.copy("health/machine_checks.py", "broker --set", advice)
-        broker.stop()
-
-        broker.subcommand = (*command, setting.partition("HOST")[0] + broker.kafka_address)
-        broker.arguments = ()
-        broker.start()
-
-        assert user.finding("cannot reach") is None
+        with user.resolving(
+            "health/machine_checks.py:check_addresses", "broker --set", "cannot reach"
+        ) as advice:
+            *command, setting = advice.arguments()
+            broker.stop()
+            broker.subcommand = (*command, setting.partition("HOST")[0] + broker.kafka_address)
+            broker.arguments = ()
+            broker.start()
 
 
 # --- Certificates ---------------------------------------------------------------------
@@ -106,11 +102,13 @@ def test_new_certificates_start_a_cluster_and_are_renewed(user, tmp_path):
         user.connect_to(broker.grpc_address)
         assert user.follow("cli/tools/certs_create.py", "topic list", created) == ""
         user.set_variable("OTTLA_CERTS", str(out))
-        found = user.finding("certificate of broker 0")
 
-        user.follow("health/cluster_checks.py", "certs renew --out", found, DIR=out)
-
-        eventually(lambda: user.finding("certificate of broker 0") is None)
+        with user.resolving(
+            "health/cluster_checks.py:check_certificates",
+            "certs renew --out",
+            "certificate of broker 0",
+        ) as advice:
+            advice.follow(DIR=out)
 
 
 def expired_days_ago(days):
@@ -286,20 +284,6 @@ def test_connector_is_listed_resumed_replaced_and_removed(user):
         exists = user.run("connect", "add", "shop", "--from", DATABASE, status=1)
         user.follow("cli/connect/run.py", "connect remove", exists)
         assert worker.configs == {}
-
-
-@pytest.fixture
-def fake_java(user, tmp_path):
-    java = tmp_path / "java" / "bin" / "java"
-    java.parent.mkdir(parents=True)
-    java.write_text(JAVA)
-    java.chmod(0o755)
-    jars = hashlib.sha256(LOCK.read_bytes()).hexdigest()[:16]
-    installed = InstalledJars(tmp_path / "cache" / "ottla" / "connect" / jars)
-    installed.directory.mkdir(parents=True)
-    plugin_directory(installed).mkdir()
-    user.set_variable("JAVA_HOME", str(tmp_path / "java"))
-    user.set_variable("XDG_CACHE_HOME", str(tmp_path / "cache"))
 
 
 def test_missing_broker_and_worker_are_started(user, fake_java):

@@ -1,21 +1,14 @@
 """Advice on topics, groups, transactions, access control and the empty console works."""
 
-import asyncio
 import html
 import subprocess
 import time
-from contextlib import suppress
 from urllib.error import HTTPError
 from urllib.request import ProxyHandler, Request, build_opener
 
 import pytest
 
-from ottla.client import Admin as AsyncAdmin
 from ottla.client.blocking import Admin, Consumer, Producer
-from ottla.health.checks import examine
-from ottla.health.collect import Collector
-from ottla.model.errors import ProducerFencedError
-from ottla.model.replacing import replace
 from ottla.testing.broker_process import BrokerProcess
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
@@ -47,20 +40,6 @@ def shared():
 def address(user, shared):
     user.connect_to(shared.grpc_address)
     return shared.grpc_address
-
-
-def advice_if(address, words, change):
-    """Return the advice of the doctor for real facts, of which ``change`` alters one.
-
-    For situations that take minutes or a full disk to arise.
-    """
-
-    async def collect():
-        async with AsyncAdmin(address) as admin:
-            return await Collector(admin).collect()
-
-    findings = examine(change(asyncio.run(collect())))
-    return next(each.command for each in findings if words in each.problem)
 
 
 def test_empty_console_is_filled_by_its_suggestions(user):
@@ -186,47 +165,6 @@ def test_aborted_transaction_is_pointed_out(user, address, options):
     assert "aborted" not in user.run(*consume, "--committed")
 
 
-def test_segments_are_shortened_to_fit_the_retention(user, address):
-    user.run("topic", "create", "short", "--config", "retention.ms=3600000")
-    user.run("topic", "create", "small", "--config", "retention.bytes=10000000")
-
-    user.follow("health/cluster_checks.py", "topic alter --config", user.finding("(segment.ms)"))
-    user.follow(
-        "health/settings_checks.py", "topic alter --config", user.finding("(segment.bytes)")
-    )
-
-    assert user.finding("(segment.") is None
-
-
-def test_full_disk_shortens_a_retention_that_frees_space(user, address):
-    def fill_disk(facts):
-        broker = facts.answers[0].broker
-        directories = tuple(replace(each, usable_bytes=1) for each in broker.log_directories)
-        full = replace(facts.answers[0], broker=replace(broker, log_directories=directories))
-        return replace(facts, answers={0: full})
-
-    user.run("topic", "create", "table", "--config", "cleanup.policy=compact")
-    user.run(
-        "topic",
-        "create",
-        "hour",
-        "--config",
-        "retention.ms=3600000",
-        "--config",
-        "segment.ms=60000",
-    )
-    with Producer(address) as producer:
-        for topic, count in (("table", 8), ("hour", 4)):
-            for _ in range(count):
-                producer.send_and_wait(topic, b"x" * 900_000, key=b"k")
-
-    user.follow(
-        "health/machine_checks.py", "topic alter --config", advice_if(address, "free", fill_disk)
-    )
-
-    assert "retention.ms\t1800000" in user.run("topic", "describe", "hour")
-
-
 def test_stopped_static_member_is_removed(user, address):
     with Consumer(
         "jobs", bootstrap_servers=address, group_id="my jobs", group_instance_id="a"
@@ -242,34 +180,6 @@ def test_stopped_static_member_is_removed(user, address):
 
     user.run(*reset)
     user.run("group", "delete", "my jobs")
-
-
-def test_groups_that_the_doctor_names_are_shown(user, address):
-    with Producer(address) as producer:
-        producer.send_and_wait("old", b"x", timestamp_ms=int(time.time() - 3600) * 1000)
-    user.run("group", "reset-offsets", "late", "--topic", "old", "--to-earliest", "--yes")
-    lag = user.follow("health/client_checks.py", "group lag", user.finding("without members"))
-    assert "old" in lag
-    user.run("group", "delete", "late")
-
-    with (
-        Consumer("narrow", bootstrap_servers=address, group_id="crowd"),
-        Consumer("narrow", bootstrap_servers=address, group_id="crowd"),
-    ):
-        idle = eventually(lambda: user.finding("no partition to read"))
-        assert "nothing" in user.follow("health/client_checks.py", "group describe", idle)
-
-
-def test_hanging_transaction_is_aborted(user, address):
-    producer = Producer(address, transactional_id="pay")
-    with suppress(ProducerFencedError), producer, Admin(address) as admin:  # raised when it stops
-        producer.begin_transaction()
-        producer.send_and_wait("payments", b"x")
-        advice = advice_if(address, "pay", lambda now: replace(now, now_ms=now.now_ms + 600_000))
-
-        user.follow("health/client_checks.py", "transaction abort", advice)
-
-        eventually(lambda: admin.describe_transaction("pay").state != "Ongoing")
 
 
 def test_denied_access_is_allowed(user, address):
@@ -326,15 +236,8 @@ def test_user_that_a_plaintext_console_rejects_is_added(user, address, shared):
     assert "eve lee" in user.run("user", "list")
 
 
-def test_rules_and_quotas_that_cannot_match_are_listed(user, address):
-    user.run("acl", "add", "ann*", "read", "--topic", "unused", "--force")
-    user.run("quota", "set", "ann*", "producer_byte_rate=1000", "--force")
+def test_missing_rule_leads_to_the_list(user, address):
+    user.run("acl", "add", "ann", "read", "--topic", "unused")
     missing = user.run("acl", "remove", "nobody", status=1)
 
-    assert "ann*" in user.follow("cli/access/run.py", "acl list", missing)
-    assert "cannot match" in user.follow(
-        "health/access_checks.py", "acl list", user.finding("rule")
-    )
-    assert "cannot match" in user.follow(
-        "health/access_checks.py", "quota list", user.finding("quota")
-    )
+    assert "ann" in user.follow("cli/access/run.py", "acl list", missing)

@@ -7,7 +7,7 @@ from uuid import uuid4
 
 import pytest
 
-from ottla.client import ConfigChange, ConfigOperation, ConfigResource, TopicPartition
+from ottla.client import TopicPartition
 from ottla.client.blocking import Admin, Producer, Worker
 from tests.advice.user import eventually
 from tests.integration.test_console import Browser
@@ -53,8 +53,6 @@ def test_new_queue_is_listed_with_its_waiting_records(user, broker):
     (row,) = (each for each in document(user, "list") if each["queue"] == name)
 
     assert (row["waiting"], row["dead"], row["oldest_seconds"] // 60) == (1, 0, 60)
-    advice = user.finding(f"Queue {name} has 1 waiting record")
-    assert "waiting\t1" in user.follow("health/client_checks.py", "queue describe", advice)
 
 
 @dataclass
@@ -76,22 +74,9 @@ def test_dead_letter_with_a_schema_is_decoded(user, broker):
     assert "value_decoded" not in document(user, "dead-letters", queue.name, "--raw")[0]
 
 
-def test_queue_of_an_earlier_version_is_protected_from_retention(user, broker):
-    name, key = broker.queue().name, "share.retention.keep.unfinished"
-    problem = f"Retention deletes the records of queue {name}"
-    assert not user.finding(problem)
-    with Admin(broker.grpc) as admin:
-        unset = ConfigChange(key, operation=ConfigOperation.DELETE)
-        admin.alter_configs({ConfigResource.group(name): [unset]})
-
-    user.follow("health/client_checks.py", "queue alter --config", user.finding(problem))
-
-    assert f"{key}\ttrue" in user.run("queue", "describe", name)
-
-
 def test_dead_letters_are_listed_resent_and_discarded(user, queue):
-    advice = eventually(lambda: user.finding(f"Queue {queue.name} has 2 dead letters"))
-    table = user.follow("health/client_checks.py", "queue dead-letters", advice)
+    eventually(lambda: queue.describe().dead == 2)
+    table = user.run("queue", "dead-letters", queue.name)
     assert "cannot take second" in table
     assert "\x1b" not in table
     assert document(user, "dead-letters", queue.name)[0]["value"] == MARKUP

@@ -6,10 +6,15 @@ import os
 import shlex
 import subprocess
 from contextlib import contextmanager, suppress
+from dataclasses import asdict
 from functools import partial
 from urllib.request import ProxyHandler, build_opener
 
 from ottla.cli.main import run
+from ottla.health.checks import examine
+from ottla.health.collect import Collector
+from ottla.model.errors import OttlaError
+from tests.advice.holdings import JOBS, LEDGER, READERS, add_bystanders, holdings, with_admin
 from tests.advice.sources import all_advice, commands_in, shape
 from tests.commands import OTTLA
 from tests.polling import wait_until
@@ -48,11 +53,53 @@ class User:
         """Copy a command, append the arguments that the user has to add, and run it."""
         return self.run(*self.copy(source, wanted, text, **placeholders), *more, status=status)
 
+    def findings(self, words, change=None):
+        """Return the findings of ``ottla doctor`` with these words; ``None`` if it cannot look.
+
+        ``change`` alters one of the real facts, for what takes minutes or machines to arise.
+        """
+        if change is not None:
+            facts = change(with_admin(lambda admin: Collector(admin).collect()))
+            found = [*map(asdict, examine(facts))]
+        elif (printed := self.run("doctor", "--json", status=None)).startswith("{"):
+            found = json.loads(printed.splitlines()[0])["findings"]
+        else:
+            return None
+        return [each for each in found if words in each["problem"]]
+
     def finding(self, words):
         """Return the command for the problem of ``ottla doctor`` that has these words, if any."""
-        printed = self.run("doctor", "--json", status=None)
-        findings = json.loads(printed.splitlines()[0])["findings"] if printed[0] == "{" else []
-        return next((each["command"] for each in findings if words in each["problem"]), None)
+        return next((each["command"] for each in self.findings(words) or ()), None)
+
+    def holdings(self):
+        """Return what the cluster holds, which includes at least records, an offset and jobs."""
+        with_admin(add_bystanders)
+        held = _eventual_holdings()
+        assert {each[0] for each in held} >= {LEDGER, READERS, JOBS}
+        return held
+
+    def lost(self, held):
+        """Return those of the earlier holdings that are gone or have changed."""
+        return held - _eventual_holdings()
+
+    @contextmanager
+    def resolving(self, source, wanted, words, *, held=None, changes=(), change=None):
+        """Wait for a finding, yield it, and see it end without a loss once the block is done.
+
+        The block must call its ``follow``, or use its ``arguments``. If the command only shows
+        more, the block also does what the remedy says. ``source`` is ``FILE:FUNCTION``.
+        ``held`` has the holdings from before a fault, and ``changes`` names the topics, groups and
+        queues that the remedy is meant to change.
+        """
+        held = held or self.holdings()
+        finding, *_ = eventually(lambda: self.findings(words, change), f"no finding has {words!r}")
+        advised = Advised(self, source.partition(":")[0], wanted, finding)
+        yield advised
+        assert advised.is_used, "the test did not run the command"
+        eventually(lambda: self.findings(words, change) == [], lambda: self.findings(words, change))
+        advised.lost = self.lost(held)
+        unexpected = [each for each in advised.lost if each[0] not in changes]
+        assert not unexpected, f"lost {len(unexpected)}: {unexpected[:10]}"
 
     def at_terminal(self, *arguments):
         """Return what a command prints to a terminal."""
@@ -65,6 +112,40 @@ class User:
                     printed += chunk
         os.close(screen)
         return printed.decode()
+
+
+class Advised:
+    """A finding that a user acts on."""
+
+    def __init__(self, user, source, wanted, finding):
+        self.problem, self.remedy = finding["problem"], finding["remedy"]
+        self.is_used = False
+        self.lost = set()
+        """Afterwards, the holdings that the remedy has changed."""
+        self._user = user
+        self._copy = partial(user.copy, source, wanted, finding["command"])
+
+    def arguments(self, **placeholders):
+        """Return the words of the command, for one that keeps running."""
+        self.is_used = True
+        return self._copy(**placeholders)
+
+    def follow(self, *more, status=0, **placeholders):
+        """Run the command as it was printed, with the arguments that the user has to add."""
+        return self._user.run(*self.arguments(**placeholders), *more, status=status)
+
+
+def _eventual_holdings():
+    errors = []
+
+    def attempt():
+        try:
+            return with_admin(holdings)
+        except OttlaError as error:  # leaders and coordinators may still be moving
+            errors.append(error)
+            return None
+
+    return eventually(attempt, lambda: errors[-1:])
 
 
 @contextmanager

@@ -347,6 +347,46 @@ def test_transaction_that_hangs() -> None:
     assert only(replace(SOUND, transactions=(open_one,))).command == "ottla transaction abort pay"
 
 
+def test_decided_transaction_is_not_aborted():
+    decided = TransactionDescription("pay", 1, 0, "PrepareCommit", 60_000, NOW_MS - 3_600_000, ())
+
+    assert not only(replace(SOUND, transactions=(decided,))).command
+
+
+def test_transaction_does_not_hang_by_one_wrong_clock():
+    young = TransactionDescription("pay", 1, 0, "Ongoing", 60_000, NOW_MS, ())
+
+    assert examine(replace(SOUND, transactions=(young,), now_ms=NOW_MS + 3_600_000)) == []
+
+
+def test_advice_to_add_replicas_never_removes_one():
+    single = replace(partition(in_sync=(0,)), partition=1, replicas=(0,))
+    mixed = replace(SOUND.topics[0], partitions=(partition(), single))
+    brokers = (*BROKERS[:2], replace(BROKERS[2], is_draining=True))
+    facts = replace(SOUND, topics=(mixed,), cluster=replace(SOUND.cluster, brokers=brokers))
+
+    assert not only(facts).command
+
+
+def test_full_broker_is_not_advised_as_a_leader():
+    broker = answered(0).broker
+    full = replace(broker, log_directories=(replace(broker.log_directories[0], is_full=True),))
+    answers = {**SOUND.answers, 0: replace(answered(0), broker=full)}
+
+    facts = replace(SOUND, topics=(topic("web", partition(leader=2)),), answers=answers)
+
+    assert only(facts).check == "disks"
+
+
+def test_advice_on_one_listener_keeps_the_others():
+    local = Endpoint(broker_id=0, listener="PLAINTEXT", address=Address("localhost", 9092))
+    inner = Endpoint(broker_id=0, listener="INNER", address=Address("localhost", 9093))
+
+    first, _ = examine(replace(SOUND, endpoints=(local, inner)))
+
+    assert first.command.endswith("=PLAINTEXT://HOST:9092,INNER://localhost:9093")
+
+
 def test_connections_run_out_at_half_of_the_files() -> None:
     assert "beyond 50,000" in only(with_broker(1, open_files=45_000)).problem
 
@@ -475,10 +515,6 @@ def test_a_segment_that_has_waited_ten_minutes_for_its_upload_is_a_warning():
 
 def test_a_failed_upload_is_reported_at_once_with_its_reason():
     assert "no such bucket" in only(archiving(upload_error="no such bucket")).problem
-
-
-def test_advice_for_a_full_disk_does_not_shorten_the_retention_of_an_archive():
-    assert "--config local.retention.ms=" in only(archiving(free=50 * GB)).command
 
 
 def test_objects_that_are_not_deleted_are_reported_with_the_reason():

@@ -5,6 +5,7 @@ import os
 import pytest
 
 from ottla.model.limits import KIB, MIB
+from ottla.runtime.machine import allocated_files
 from ottla.storage.directory.contents import measure_contents
 
 UNIQUE = "0f" * 16
@@ -15,7 +16,7 @@ def measured(directory, path):
     for each, content in (("web-0/partition.metadata", b""), (path, os.urandom(MIB))):
         (directory / each).parent.mkdir(exist_ok=True)
         (directory / each).write_bytes(content)
-    contents = measure_contents(directory)
+    contents = measure_contents(directory, allocated_files)
     fields = ("live_bytes", "deleted_bytes", "kept_bytes", "archive_cache_bytes")
     return [name for name in fields if getattr(contents, name) > 512 * KIB]
 

@@ -85,6 +85,19 @@ def test_finishing_the_upgrade_unblocks_new_features(release, user, tmp_path):  
         assert "finish-upgrade" not in user.run(*describe, status=1)
 
 
+@pytest.mark.parametrize("release", RELEASES[-1:], indirect=True, ids=str)
+def test_finishing_the_upgrade_ends_its_finding(release, user, tmp_path):  # noqa: F811
+    with cluster_of(Version.of(release), release, 1, tmp_path) as cluster:
+        upgrade(cluster.brokers[0])
+        user.connect_to(cluster.bootstrap)
+
+        with user.resolving(
+            "health/cluster_checks.py:check_versions", "cluster finish-upgrade", "metadata level"
+        ) as advice:
+            assert "cannot be downgraded" in advice.remedy
+            advice.follow("--yes")
+
+
 def upgrade(broker):
     broker.stop()
     broker.launcher = NEW.launch

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from ottla.model.administration import DirectoryContents
+from ottla.runtime.machine import allocated_files
 from ottla.storage.directory.contents import measure_contents
 
 WAIT_S: Final = 2.0
@@ -41,7 +42,7 @@ class DirectorySurvey:
     def _measure(self) -> DirectoryContents | None:
         began_s = time.monotonic()
         try:
-            return measure_contents(self._directory)
+            return measure_contents(self._directory, allocated_files)
         except OSError:
             return None
         finally:

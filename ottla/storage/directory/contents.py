@@ -1,14 +1,13 @@
 """Measures what takes the space in a data directory, for ``ottla doctor``.
 
-It counts allocated blocks, as ``df`` does, so it reads the real file system. Anything that a broker
-did not create is left out, and so shows as the difference to the used space of the disk.
+Anything that a broker did not create is left out, and so shows as the difference to the used space
+of the disk.
 """
 
 from __future__ import annotations
 
-import os
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -24,17 +23,17 @@ from ottla.storage.format import DELETED_SUFFIX
 
 CACHE_DIRECTORY: Final = "archive-cache"
 
-_BLOCK_BYTES: Final = 512
-"""The unit of ``st_blocks``."""
+FilesIn = Callable[[Path], Iterable[tuple[str, int]]]
+"""Yields the name and the allocated bytes of everything in a directory, at any depth."""
 
 
-def measure_contents(directory: Path) -> DirectoryContents:
+def measure_contents(directory: Path, files_in: FilesIn) -> DirectoryContents:
     """Add up the files of a running broker. Waits for the disk; raises :exc:`OSError`."""
     sizes: Counter[str] = Counter()
     files = 0
     for path in directory.iterdir():
         if kind := _kind(path):
-            for name, size_bytes in _files(path):
+            for name, size_bytes in files_in(path):
                 is_deleted = kind == "own" and name.endswith(DELETED_SUFFIX)
                 sizes["deleted" if is_deleted else kind] += size_bytes
                 files += 1
@@ -56,13 +55,7 @@ def _kind(path: Path) -> str:
         return "kept"
     if name == CACHE_DIRECTORY:
         return "cache"
-    is_log = parse_partition_directory(name) and os.path.exists(path / PARTITION_METADATA_FILE)  # noqa: PTH110 -- never raises
-    return "own" if is_log or name.partition(".")[0] in {"metadata", "journal"} else ""
-
-
-def _files(directory: Path) -> Iterator[tuple[str, int]]:
-    """Yield the name and size of each file, except those that are removed meanwhile."""
-    for parent, _, names in os.walk(directory):
-        for name in (".", *names):
-            with suppress(OSError):
-                yield name, os.lstat(f"{parent}/{name}").st_blocks * _BLOCK_BYTES
+    with suppress(PermissionError):
+        if parse_partition_directory(name) and (path / PARTITION_METADATA_FILE).exists():
+            return "own"
+    return "own" if name.partition(".")[0] in {"metadata", "journal"} else ""

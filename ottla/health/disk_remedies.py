@@ -1,0 +1,311 @@
+"""Chooses the remedy for a disk that is short of space.
+
+A remedy is offered only if it frees enough on that disk to end the finding. Those that delete no
+record come first. The last one limits a topic whose records expire anyway, and states what it
+deletes. If there is none, the disk must grow.
+
+Sizes of parts of a log are estimates: they assume that its records have the same size.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from ottla.client.admin.values import PartitionDescription
+from ottla.config.archive_settings import ARCHIVE_LOCATION
+from ottla.health.archive_checks import archives_of
+from ottla.health.commands import about
+from ottla.health.disks import Disk, disks_of, size_of
+from ottla.health.facts import Facts, number
+from ottla.health.finding import first_topics
+from ottla.health.kept_topics import why_kept
+from ottla.model.administration import HostedPartition
+from ottla.model.ids import TopicPartition
+from ottla.model.limits import GIB, KIB, MIB
+from ottla.model.metadata_levels import SIZE_LIMITS
+from ottla.model.queues import KEEP_UNFINISHED
+from ottla.model.wording import as_size, counted, named, plural
+
+RETAINED_BYTES_MIN: Final = 1_000_000
+"""No limit below this is advised."""
+RECEIVER_FREE_SHARE_MIN: Final = 0.2
+"""What a move must leave free on the disk that receives it."""
+
+
+class Shortage(NamedTuple):
+    """A disk, and how many bytes to free on it besides the files that are already deleted."""
+
+    facts: Facts
+    disk: Disk
+    needed_bytes: int
+    wanted_bytes: int
+    """More than is needed."""
+
+    def large_topics(self) -> Iterator[tuple[str, list[HostedPartition]]]:
+        """Yield the topics that take the needed space, largest first, with their replicas here."""
+        for name, size_bytes in self.disk.topics.most_common():
+            if size_bytes >= self.needed_bytes:
+                yield name, [it for it in self.disk.replicas if it.topic_partition.topic == name]
+
+
+class Remedy(NamedTuple):
+    """The parts of a finding that say what to do."""
+
+    text: str
+    command: str = ""
+    topics: tuple[str, ...] = ()
+
+
+def remedy_for(shortage: Shortage) -> Remedy:
+    """Return the most harmless remedy that frees enough."""
+    for remedies in (_files, _jobs, _local_retentions, _moves, _retentions):
+        if remedy := next(remedies(shortage), None):
+            return remedy
+    facts, disk = shortage.facts, shortage.disk
+    text = f"Enlarge the disk; about {as_size(shortage.wanted_bytes)} more would be enough for now."
+    for name, _ in disk.topics.most_common(1):
+        if reason := why_kept(facts, name):
+            text += f" Do not shorten the retention of topic {name}: {reason}."
+        else:
+            text += " No single topic's retention would free enough."
+    return Remedy(text, topics=first_topics(name for name, _ in disk.topics.most_common(1)))
+
+
+def _files(shortage: Shortage) -> Iterator[Remedy]:
+    """Yield the remedies for files that are not part of any topic."""
+    facts, disk, needed_bytes, _ = shortage
+    own, settings = disk.contents, facts.broker_settings.get(disk.broker.broker_id, {})
+    if needed_bytes <= 0:
+        yield Remedy("Wait: the broker removes the deleted files within file.delete.delay.ms.")
+    if disk.other_bytes >= max(needed_bytes, disk.topics.total()):
+        text = f"Remove {as_size(needed_bytes)} of the {disk.other_files}, or enlarge the disk."
+        if archives_of(facts) and "://" not in settings.get(ARCHIVE_LOCATION, ""):
+            text += " If the archive is on this disk, it is among them: do not remove its files."
+        if len(facts.answers) < len(facts.cluster.brokers):
+            text += " Keep the data directory of any stopped broker."
+        yield Remedy(text)
+    if own.kept_bytes >= needed_bytes:
+        yield Remedy(
+            "Move the directories *-stray and *-truncated from the data directory to another disk; "
+            "they may hold the only copy of their records. The broker removes a directory "
+            "*-damaged once its replacement is in sync."
+        )
+    if own.archive_cache_bytes >= needed_bytes:
+        yield Remedy("Restart the broker with a lower archive.cache.bytes; that deletes no record.")
+
+
+def _jobs(shortage: Shortage) -> Iterator[Remedy]:
+    """Yield the remedies for queues, whose finished jobs a broker deletes when space is short."""
+    queues = [it for it in shortage.facts.queues if it.configs.get(KEEP_UNFINISHED) == "true"]
+    starts = {
+        each.topic_partition: each.start_offset or 0  # in doubt, its jobs are unfinished
+        for queue in queues
+        for each in queue.partitions
+        if each.topic_partition.topic == queue.name
+    }
+    finished, unfinished = Counter[str](), Counter[str]()
+    for replica in shortage.disk.replicas:
+        if (start := starts.get(name := replica.topic_partition)) is not None:
+            size_bytes = _bytes_before(start, replica, replica.log_start_offset)
+            finished[name.topic] += size_bytes
+            unfinished[name.topic] += replica.size_bytes - size_bytes
+    if finished.total() >= shortage.needed_bytes:
+        names = [name for name, size in finished.most_common() if size]
+        yield Remedy(
+            f"Finished jobs of queue {named(names)} take about {as_size(finished.total())}. The "
+            "broker deletes them when space is short, unless another group has not read them, or "
+            "the topic sets its own retention.ms; in that case, lower it.",
+            topics=first_topics(names),
+        )
+    if finished.total() + unfinished.total() >= shortage.needed_bytes:
+        names = [name for name, size in unfinished.most_common() if size]
+        yield Remedy(
+            f"Start or add workers for queue {named(names)}: unfinished jobs take about "
+            f"{as_size(unfinished.total())}, which is freed as they finish.",
+            topics=first_topics(names),
+        )
+
+
+def _bytes_before(offset: int, replica: HostedPartition, start_offset: int) -> int:
+    """Estimate the bytes before ``offset`` in a replica whose files begin at ``start_offset``."""
+    share = (offset - start_offset) / max(1, replica.log_end_offset - start_offset)
+    return int(replica.size_bytes * min(1, max(0, share)))
+
+
+def _local_retentions(shortage: Shortage) -> Iterator[Remedy]:
+    """Yield a local retention for each topic of which enough is in a sound archive."""
+    archives = archives_of(shortage.facts)
+
+    def archived_bytes(replica: HostedPartition) -> int:
+        status = archives.get(replica.topic_partition)
+        if status is None or status.read_error:  # a repair needs the local segments
+            return 0
+        return _bytes_before(status.end_offset, replica, status.local_start_offset)
+
+    for name, replicas in shortage.large_topics():
+        settings = shortage.facts.topic_settings.get(name, {})
+        if settings.get("remote.storage.enable") != "true":
+            continue
+        if settings.get("remote.log.copy.disable") == "true":
+            continue
+        if limit := _limit(shortage, replicas, archived_bytes):
+            command = f"ottla topic alter NAME --config local.retention.bytes={limit.kept_bytes}"
+            yield Remedy(
+                f"Keep only the newest {as_size(limit.kept_bytes)} of each partition of topic "
+                f"{name} on the brokers. That frees about {as_size(limit.freed_bytes)} here, and "
+                "deletes no record: older ones are read from the archive.",
+                about(name, command),
+                (name,),
+            )
+
+
+class _Limit(NamedTuple):
+    kept_bytes: int
+    """Of each partition."""
+    freed_bytes: int
+
+
+def _limit(
+    shortage: Shortage,
+    replicas: Sequence[HostedPartition],
+    deletable_bytes: Callable[[HostedPartition], int],
+) -> _Limit | None:
+    """Return the highest limit that frees what is wanted, or else what is needed."""
+    facts, name = shortage.facts, replicas[0].topic_partition.topic
+    segment_bytes = number(facts.topic_settings.get(name, {}), "segment.bytes") or GIB
+
+    def slack_bytes(replica: HostedPartition) -> int:
+        """What may stay beyond the limit; brokers before 0.6.0 delete only whole segments."""
+        if facts.cluster.metadata_level < SIZE_LIMITS:
+            return segment_bytes
+        return min(max(replica.size_bytes // 16, 64 * KIB), 32 * MIB)
+
+    sizes = [(it.size_bytes - slack_bytes(it), deletable_bytes(it)) for it in replicas]
+    limits = [
+        _Limit(kept, sum(min(max(0, size - kept), most) for size, most in sizes))
+        for kept in _round_sizes(below=max(size for size, _ in sizes))
+    ]
+    goals = (shortage.wanted_bytes, shortage.needed_bytes)
+    return next((it for goal in goals for it in limits if it.freed_bytes >= goal), None)
+
+
+def _round_sizes(*, below: int) -> Iterator[int]:
+    """Yield falling numbers with two significant digits."""
+    while below > RETAINED_BYTES_MIN:
+        unit = 10 ** (len(str(below - 1)) - 2)
+        below = (below - 1) // unit * unit
+        yield below
+
+
+def _moves(shortage: Shortage) -> Iterator[Remedy]:
+    """Yield moves of one topic's partitions to a broker on another disk that has the space."""
+    facts, disk = shortage.facts, shortage.disk
+    spare = {
+        broker_id: other.free_bytes - RECEIVER_FREE_SHARE_MIN * other.capacity_bytes
+        for other in disks_of(facts)
+        for broker_id in other.directories
+        if broker_id not in disk.directories and not other.is_full
+    }
+    for (source, name, before), replicas in _movable(facts, disk).items():
+        numbers, size_bytes = [], 0
+        while replicas and size_bytes < shortage.needed_bytes:
+            replica = replicas.pop()
+            numbers.append(replica.topic_partition.partition)
+            size_bytes += size_of(replica)
+        for target in sorted(spare, key=lambda it: -spare[it]):
+            after = [target if each == source else each for each in before]
+            fits = shortage.needed_bytes <= size_bytes <= spare[target]
+            if fits and _may_receive(facts, target, before, after):
+                which, to = " --partition ".join(map(str, numbers)), ",".join(map(str, after))
+                yield Remedy(
+                    f"Move {counted(len(numbers), 'replica')} of topic {name} to broker {target}. "
+                    f"That frees {as_size(size_bytes)} here, and deletes no record.",
+                    about(name, f"ottla topic reassign NAME --partition {which} --replicas {to}"),
+                    (name,),
+                )
+
+
+def _movable(
+    facts: Facts, disk: Disk
+) -> dict[tuple[int, str, tuple[int, ...]], list[HostedPartition]]:
+    """Group the replicas that one command can move: by broker, topic and assignment.
+
+    The largest of each group is last.
+    """
+    assignments = {
+        TopicPartition(topic.name, each.partition): each.replicas
+        for topic in facts.topics
+        for each in filter(_is_settled, topic.partitions)
+    }
+    groups = defaultdict(list)
+    for source, directory in disk.directories.items():
+        for replica in sorted(directory.partitions, key=size_of):
+            if source in (brokers := assignments.get(replica.topic_partition, ())):
+                groups[source, replica.topic_partition.topic, brokers].append(replica)
+    return groups
+
+
+def _is_settled(partition: PartitionDescription) -> bool:
+    is_moving = partition.adding_replicas or partition.removing_replicas
+    return not is_moving and partition.leader in partition.replicas
+
+
+def _may_receive(facts: Facts, target: int, before: Sequence[int], after: Sequence[int]) -> bool:
+    """Whether a broker takes replicas, and they stay spread over as many racks and machines."""
+    brokers = {each.broker_id: each for each in facts.cluster.brokers}
+    if target in before or not all(each in facts.answers and each in brokers for each in after):
+        return False
+
+    def machine(broker_id: int) -> str:
+        described = facts.answers[broker_id].broker.machine
+        return (described and described.machine_id) or brokers[broker_id].address.host
+
+    return not brokers[target].is_draining and all(
+        len(set(map(place, after))) >= len(set(map(place, before)))
+        for place in (machine, lambda broker_id: brokers[broker_id].rack)
+    )
+
+
+def _retentions(shortage: Shortage) -> Iterator[Remedy]:
+    """Yield a size limit for each topic that may have one, first those that groups have read."""
+    facts = shortage.facts
+    topics = [each for each in shortage.large_topics() if not why_kept(facts, each[0])]
+    for name, replicas in sorted(topics, key=lambda each: bool(facts.unread.get(each[0]))):
+        if (limit := _limit(shortage, replicas, lambda replica: replica.size_bytes)) is None:
+            continue
+        deleted, records = _deleted_records(facts, name, limit.kept_bytes)
+        text = (
+            f"Enlarge the disk, or keep only the newest {as_size(limit.kept_bytes)} of each "
+            f"partition of topic {name} from now on. That frees about {as_size(limit.freed_bytes)} "
+            f"here, and permanently deletes about the oldest {deleted:,} of its "
+            f"{counted(records, 'record')} on all brokers."
+        )
+        if unread := facts.unread.get(name):
+            groups = named([f"{group} ({counted(n, 'record')})" for group, n in unread.items()])
+            count = len(unread)
+            text += (
+                f" {plural(count, 'Group')} {groups} {plural(count, 'has', 'have')} not read all "
+                "of it, and may lose unread records."
+            )
+        command = f"ottla topic alter NAME --config retention.bytes={limit.kept_bytes}"
+        yield Remedy(text, about(name, command), (name,))
+
+
+def _deleted_records(facts: Facts, topic: str, kept_bytes: int) -> tuple[int, int]:
+    """Estimate the records that a limit deletes in the whole cluster, and count all of them."""
+    replicas = [
+        replica
+        for answer in facts.answers.values()
+        for directory in answer.broker.log_directories
+        for replica in directory.partitions
+        if replica.topic_partition.topic == topic
+    ]
+    largest = {each.topic_partition: each for each in sorted(replicas, key=size_of)}
+    deleted = records = 0
+    for each in largest.values():
+        count = each.log_end_offset - each.log_start_offset
+        records += count
+        deleted += count * max(0, each.size_bytes - kept_bytes) // max(1, each.size_bytes)
+    return deleted, records
