@@ -387,7 +387,7 @@ class ReplicaManager:
         for topic_partition in stray:
             topic_id = self._logs.topic_id(topic_partition)
             try:
-                kept_as = self._logs.set_aside(topic_partition)
+                kept_as = await self._on_log_thread(partial(self._logs.set_aside, topic_partition))
             except StorageError as error:
                 self._context.directory.fail(error)
             else:

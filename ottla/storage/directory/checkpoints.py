@@ -128,15 +128,17 @@ class OffsetCheckpoint:
             self._written = content
             self._offsets = dict(offsets)
 
-    def forget(self, topic_partition: TopicPartition) -> None:
-        """Take one partition out of the file, durably, if it is in it.
+    def has(self, topic_partition: TopicPartition) -> bool:
+        """Whether the file names a partition."""
+        return topic_partition in self._offsets
+
+    def forget(self, *partitions: TopicPartition) -> None:
+        """Take partitions out of the file, durably, if they are in it.
 
         Waits for the disk then. Raises :exc:`OSError`; the old file is there then.
         """
-        if topic_partition in self._offsets:
-            rest = dict(self._offsets)
-            del rest[topic_partition]
-            self.write(rest)
+        if gone := set(filter(self.has, partitions)):
+            self.write({each: at for each, at in self._offsets.items() if each not in gone})
 
     def lower(self, topic_partition: TopicPartition, offset: Offset) -> None:
         """Reduce a partition's offset, durably, if it is higher; raises as :meth:`write`."""
@@ -376,6 +378,8 @@ class DirectoryCheckpoints:
     def __init__(self, directory: Path, *, file_system: FileSystem) -> None:
         names = (RECOVERY_POINT_FILE, LOG_START_OFFSET_FILE, HIGH_WATERMARK_FILE)
         self._files = [OffsetCheckpoint(file_system, directory / name) for name in names]
+        self._directory = directory
+        self._file_system = file_system
         self._found: dict[TopicPartition, PartitionOffsets] = {}
         self._durable: frozenset[TopicPartition] = frozenset()
         self._is_blank = False
@@ -444,16 +448,26 @@ class DirectoryCheckpoints:
         """Let nothing of this partition live on in one that comes to have its name."""
         self._found.pop(topic_partition, None)
 
-    def erase(self, topic_partition: TopicPartition) -> None:
-        """Forget a partition, and take it out of the files, durably, where they name it.
+    def erase(self, *partitions: TopicPartition) -> None:
+        """Forget partitions whose directories are renamed, and take them out of the files, durably.
 
-        A new log gets its name. A crash must not find the old offsets and take the new log for
-        damaged, or for deleted up to there. Waits for the disk if there is something to erase;
-        raises :exc:`OSError`.
+        This comes before a renamed directory is removed, or the partition would look lost; and
+        before a new log gets the name, which would look damaged, or deleted up to the old offsets.
+        Waits for the disk if there is something to erase; raises :exc:`OSError`.
         """
-        self.forget(topic_partition)
+        for each in partitions:
+            self.forget(each)
+        if any(file.has(each) for file in self._files for each in partitions):
+            # Otherwise a crash could bring a log back without its offsets.
+            self._file_system.sync_directory(self._directory)
         for file in self._files:
-            file.forget(topic_partition)
+            file.forget(*partitions)
+
+    def erase_end(self, topic_partition: TopicPartition) -> None:
+        """Stop expecting records of a log, durably, but keep its start; raises :exc:`OSError`."""
+        recovery_points, _, high_watermarks = self._files
+        recovery_points.forget(topic_partition)
+        high_watermarks.forget(topic_partition)
 
     def lower_high_watermark(self, topic_partition: TopicPartition, offset: Offset) -> None:
         """Reduce a high watermark, durably, if it is higher; raises :exc:`OSError`."""

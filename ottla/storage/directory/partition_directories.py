@@ -20,15 +20,21 @@ whatever its name looks like: ``backup-2026`` may be an operator's backup.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 from uuid import UUID
 
 from ottla.model.ids import TopicPartition
 from ottla.runtime.files import FileSystem
-from ottla.storage.directory.partition_files import TEMPORARY_SUFFIX, has_log, remove_partition
+from ottla.storage.directory.partition_files import (
+    TEMPORARY_SUFFIX,
+    has_log,
+    is_ours,
+    remove_partition,
+)
 from ottla.storage.directory.partition_metadata import FILE_NAME as PARTITION_METADATA_FILE
+from ottla.storage.format import LOG_SUFFIX
 
 _NAME_CHARACTERS_MAX: Final = 255
 _PARTITION_NUMBER_MAX: Final = 2**31 - 1
@@ -122,10 +128,12 @@ class DirectoryListing(NamedTuple):
     """What has the name of a partition, or of a deleted one, and holds something else."""
     damaged: tuple[str, ...]
     """Directories of damaged copies."""
+    deleted: tuple[str, ...]
+    """Directories of deleted partitions; see :func:`remove_deleted_directories`."""
 
 
 def tidy_data_directory(directory: Path, *, file_system: FileSystem) -> DirectoryListing:
-    """Remove deleted partitions, and such as were never quite created; return what is left.
+    """Remove partitions that were never quite created; return what is left.
 
     Waits for the disk, perhaps long. Raises :exc:`OSError`.
     """
@@ -133,28 +141,52 @@ def tidy_data_directory(directory: Path, *, file_system: FileSystem) -> Director
     removed: list[str] = []
     ignored: list[str] = []
     damaged: list[str] = []
+    deleted: list[str] = []
     for name in file_system.list(directory):
         path = directory / name
         topic_partition = parse_partition_directory(name)
-        deleted = is_deleted_directory(name)
         if _DAMAGED.match(name):
             damaged.append(name)
-        if topic_partition is None and not deleted:
+        if topic_partition is None and not is_deleted_directory(name):
             continue
         try:
             files = file_system.list(path)
         except NotADirectoryError:
             ignored.append(name)
             continue
-        if topic_partition is not None and has_log(files):
+        if topic_partition is None:
+            deleted.append(name)
+        elif has_log(files):
             partitions[topic_partition] = path
-        elif (deleted or _was_never_created(files)) and remove_partition(
-            path, file_system=file_system
-        ):
+        elif _was_never_created(files) and remove_partition(path, file_system=file_system):
             removed.append(name)
         else:
             ignored.append(name)
-    return DirectoryListing(partitions, tuple(removed), tuple(ignored), tuple(damaged))
+    return DirectoryListing(
+        partitions, tuple(removed), tuple(ignored), tuple(damaged), tuple(deleted)
+    )
+
+
+def remove_deleted_directories(
+    directory: Path, names: Sequence[str], forget: Callable[[], None], *, file_system: FileSystem
+) -> list[str]:
+    """Remove the directories of deleted partitions; return those that held nothing else.
+
+    ``forget`` must remove the partitions from the checkpoints first: without its directory, a
+    deleted partition looks like a lost one. The segments go before that, because on a full disk it
+    needs their space. Waits for the disk. Raises :exc:`OSError`; trying again goes on.
+    """
+    paths = [path for name in names if file_system.exists(path := directory / name)]
+    if not paths:
+        return []
+    # Otherwise a crash could undo the renaming, and bring back a log that lacks segments.
+    file_system.sync_directory(directory)
+    for path in paths:
+        for name in file_system.list(path):
+            if name.endswith(LOG_SUFFIX) and is_ours(name):
+                file_system.remove(path / name)
+    forget()
+    return [path.name for path in paths if remove_partition(path, file_system=file_system)]
 
 
 def _was_never_created(files: Sequence[str]) -> bool:

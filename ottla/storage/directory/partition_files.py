@@ -19,7 +19,7 @@ not just by their suffix:
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
@@ -120,22 +120,3 @@ def remove_partition(directory: Path, *, file_system: FileSystem) -> bool:
         return False
     file_system.remove(directory)
     return True
-
-
-def remove_deleted_partition(
-    directory: Path, forget: Callable[[], None], *, file_system: FileSystem
-) -> None:
-    """Remove the directory of a deleted partition, if it still exists.
-
-    The segments go first, because on a full disk ``forget`` needs their space. It must remove the
-    partition from the checkpoints: without its directory, a deleted partition looks like a lost
-    one.
-    """
-    if file_system.exists(directory):
-        # Otherwise a crash could undo the renaming, and bring back a log that lacks segments.
-        file_system.sync_directory(directory.parent)
-        for name in file_system.list(directory):
-            if name.endswith(LOG_SUFFIX):
-                file_system.remove(directory / name)
-        forget()
-        remove_partition(directory, file_system=file_system)
