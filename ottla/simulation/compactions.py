@@ -9,6 +9,7 @@ from concurrent.futures import Executor
 from ottla.cluster.compaction import worker
 from ottla.cluster.compaction.messages import CompactionJob, Report
 from ottla.runtime.files import FileSystem
+from ottla.storage.compaction.space import AskForSpace
 
 
 class SimulatedCompactions:
@@ -19,10 +20,10 @@ class SimulatedCompactions:
         self._disk = disk
         self._thread = thread
 
-    async def run(self, job: CompactionJob) -> AsyncGenerator[Report, None]:
+    async def run(self, job: CompactionJob, ask: AskForSpace) -> AsyncGenerator[Report, None]:
         """Yield the reports of a job."""
         loop = asyncio.get_running_loop()
-        reports = worker.work(job, file_system=self._disk, has_read=lambda _: None)
+        reports = worker.work(job, file_system=self._disk, has_read=lambda _: None, ask=ask)
         while (report := await loop.run_in_executor(self._thread, next, reports, None)) is not None:
             yield report
 

@@ -20,6 +20,7 @@ from ottla.config.compaction_settings import CompactorConfig
 from ottla.record.batch import RecordBatch, restamped
 from ottla.runtime.files import FileSystem
 from ottla.storage.compaction.rules import CompactionRules, SegmentToCompact
+from ottla.storage.compaction.space import AskForSpace
 from tests.cluster.world import START_MS, World
 from tests.storage.compacting import keyed, records_in
 
@@ -43,7 +44,7 @@ class CompactionsHere:
         self.gave_way: list[bool] = []
         self.stops = 0
 
-    async def run(self, job: CompactionJob) -> AsyncGenerator[Report, None]:
+    async def run(self, job: CompactionJob, ask: AskForSpace) -> AsyncGenerator[Report, None]:
         sent = decode_job(encode_job(job))
         assert sent == job
         self.gave_way.append(sent.gives_way)
@@ -51,7 +52,7 @@ class CompactionsHere:
         if self.is_starved and sent.gives_way:
             yield JobStarved()
             return
-        for report in work(sent, file_system=self._file_system, has_read=lambda _: None):
+        for report in work(sent, file_system=self._file_system, has_read=lambda _: None, ask=ask):
             self.between(report)
             yield decode_report(encode_report(report))
 

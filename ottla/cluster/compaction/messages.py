@@ -3,10 +3,13 @@
     broker                                process
     CompactionJob                  ->
                                    <-     KeysRead
+                                   <-     SegmentPlanned, WritePlanned ...
+    "go on" or "no space", to each ->
                                    <-     GroupCompacted      there may be a new segment
     "go on", once it is in use     ->
                                    <-     GroupCompacted ...
-                                   <-     JobFinished, JobStarved, JobFailed or DamageFound
+                                   <-     JobFinished, JobPostponed, JobStarved, JobFailed
+                                          or DamageFound
 
 Each side stops when the other has exited.
 """
@@ -25,9 +28,11 @@ from ottla.storage.compaction.rules import (
     CompactionRules,
     SegmentToCompact,
 )
+from ottla.storage.compaction.space import SpaceRequest
 from ottla.storage.segment.damage import Damage
 
 GO_ON: Final = b"go on\n"
+NO_SPACE: Final = b"no space\n"
 
 Group: TypeAlias = tuple[SegmentToCompact, ...]
 
@@ -76,6 +81,10 @@ class JobFinished(Struct, frozen=True, kw_only=True):
         return CompactedTo(offset=self.offset, horizon_ms=self.horizon_ms)
 
 
+class JobPostponed(Struct, frozen=True, kw_only=True):
+    """The disk had no space for some of the groups."""
+
+
 class JobStarved(Struct, frozen=True, kw_only=True):
     """Others have left too little of the processors to a job that gives way."""
 
@@ -102,16 +111,20 @@ class DamageFound(Struct, frozen=True, kw_only=True):
         )
 
 
-Report: TypeAlias = KeysRead | GroupCompacted | JobFinished | JobStarved | JobFailed | DamageFound
-_REPORTS: Final[Mapping[str, type[Report]]] = {kind.__name__: kind for kind in get_args(Report)}
+Report: TypeAlias = (
+    KeysRead | GroupCompacted | JobFinished | JobPostponed | JobStarved | JobFailed | DamageFound
+)
+_REPORTS: Final[Mapping[str, type[Report | SpaceRequest]]] = {
+    kind.__name__: kind for kind in get_args(Report | SpaceRequest)
+}
 
 
-def encode_report(report: Report) -> bytes:
+def encode_report(report: Report | SpaceRequest) -> bytes:
     """Write a line."""
     return _line({"is": type(report).__name__, **to_builtins(report)})
 
 
-def decode_report(line: bytes) -> Report:
+def decode_report(line: bytes) -> Report | SpaceRequest:
     """Read what :func:`encode_report` wrote."""
     fields = json.loads(line)
     return _REPORTS[fields.pop("is")](**fields)

@@ -16,6 +16,7 @@ from typing import Final, Protocol
 from ottla.cluster.compaction import worker
 from ottla.cluster.compaction.messages import (
     GO_ON,
+    NO_SPACE,
     CompactionJob,
     GroupCompacted,
     JobFailed,
@@ -28,6 +29,7 @@ from ottla.cluster.compaction.messages import (
 from ottla.model.limits import BATCH_BYTES_MAX, MIB
 from ottla.runtime.child_process import ChildProcess
 from ottla.runtime.idle_class import StarvedError
+from ottla.storage.compaction.space import AskForSpace, SpaceRequest, unlimited
 
 COMPACTION_STALL_MS: Final = 600_000
 """A compaction process that neither reads nor reports for so long is killed. A healthy one pauses
@@ -45,8 +47,11 @@ may block it, and in the idle scheduling class it may wait seconds for a process
 class CompactionRunner(Protocol):
     """Does jobs, one at a time."""
 
-    def run(self, job: CompactionJob) -> AsyncGenerator[Report, None]:
-        """Yield the reports; the next one is asked for when a new segment is in use."""
+    def run(self, job: CompactionJob, ask: AskForSpace) -> AsyncGenerator[Report, None]:
+        """Yield the reports; the next one is asked for when a new segment is in use.
+
+        ``ask`` is called on the event loop.
+        """
 
     async def stop(self) -> None:
         """Let go of everything; a job that is being done is given up."""
@@ -90,7 +95,9 @@ class CompactionProcess:
         self._gives_way = False
         """Whether the process was told to, which it cannot take back."""
 
-    async def run(self, job: CompactionJob) -> AsyncGenerator[Report, None]:
+    async def run(
+        self, job: CompactionJob, ask: AskForSpace = unlimited
+    ) -> AsyncGenerator[Report, None]:
         """See :class:`CompactionRunner`."""
         try:
             if self._gives_way and not job.gives_way:
@@ -103,7 +110,7 @@ class CompactionProcess:
         process.send(encode_job(job))
         while True:
             try:
-                line = await self._next_line(process, job)
+                report = await self._next_report(process, job, ask)
             except StarvedError:
                 await self.stop()
                 yield JobStarved()
@@ -112,13 +119,12 @@ class CompactionProcess:
                 await self.stop()
                 yield JobFailed(reason=str(error))
                 return
-            if not line.endswith(b"\n"):
+            if report is None:
                 await self.stop()
                 yield JobFailed(
                     reason=f"the compaction process exited with status {process.returncode}"
                 )
                 return
-            report = decode_report(line)
             yield report
             if isinstance(report, GroupCompacted):
                 if report.is_new:
@@ -133,6 +139,17 @@ class CompactionProcess:
             self._killed = self._process
             await self._process.kill(wait_s=self._exit_ms / 1000)
             self._process = None  # only now: after a cancellation, the next call waits for the exit
+
+    async def _next_report(
+        self, process: ChildProcess, job: CompactionJob, ask: AskForSpace
+    ) -> Report | None:
+        """Respond to requests for space until there is a report; ``None`` if the process exited."""
+        while (line := await self._next_line(process, job)).endswith(b"\n"):
+            message = decode_report(line)
+            if not isinstance(message, SpaceRequest):
+                return message
+            process.send(GO_ON if ask(message) else NO_SPACE)
+        return None
 
     async def _next_line(self, process: ChildProcess, job: CompactionJob) -> bytes:
         """Wait for a report while the process reads; raises :exc:`TimeoutError` if it stalls."""

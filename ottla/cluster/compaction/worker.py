@@ -24,6 +24,7 @@ from ottla.cluster.compaction.messages import (
     GroupCompacted,
     JobFailed,
     JobFinished,
+    JobPostponed,
     KeysRead,
     Report,
     decode_job,
@@ -34,6 +35,7 @@ from ottla.runtime.files import FileSystem
 from ottla.runtime.idle_class import enter_idle_class
 from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.compaction.compaction import Compaction
+from ottla.storage.compaction.space import AskForSpace, SpaceRequest, SpaceWithdrawnError, unlimited
 from ottla.storage.segment.damage import DamagedLogError
 
 _LOOK_BYTES: Final = 1 * MIB
@@ -81,7 +83,11 @@ class ReadThrottle:
 
 
 def work(
-    job: CompactionJob, *, file_system: FileSystem, has_read: Callable[[int], None]
+    job: CompactionJob,
+    *,
+    file_system: FileSystem,
+    has_read: Callable[[int], None],
+    ask: AskForSpace = unlimited,
 ) -> Iterator[Report]:
     """Do a job, and report. After a new segment, the next report is for when that is in use."""
     try:
@@ -92,6 +98,7 @@ def work(
                 file_system=file_system,
                 index_interval_bytes=job.index_interval_bytes,
                 has_read=has_read,
+                ask=ask,
             )
         ) as compaction:
             yield from _compact(job, compaction)
@@ -100,6 +107,8 @@ def work(
         yield DamageFound(
             path=str(found.path), position=found.position, offset=found.offset, reason=found.reason
         )
+    except SpaceWithdrawnError:
+        yield JobPostponed()
     except OSError as error:
         yield JobFailed(reason=str(error))
 
@@ -115,21 +124,33 @@ def _compact(job: CompactionJob, compaction: Compaction) -> Iterator[Report]:
         if group[0].base_offset < end_offset:
             done = compaction.compact(group)
             yield GroupCompacted(number=number, size_bytes=done.size_bytes, is_new=done.is_new)
-    done_to = compaction.finish()
-    yield JobFinished(offset=done_to.offset, horizon_ms=done_to.horizon_ms)
+    if (done_to := compaction.finish()) is None:
+        yield JobPostponed()
+    else:
+        yield JobFinished(offset=done_to.offset, horizon_ms=done_to.horizon_ms)
 
 
 def serve(jobs: BinaryIO, reports: BinaryIO, *, is_orphaned: Callable[[], bool]) -> None:
     """Do jobs until there are no more."""
+
+    def send(message: Report | SpaceRequest) -> None:
+        reports.write(encode_report(message))
+        reports.flush()
+
+    def ask(request: SpaceRequest) -> bool:
+        send(request)
+        if not (response := jobs.readline()):
+            raise OrphanedError
+        return response == GO_ON
+
     file_system = PosixFileSystem()
     while line := jobs.readline():
         job = decode_job(line)
         if job.gives_way:
             enter_idle_class()
         pace = ReadThrottle(job.bytes_per_second, is_orphaned=is_orphaned)
-        for report in work(job, file_system=file_system, has_read=pace.has_read):
-            reports.write(encode_report(report))
-            reports.flush()
+        for report in work(job, file_system=file_system, has_read=pace.has_read, ask=ask):
+            send(report)
             is_in_use = not isinstance(report, GroupCompacted) or not report.is_new
             if not is_in_use and jobs.readline() != GO_ON:
                 return

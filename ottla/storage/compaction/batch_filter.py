@@ -28,6 +28,7 @@ its transaction remains.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from copy import copy
 from typing import Final
 
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
@@ -62,7 +63,7 @@ class BatchFilter:
         self._removable_before = min(rules.removable_before, latest.start_offset)
         self._log_end_offset = rules.log_end_offset
         self._latest = latest
-        self._hashes = hashes
+        self._hashes: KeyHashes | None = hashes
         self._last_of_producer = {
             (producer.producer_id, offset)
             for producer in rules.producers
@@ -78,6 +79,17 @@ class BatchFilter:
         """Producers of whose last transaction something was there."""
         self.next_horizon_ms: int | None = None
         """The first delete horizon of all that stayed."""
+
+    def for_second_reading(self) -> BatchFilter:
+        """Return a filter that decides the same about the batches that this one gets next."""
+        second = copy(self)
+        second._in_transaction = set(self._in_transaction)  # noqa: SLF001
+        second._hashes = None  # noqa: SLF001 -- They are read and written once, in order.
+        return second
+
+    def set_no_horizons(self) -> None:
+        """Start no tombstone's or marker's retention, because records before them were skipped."""
+        self._horizon_ms = None
 
     def apply(self, batch: RecordBatch) -> RecordBatch | None:
         """Return what stays of ``batch``; ``None`` if nothing, a gap if only a removal mark."""
@@ -121,18 +133,18 @@ class BatchFilter:
 
     def _latest_of_old(self, batch: RecordBatch) -> RecordBatch | None:
         """Return what stays of a batch that was compacted before."""
-        known = self._hashes.of(batch.header)
-        if known is not None and self._stays(batch.header, known):
-            self._hashes.keep(known)
+        hashes = self._hashes
+        if hashes and (known := hashes.of(batch.header)) and self._stays(batch.header, known):
+            hashes.keep(known)
             return batch
         records, scan = _scanned(batch)
         numbers = self._latest.without_later(scan.keys)
         kept, horizon_ms = self._tombstones(batch.header, scan, numbers)
         found = self._with(batch, records, scan, kept, horizon_ms)
-        if kept and found is not None:
+        if hashes and kept and found is not None:
             keys = scan.keys if len(kept) == len(scan.keys) else [scan.keys[each] for each in kept]
             has_tombstones = not set(scan.tombstones).isdisjoint(kept)
-            self._hashes.add(found.header, keys, has_tombstones=has_tombstones)
+            hashes.add(found.header, keys, has_tombstones=has_tombstones)
         return found
 
     def _stays(self, header: BatchHeader, known: KnownKeys) -> bool:

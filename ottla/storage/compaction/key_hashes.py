@@ -11,7 +11,8 @@ examined, in log order::
 
 An entry applies only to the batch with its offset and checksum, so it is harmless if segments have
 since been deleted, truncated or not swapped. The keys of a batch without an entry are read, and so
-are those whose hash matches, because different keys may share a hash.
+are those whose hash matches, because different keys may share a hash. So a compaction
+without the space for a new file leaves the old one.
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ from ottla.model.limits import MIB
 from ottla.record.batch import BatchHeader
 from ottla.record.checksum import crc32c
 from ottla.runtime.files import File, FileSystem
+from ottla.storage.compaction.space import AskForSpace, WritePlanned, unlimited
 
 FILE_NAME: Final = "log-compaction-keys"
 _UNFINISHED: Final = FILE_NAME + ".tmp"
@@ -57,10 +59,14 @@ class _Found(NamedTuple):
 class KeyHashes:
     """Reads the file of the compaction before, and writes the next one, in the order of the log."""
 
-    def __init__(self, directory: Path, *, file_system: FileSystem) -> None:
+    def __init__(
+        self, directory: Path, *, file_system: FileSystem, ask: AskForSpace = unlimited
+    ) -> None:
         """Open the file if there is one."""
         self._path: Final = directory / FILE_NAME
         self._file_system = file_system
+        self._ask = ask
+        self._has_space = True
         self._old: File | None = None
         if file_system.exists(self._path):
             self._old = file_system.open(self._path)
@@ -158,16 +164,25 @@ class KeyHashes:
     # --- Writing ---
 
     def _write(self, entry: bytes) -> None:
+        if not self._has_space:
+            return
         self._waiting.append(entry)
         self._waiting_bytes += len(entry)
         if self._waiting_bytes >= _BUFFER_BYTES:
             self._flush()
 
     def _flush(self) -> None:
-        if self._new is None:
-            self._new = self._file_system.open(self._path.with_name(_UNFINISHED), create=True)
-            self._new.truncate(0)  # of a process that was killed
-        self._new.append(self._waiting)
-        self._new.sync()
+        unfinished = self._path.with_name(_UNFINISHED)
+        self._has_space = self._ask(WritePlanned(size_bytes=self._waiting_bytes))
+        if self._has_space:
+            if self._new is None:
+                self._new = self._file_system.open(unfinished, create=True)
+                self._new.truncate(0)  # of a process that was killed
+            self._new.append(self._waiting)
+            self._new.sync()
+        elif self._new is not None:
+            self._new.close()
+            self._new = None
+            self._file_system.remove(unfinished)
         self._waiting = []
         self._waiting_bytes = 0

@@ -21,7 +21,16 @@ from ottla.model.limits import MIB
 from ottla.record.batch import RecordBatch
 from ottla.record.rewriting import gap, has_removal_mark, is_gap
 from ottla.runtime.files import Buffer, File, FileSystem
-from ottla.storage.format import CLEANED_SUFFIX, LOG_SUFFIX, POSITION_MAX, segment_file
+from ottla.storage.compaction.space import AskForSpace, SpaceWithdrawnError, WritePlanned, unlimited
+from ottla.storage.format import (
+    CLEANED_SUFFIX,
+    LOG_SUFFIX,
+    OFFSET_INDEX_SUFFIX,
+    POSITION_MAX,
+    TIME_INDEX_SUFFIX,
+    TRANSACTION_SUFFIXES,
+    segment_file,
+)
 from ottla.storage.segment.indexes import SegmentIndexes
 from ottla.storage.segment.transaction_index import AbortedTransaction, TransactionIndex
 
@@ -44,8 +53,16 @@ class _Gap(NamedTuple):
     """The end of the last of their batches that had a removal mark."""
 
 
+def remove_unfinished(directory: Path, base_offset: int, *, file_system: FileSystem) -> None:
+    """Remove what was written of a new segment whose swap has not begun; raises :exc:`OSError`."""
+    for suffix in (LOG_SUFFIX, OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, *TRANSACTION_SUFFIXES):
+        path = segment_file(directory, base_offset, suffix + CLEANED_SUFFIX)
+        if file_system.exists(path):
+            file_system.remove(path)
+
+
 class SegmentWriter:
-    """One new segment."""
+    """One new segment. Whatever writes may raise :exc:`SpaceWithdrawnError`."""
 
     def __init__(
         self,
@@ -55,10 +72,13 @@ class SegmentWriter:
         file_system: FileSystem,
         index_interval_bytes: int,
         unchanged: File | None,
+        ask: AskForSpace = unlimited,
     ) -> None:
         """Begin the segment; ``unchanged`` is the log of the only old one, if it may stay."""
         self._path = segment_file(directory, base_offset, LOG_SUFFIX + CLEANED_SUFFIX)
+        self._base_offset = base_offset
         self._file_system = file_system
+        self._ask = ask
         self._indexes = SegmentIndexes(
             directory,
             base_offset,
@@ -140,9 +160,7 @@ class SegmentWriter:
         self._remove_files()
 
     def _remove_files(self) -> None:
-        for path in (self._path, *self._indexes.paths, *self._transactions.paths):
-            if self._file_system.exists(path):
-                self._file_system.remove(path)
+        remove_unfinished(self._path.parent, self._base_offset, file_system=self._file_system)
 
     def _write_gap(self, end_offset: int) -> None:
         assert self._gap is not None
@@ -188,6 +206,8 @@ class SegmentWriter:
             self._waiting_bytes = 0
 
     def _append(self, buffers: Sequence[Buffer]) -> None:
+        if not self._ask(WritePlanned(size_bytes=sum(map(len, buffers)))):
+            raise SpaceWithdrawnError
         log = self._opened_log()
         log.append(buffers)
         log.sync()

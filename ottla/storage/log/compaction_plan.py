@@ -11,11 +11,13 @@ from typing import NamedTuple
 
 from ottla.model.administration import CompactionProgress
 from ottla.model.ids import NO_OFFSET, Offset
+from ottla.model.replacing import replace
 from ottla.runtime.files import FileSystem
 from ottla.storage.compaction.planning import DueCompaction, due_compaction, progress_of
 from ottla.storage.compaction.rules import Aborted, CompactionRules, KnownProducer
 from ottla.storage.log.compaction_note import read_compacted_to
 from ottla.storage.log.log import PartitionLog
+from ottla.storage.log_config import INT64_MAX
 from ottla.storage.segment.transaction_index import AbortedTransaction
 
 
@@ -33,8 +35,8 @@ class PlannedCompaction(NamedTuple):
     due: DueCompaction
     aborted: Sequence[AbortedTransaction]
     """Transactions of which nothing is kept."""
-    cuts: int
-    """How often the log had been cut: after another time, nothing of this is true any more."""
+    shortenings: int
+    """How often the log had been truncated or split; after another time, this plan is outdated."""
 
 
 def assess_compaction(
@@ -42,13 +44,16 @@ def assess_compaction(
     *,
     stable_offset: Offset,
     removable_before: Offset,
+    dirty_ratio_max: float | None = None,
+    group_bytes_max: int = INT64_MAX,
     file_system: FileSystem,
     wall_ms: int,
 ) -> Assessment | None:
     """Find what is to be compacted below ``stable_offset``; ``None``: the log never is.
 
     ``stable_offset`` is the last stable one, at most. Tombstones and markers stay from
-    ``removable_before`` on. Changes nothing; may wait for the disk.
+    ``removable_before`` on. The two maximums limit ``min.cleanable.dirty.ratio``, and the bytes of
+    segments that are merged. Changes nothing; may wait for the disk.
 
     Raises:
         DamagedLogError: a segment is not sound.
@@ -57,7 +62,9 @@ def assess_compaction(
     config = log.config.compaction
     if config is None:
         return None
-    cuts = log.cuts
+    if dirty_ratio_max is not None:
+        config = replace(config, dirty_ratio_min=min(config.dirty_ratio_min, dirty_ratio_max))
+    shortenings = log.shortenings
     done = read_compacted_to(log.directory, file_system=file_system)
     closed = log.segments_to_compact(stable_offset)
     progress = progress_of(closed, done, config, now_ms=wall_ms)
@@ -65,7 +72,7 @@ def assess_compaction(
         closed,
         done,
         config,
-        segment_bytes=log.config.segment_bytes,
+        segment_bytes=min(log.config.segment_bytes, group_bytes_max),
         removable_before=removable_before,
         now_ms=wall_ms,
     )
@@ -74,7 +81,7 @@ def assess_compaction(
     aborted = log.aborted_transactions(
         start_offset=log.log_start_offset, end_offset=Offset(due.groups[-1][-1].next_offset)
     )
-    return Assessment(progress, PlannedCompaction(due, aborted, cuts))
+    return Assessment(progress, PlannedCompaction(due, aborted, shortenings))
 
 
 def rules_for(

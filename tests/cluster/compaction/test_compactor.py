@@ -9,6 +9,7 @@ import pytest
 from ottla.cluster.compaction.messages import GroupCompacted, JobFinished, KeysRead, Report
 from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.replacing import replace
+from ottla.record.batch import read_header
 from ottla.storage.log.compaction_note import read_compacted_to
 from tests.cluster.compactions import (
     CONFIG,
@@ -243,3 +244,36 @@ async def test_records_appended_after_a_truncation_do_not_count_as_compacted(wor
 
     log = world.partition("table").log
     assert read_compacted_to(log.directory, file_system=world.disk).offset <= log.log_end_offset
+
+
+def tombstone_header(world: World):
+    read = world.partition("table").log.read(1, max_bytes=1, end_offset=2)
+    return read_header(read.records)
+
+
+async def fill_with_tombstone(world: World) -> None:
+    await fill(world, b"a", delete_retention_ms="1000", min_cleanable_dirty_ratio="0.0")
+    await world.appended(bytes(large(b"a", deletes=True).view), name="table")
+    await fill_more(world, b"b", b"c")
+
+
+@pytest.mark.parametrize("doubt", [{"is_confirmed": False}, {"jumped_by_ms": 10**10}])
+async def test_doubtful_time_writes_no_delete_horizon(world: World, doubt) -> None:
+    await fill_with_tombstone(world)
+    vars(world.clock).update(doubt)
+
+    await compactor_of(world).run_due()
+
+    assert keys_in(world)[0] == (1, b"a")
+    assert not tombstone_header(world).has_delete_horizon
+
+
+async def test_jump_of_the_clock_removes_no_tombstone(world: World) -> None:
+    await fill_with_tombstone(world)
+    await compactor_of(world).run_due()
+    await fill_more(world, b"d")
+    world.clock.jumped_by_ms = 10**10
+
+    await compactor_of(world).run_due()
+
+    assert keys_in(world)[0] == (1, b"a")
