@@ -8,6 +8,7 @@ from typing import Final, NamedTuple, TypeAlias
 from msgspec import Struct
 
 from ottla.model.ids import BrokerId, TopicPartition
+from ottla.model.limits import FOLLOW_CREDIT_BYTES
 from ottla.model.moves import MoveGoal, MoveGoalKind
 
 KEPT_FREE_SHARE: Final = 0.1
@@ -15,6 +16,9 @@ KEPT_FREE_SHARE: Final = 0.1
 
 KEPT_FREE_ON_REQUEST_MAX_BYTES: Final = 1 << 30
 """An operator's request may use more of a large disk, for example to drain a failing broker."""
+
+_COPIED_BYTES: Final = FOLLOW_CREDIT_BYTES
+"""The most that a new replica appends at once."""
 
 
 class ReplicaSize(NamedTuple):
@@ -31,6 +35,13 @@ class DiskUsage(Struct, frozen=True, kw_only=True):
     total_bytes: int
     """Negative if the file system does not report its size."""
     replicas: Mapping[TopicPartition, ReplicaSize]
+    withheld_bytes: int = 0
+    """Free space that the broker does not let new replicas use, such as its reserve."""
+
+    @property
+    def is_exhausted(self) -> bool:
+        """Whether the broker has paused its new replicas, or is about to."""
+        return self.total_bytes >= 0 and self.usable_bytes - self.withheld_bytes < _COPIED_BYTES
 
     def has_space(self, size_bytes: int, goal: MoveGoal) -> bool:
         """Return whether the disk can take ``size_bytes`` more for a goal."""
@@ -41,7 +52,7 @@ class DiskUsage(Struct, frozen=True, kw_only=True):
         kept_bytes = int(self.total_bytes * KEPT_FREE_SHARE)
         if goal.kind is not MoveGoalKind.FILL:
             kept_bytes = min(kept_bytes, KEPT_FREE_ON_REQUEST_MAX_BYTES)
-        return max(0, self.usable_bytes - kept_bytes)
+        return max(0, self.usable_bytes - max(kept_bytes, self.withheld_bytes))
 
 
 Disks: TypeAlias = Mapping[BrokerId, DiskUsage]

@@ -142,4 +142,6 @@ def _update(watched: _Watched, image: ClusterImage, disks: Disks, now_ms: int) -
         if lag
         else "not all of its new replica set is in sync"
     )
+    if lag and (full := [each for each in added if disks[BrokerId(each)].is_exhausted]):
+        cause = f"broker {full[0]} has too little free space; free some, or cancel the move"
     watched.stall = f"{name} has made no progress for {duration(stalled_ms)}: {cause}"

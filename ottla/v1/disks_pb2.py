@@ -15,7 +15,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14ottla/v1/disks.proto\x12\x08ottla.v1\"\x92\x01\n\x12MeasureDiskRequest\x12\x11\n\tbroker_id\x18\x01 \x01(\x05\x12:\n\npartitions\x18\x02 \x03(\x0b\x32&.ottla.v1.MeasureDiskRequest.Partition\x1a-\n\tPartition\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x11\n\tpartition\x18\x02 \x01(\x05\"\xce\x01\n\x13MeasureDiskResponse\x12\x14\n\x0cusable_bytes\x18\x01 \x01(\x03\x12\x13\n\x0btotal_bytes\x18\x02 \x01(\x03\x12\x37\n\x08replicas\x18\x03 \x03(\x0b\x32%.ottla.v1.MeasureDiskResponse.Replica\x1aS\n\x07Replica\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x12\n\nsize_bytes\x18\x03 \x01(\x03\x12\x12\n\nend_offset\x18\x04 \x01(\x03\x32S\n\x05\x44isks\x12J\n\x0bMeasureDisk\x12\x1c.ottla.v1.MeasureDiskRequest\x1a\x1d.ottla.v1.MeasureDiskResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14ottla/v1/disks.proto\x12\x08ottla.v1\"\x92\x01\n\x12MeasureDiskRequest\x12\x11\n\tbroker_id\x18\x01 \x01(\x05\x12:\n\npartitions\x18\x02 \x03(\x0b\x32&.ottla.v1.MeasureDiskRequest.Partition\x1a-\n\tPartition\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x11\n\tpartition\x18\x02 \x01(\x05\"\xe6\x01\n\x13MeasureDiskResponse\x12\x14\n\x0cusable_bytes\x18\x01 \x01(\x03\x12\x13\n\x0btotal_bytes\x18\x02 \x01(\x03\x12\x37\n\x08replicas\x18\x03 \x03(\x0b\x32%.ottla.v1.MeasureDiskResponse.Replica\x12\x16\n\x0ewithheld_bytes\x18\x04 \x01(\x03\x1aS\n\x07Replica\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x12\n\nsize_bytes\x18\x03 \x01(\x03\x12\x12\n\nend_offset\x18\x04 \x01(\x03\x32S\n\x05\x44isks\x12J\n\x0bMeasureDisk\x12\x1c.ottla.v1.MeasureDiskRequest\x1a\x1d.ottla.v1.MeasureDiskResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -27,9 +27,9 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_MEASUREDISKREQUEST_PARTITION']._serialized_start=136
   _globals['_MEASUREDISKREQUEST_PARTITION']._serialized_end=181
   _globals['_MEASUREDISKRESPONSE']._serialized_start=184
-  _globals['_MEASUREDISKRESPONSE']._serialized_end=390
-  _globals['_MEASUREDISKRESPONSE_REPLICA']._serialized_start=307
-  _globals['_MEASUREDISKRESPONSE_REPLICA']._serialized_end=390
-  _globals['_DISKS']._serialized_start=392
-  _globals['_DISKS']._serialized_end=475
+  _globals['_MEASUREDISKRESPONSE']._serialized_end=414
+  _globals['_MEASUREDISKRESPONSE_REPLICA']._serialized_start=331
+  _globals['_MEASUREDISKRESPONSE_REPLICA']._serialized_end=414
+  _globals['_DISKS']._serialized_start=416
+  _globals['_DISKS']._serialized_end=499
 # @@protoc_insertion_point(module_scope)

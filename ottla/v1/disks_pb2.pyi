@@ -22,7 +22,7 @@ class MeasureDiskRequest(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[MeasureDiskRequest.Partition, _Mapping]]] = ...) -> None: ...
 
 class MeasureDiskResponse(_message.Message):
-    __slots__ = ("usable_bytes", "total_bytes", "replicas")
+    __slots__ = ("usable_bytes", "total_bytes", "replicas", "withheld_bytes")
     class Replica(_message.Message):
         __slots__ = ("topic", "partition", "size_bytes", "end_offset")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -37,7 +37,9 @@ class MeasureDiskResponse(_message.Message):
     USABLE_BYTES_FIELD_NUMBER: _ClassVar[int]
     TOTAL_BYTES_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
+    WITHHELD_BYTES_FIELD_NUMBER: _ClassVar[int]
     usable_bytes: int
     total_bytes: int
     replicas: _containers.RepeatedCompositeFieldContainer[MeasureDiskResponse.Replica]
-    def __init__(self, usable_bytes: _Optional[int] = ..., total_bytes: _Optional[int] = ..., replicas: _Optional[_Iterable[_Union[MeasureDiskResponse.Replica, _Mapping]]] = ...) -> None: ...
+    withheld_bytes: int
+    def __init__(self, usable_bytes: _Optional[int] = ..., total_bytes: _Optional[int] = ..., replicas: _Optional[_Iterable[_Union[MeasureDiskResponse.Replica, _Mapping]]] = ..., withheld_bytes: _Optional[int] = ...) -> None: ...

@@ -30,6 +30,7 @@ class MovingMetadata(Metadata):
         self.copied = Counter()
         """By partition: the bytes that its new replicas have."""
         self.disk_bytes = {}
+        self.withheld_bytes = {}
         self.silent = set()
         self.stalled = []
 
@@ -55,6 +56,7 @@ class MovingMetadata(Metadata):
         return DiskUsage(
             usable_bytes=total_bytes - sum(sizes.values()),
             total_bytes=total_bytes,
+            withheld_bytes=self.withheld_bytes.get(broker_id, 0),
             replicas={
                 name: ReplicaSize(size, size)
                 for name, size in sizes.items()

@@ -196,6 +196,27 @@ def test_move_waits_until_the_receiver_has_free_space():
     assert metadata.moving() == [WEB_0]
 
 
+def test_move_does_not_count_on_the_reserve_of_its_receiver():
+    metadata = one_move(10 * GB)
+    metadata.disk_bytes[2], metadata.withheld_bytes[2] = 100 * GB, 92 * GB
+
+    metadata.run(seconds=2)
+
+    assert metadata.problems() == [
+        "broker 2 has too little free space: web-0 needs 10.0 GB, and 8.0 GB can be used"
+    ]
+
+
+def test_stalled_move_names_the_receiver_that_has_run_out_of_space():
+    metadata = one_move()
+    metadata.step()
+    metadata.withheld_bytes[2] = 1_000 * GB
+
+    copy_for_a_minute(metadata, copied=0, written=0)
+
+    assert "broker 2 has too little free space" in metadata.problems()[0]
+
+
 def test_free_space_counts_what_the_receiver_is_still_copying():
     metadata = cluster(1, 2, 1)
     metadata.resize("web", 6 * GB, 6 * GB)

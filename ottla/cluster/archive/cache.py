@@ -10,7 +10,8 @@ of evicting each other. Chunks that a reader needs now go before those that are 
 
 Writing a chunk to the disk costs as much as downloading it, and most chunks are read once. So the
 first few stay in memory instead, until they were read and their space is needed. A chunk that is
-wanted again after that has several readers, and goes to the disk.
+wanted again after that has several readers, and goes to the disk. If the disk has no spare space
+(:mod:`ottla.cluster.partitions.spare_space`), all chunks stay in memory, and take turns there.
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ from ottla.cluster.archive.failures import ReadFailure, ReadFailures
 from ottla.cluster.archive.objects import ArchivedPartition, ArchiveObjects
 from ottla.cluster.archive.survey import OBJECT_FAULTS
 from ottla.cluster.partitions.data_directory import DataDirectory
+from ottla.cluster.partitions.spare_space import Claim, NoSpareSpaceError
 from ottla.metrics.instruments import Instruments
 from ottla.model.archive import Archive, ArchiveEntry
 from ottla.model.errors import CorruptMessageError, OffsetNotAvailableError, StorageError
@@ -120,6 +122,8 @@ class Cached:
         self.size_bytes: Final = chunk.entry.size_bytes
         self.copy: ChunkCopy | None = None
         self.is_in_memory = False
+        self.claim: Claim | None = None
+        """Its space on the disk, until it is written."""
         self.failure = ""
         self.changed_at_ms = self.used_at_ms = 0
         self.is_finished = False
@@ -288,18 +292,27 @@ class ChunkCache:
         if not queue or self._downloads >= DOWNLOADS_AT_ONCE:
             return None
         cached = next(iter(queue))
-        if not self._make_space(cached.size_bytes):
+        spare = self._directory.spare
+        has_disk = not self._directory.is_full and cached.size_bytes <= spare.available_bytes()
+        bytes_max = self._bytes_max if has_disk else min(self._bytes_max, self._in_memory_bytes_max)
+        if not self._make_space(cached.size_bytes, bytes_max):
             return None
         del queue[cached]
         is_shared = cached.chunk.key in self._dropped
-        cached.is_in_memory = not is_shared and self._make_memory(cached.size_bytes)
+        cached.is_in_memory = not has_disk or (
+            not is_shared and self._make_memory(cached.size_bytes)
+        )
+        if not cached.is_in_memory:
+            try:
+                cached.claim = spare.claim(cached.size_bytes, what="a download")
+            except NoSpareSpaceError:  # It was taken a moment ago.
+                cached.is_in_memory = True
         self._held[cached] = None
         self.size_bytes += cached.size_bytes
         self._downloads += 1
         return cached
 
-    def _make_space(self, size_bytes: int) -> bool:
-        bytes_max = 0 if self._directory.is_full else self._bytes_max
+    def _make_space(self, size_bytes: int, bytes_max: int) -> bool:
         protected_from_ms = self._clock.now_ms() - GRACE_MS
         while self._held and (
             self.size_bytes + size_bytes > bytes_max or len(self._held) >= CHUNKS_MAX
@@ -337,6 +350,11 @@ class ChunkCache:
         chunk, directory = cached.chunk, self._path / str(next(self._serials))
         try:
             content = await self._retried(chunk, partial(self.objects.get, *chunk))
+            try:
+                if cached.claim is not None:
+                    cached.claim.use(cached.size_bytes)
+            except NoSpareSpaceError:
+                cached.is_in_memory = True  # where it is already
             copy = partial(ChunkCopy, is_in_memory=cached.is_in_memory)
             cached.copy = await asyncio.get_running_loop().run_in_executor(
                 self._threads, copy, chunk.entry, content, directory, self._file_system
@@ -345,6 +363,8 @@ class ChunkCache:
             cached.failure = str(error)
         except (OSError, CorruptMessageError) as error:
             cached.failure = str(self._copy_failed(chunk, error))
+        if cached.claim is not None:
+            cached.claim.release()
         self._downloads -= 1
         cached.changed_at_ms = cached.used_at_ms = self._clock.now_ms()
         if cached.copy is None:

@@ -25,6 +25,7 @@ from msgspec import Struct
 from ottla.cluster.keys.index_scan import scan_log
 from ottla.cluster.keys.index_store import IndexStore
 from ottla.cluster.keys.sizes import KeyIndexSizes
+from ottla.cluster.partitions.data_directory import Use
 from ottla.cluster.partitions.partition import Partition
 from ottla.model.administration import KeyIndexStatus
 from ottla.model.errors import (
@@ -227,16 +228,21 @@ class KeyIndex:
         """Whether enough is in memory, or a closed segment cannot be compacted without a flush."""
         if not self.can_flush:
             return False
-        store, sizes, log = self._store, self._context.sizes, self.partition.log
+        store, sizes = self._store, self._context.sizes
         return (
             store.unflushed_entries >= sizes.flush_entries
             or store.unflushed_bytes >= sizes.flush_bytes
             or _Activity.FLUSH in self._failures
-            or (
-                log.config.compaction is not None
-                and store.checkpoint_offset
-                < log.segments.from_offset(self.end_offset)[0].base_offset
-            )
+            or self._holds_compaction_back
+        )
+
+    @property
+    def _holds_compaction_back(self) -> bool:
+        log = self.partition.log
+        return (
+            log.config.compaction is not None
+            and self._store.checkpoint_offset
+            < log.segments.from_offset(self.end_offset)[0].base_offset
         )
 
     @property
@@ -288,7 +294,13 @@ class KeyIndex:
 
     async def flush(self) -> None:
         """Write the entries in memory to the file, and advance the checkpoint."""
-        await self._write(_Activity.FLUSH, self._store.flush)
+        store, partition = self._store, self.partition
+        # Reads by key need it while producers write, and compaction to free a full disk.
+        is_needed = not partition.directory.is_full or self._holds_compaction_back
+        is_building = self._stable_offset - self.end_offset > 2 * self._context.sizes.lag_offsets
+        await self._write(
+            _Activity.FLUSH, lambda: store.flush(may_borrow=is_needed and not is_building)
+        )
 
     async def merge(self) -> None:
         """Do one merge that is due."""
@@ -334,8 +346,9 @@ class KeyIndex:
         await store.add(scanned.entries, indexed, log_bytes=scanned.size_bytes)
 
     async def _write(self, activity: _Activity, write: Callable[[], Awaitable[None]]) -> None:
-        if (trouble := self.partition.directory.trouble) is not None:
-            self._fail(activity, str(trouble))  # The reserve of a full disk is not for indexes.
+        directory = self.partition.directory
+        if (trouble := directory.trouble) is not None and not directory.available_bytes(Use.RELIEF):
+            self._fail(activity, str(trouble))
         else:
             await self._attempt(activity, write())
 
@@ -409,4 +422,5 @@ class KeyIndex:
     def _new_store(self) -> IndexStore:
         context = self._context
         file = context.file_of(self.partition)
-        return IndexStore(file, context.thread, context.sizes, context.random)
+        spare = self.partition.directory.spare
+        return IndexStore(file, context.thread, context.sizes, context.random, spare)

@@ -6,6 +6,9 @@
 Computing runs on the event loop, as bulk work in slices; only SQLite runs on the indexes' thread.
 One task adds and flushes, another merges, and any may query. A rebuild replaces the whole store, so
 work that is still in progress on the old one does no harm.
+
+Flushes and merges claim their disk space (:mod:`ottla.cluster.partitions.spare_space`). If a merge
+does not fit, newer runs are merged instead, so that their number stays small.
 """
 
 from __future__ import annotations
@@ -19,24 +22,37 @@ from random import Random
 from typing import Final, TypeVar
 
 from ottla.cluster.keys.sizes import KeyIndexSizes
+from ottla.cluster.partitions.spare_space import Claim, SpareSpace
+from ottla.model.limits import MIB
 from ottla.runtime.scheduler import give_way, paced
-from ottla.storage.keys.entries import ALL_OFFSETS, STEP_RECORDS, Entry, bounds
+from ottla.storage.keys.entries import ALL_OFFSETS, ENTRY_BYTES, STEP_RECORDS, Entry, bounds
 from ottla.storage.keys.index_file import BLOCKS_PER_WRITE, IndexFile
 from ottla.storage.keys.memory import SortedEntries
-from ottla.storage.keys.merging import Merge, due_merge
-from ottla.storage.keys.runs import RUN_ID_BYTES, Checkpoint, RunBuilder
+from ottla.storage.keys.merging import Merge, due_merge, entries_to_merge
+from ottla.storage.keys.runs import RUN_ID_BYTES, Checkpoint, Run, RunBuilder
 
 KEYS_PER_LOOKUP: Final = 32
 """Keys that are looked up at once, while other lookups wait for the thread."""
+
+STORED_ENTRY_BYTES: Final = ENTRY_BYTES + ENTRY_BYTES // 8
+"""With its share of the block's bounds, and of SQLite's pages."""
+
+WRITE_AHEAD_BYTES: Final = 3 * MIB
+"""SQLite's log has a second copy of what is written, up to about this much."""
 
 T = TypeVar("T")
 
 
 class IndexStore:
-    """See the module. Methods raise the errors of :class:`IndexFile`."""
+    """See the module. Methods raise the errors of :class:`IndexFile` and :class:`Claim`."""
 
     def __init__(
-        self, file: IndexFile, thread: Executor, sizes: KeyIndexSizes, random: Random
+        self,
+        file: IndexFile,
+        thread: Executor,
+        sizes: KeyIndexSizes,
+        random: Random,
+        spare: SpareSpace,
     ) -> None:
         self.file: Final = file
         self.is_open = False
@@ -49,6 +65,7 @@ class IndexStore:
         self._thread = thread
         self._sizes = sizes
         self._random = random
+        self._spare = spare
 
     @property
     def unflushed_entries(self) -> int:
@@ -117,29 +134,49 @@ class IndexStore:
         self.indexed = indexed
         self.unflushed_bytes += log_bytes
 
-    async def flush(self) -> None:
+    async def flush(self, *, may_borrow: bool) -> None:
         """Move the entries from memory to a new run."""
+        size_bytes = _with_write_ahead(len(self._unflushed) * STORED_ENTRY_BYTES)
+        with self._spare.claim(size_bytes, what="a flush", may_borrow=may_borrow) as claim:
+            await self._flush(claim)
+
+    async def _flush(self, claim: Claim) -> None:
         builder, entries = self._new_run(), iter(self._unflushed)
         while some := list(islice(entries, STEP_RECORDS)):
             await give_way()
             builder.add(some)
         end_offset = self.indexed.end_offset
         run = builder.finish(start_offset=self.checkpoint_offset, end_offset=end_offset)
+        claim.use(claim.unused_bytes)
         await self._on_thread(partial(self.file.append, run, builder.blocks, self.indexed))
         self._unflushed = SortedEntries()
         self.checkpoint_offset, self.unflushed_bytes = end_offset, 0
 
     async def merge(self, *, log_start_offset: int, keeps_history: bool) -> None:
         """Merge the runs that are due, if any, and drop expired entries from them."""
-        runs = self.file.manifest.runs
-        if not (old := due_merge(runs, log_start_offset=log_start_offset)):
+        due = partial(due_merge, self.file.manifest.runs, log_start_offset=log_start_offset)
+        if not due():
             return
         await self._delete_unused()  # what the previous merge replaced, or left unfinished
+        unused_bytes = await self._on_thread(self.file.unused_bytes)
+
+        def needed_bytes(runs: Sequence[Run]) -> int:
+            size_bytes = entries_to_merge(runs, log_start_offset) * STORED_ENTRY_BYTES
+            return _with_write_ahead(size_bytes) - min(size_bytes, unused_bytes)
+
+        available_bytes = self._spare.available_bytes()
+        old = due(fits=lambda runs: needed_bytes(runs) <= available_bytes) or due()
+        with self._spare.claim(needed_bytes(old), what="a merge") as claim:
+            await self._merge(old, claim, log_start_offset, keeps_history=keeps_history)
+
+    async def _merge(
+        self, old: Sequence[Run], claim: Claim, log_start_offset: int, *, keeps_history: bool
+    ) -> None:
         merge = Merge(
             old,
             start_offset=log_start_offset,
             keeps_history=keeps_history,
-            is_oldest=old[0] is runs[0],
+            is_oldest=old[0] is self.file.manifest.runs[0],
         )
         builder = self._new_run()
         while not merge.is_done:
@@ -149,14 +186,22 @@ class IndexStore:
             await give_way()
             builder.add(merge.step())
             if len(builder.blocks) >= BLOCKS_PER_WRITE:
-                await self._on_thread(partial(self.file.stage, builder.blocks))
+                await self._grow(partial(self.file.stage, builder.blocks), claim)
                 builder.blocks = []
         run = builder.finish(
             start_offset=max(old[0].start_offset, log_start_offset), end_offset=old[-1].end_offset
         )
-        await self._on_thread(
-            partial(self.file.substitute, old, run, builder.blocks, start_offset=log_start_offset)
+        await self._grow(
+            partial(self.file.substitute, old, run, builder.blocks, start_offset=log_start_offset),
+            claim,
         )
+
+    async def _grow(self, write: Callable[[], None], claim: Claim) -> None:
+        """Write one step, if the rest of the claim still fits."""
+        claim.use(0)
+        before_bytes = self.file.size_bytes
+        await self._on_thread(write)
+        claim.has_used(self.file.size_bytes - before_bytes)
 
     async def _delete_unused(self) -> None:
         while await self._on_thread(self.file.delete_unused):
@@ -168,3 +213,7 @@ class IndexStore:
 
     async def _on_thread(self, work: Callable[[], T]) -> T:
         return await asyncio.get_running_loop().run_in_executor(self._thread, work)
+
+
+def _with_write_ahead(size_bytes: int) -> int:
+    return size_bytes + min(size_bytes, WRITE_AHEAD_BYTES)

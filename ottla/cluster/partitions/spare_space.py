@@ -131,6 +131,10 @@ class Claim(Struct, eq=False):
         available_bytes = max(0, self.space.measure()[0] - self.floor_bytes)
         if (needed_bytes := max(size_bytes, self.unused_bytes)) > available_bytes:
             raise _too_little(self.what, needed_bytes, available_bytes)
+        self.has_used(size_bytes)
+
+    def has_used(self, size_bytes: int) -> None:
+        """Count a small write whose size is known only afterwards."""
         self.used_bytes += size_bytes
         self.space.used(size_bytes)
 

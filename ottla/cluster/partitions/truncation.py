@@ -7,7 +7,7 @@ batched.
 
 A leader that was elected without this replica's log may lack committed records. Then no other
 replica may have what is truncated here, so it is first copied to a directory that an operator can
-look into (:mod:`ottla.storage.directory.kept_records`).
+look into (:mod:`ottla.storage.directory.kept_records`). The truncation waits until that copy fits.
 """
 
 from __future__ import annotations
@@ -16,16 +16,19 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
-from typing import Final
+from functools import partial
+from typing import Final, TypeVar
 
 from msgspec import Struct
 
 from ottla.cluster.partitions.flusher import Flusher
+from ottla.cluster.partitions.spare_space import SpareSpace
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
 from ottla.model.producers import EncodedProducers
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.storage.directory.kept_records import size_to_keep
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.log import PartitionLog
 
@@ -34,6 +37,8 @@ TRUNCATIONS_AT_ONCE_MAX: Final = 64
 
 RECORDS_KEPT: Final = Event("replica.records_kept", Severity.ERROR)
 PRODUCERS_NOT_STORED: Final = Event("replica.producers_not_stored", Severity.WARNING)
+
+T = TypeVar("T")
 
 
 class PlannedTruncation(Struct, frozen=True, kw_only=True):
@@ -50,16 +55,30 @@ class PlannedTruncation(Struct, frozen=True, kw_only=True):
     producers: EncodedProducers | None = None
     """Of a restarted log: those whose batches are only in the archive."""
 
+    @property
+    def kept_from(self) -> Offset | None:
+        """The first offset to save beside the log; ``None`` if there is nothing to save."""
+        # Retention may have deleted more here than the leader ever had.
+        offset = max(self.offset, self.log.log_start_offset)
+        return offset if self.keeps_records and offset < self.log.log_end_offset else None
+
 
 class LogTruncator:
     """Truncates the logs of one data directory, with one truncation per log at a time."""
 
     def __init__(
-        self, *, logs: LogManager, flusher: Flusher, clock: Clock, log_thread: Executor
+        self,
+        *,
+        logs: LogManager,
+        flusher: Flusher,
+        spare: SpareSpace,
+        clock: Clock,
+        log_thread: Executor,
     ) -> None:
         """Truncate on ``log_thread``, which also creates and deletes ``logs``."""
         self._logs = logs
         self._flusher = flusher
+        self._spare = spare
         self._clock = clock
         self._log_thread = log_thread
         self._waiting: deque[PlannedTruncation] = deque()
@@ -80,17 +99,39 @@ class LogTruncator:
                 await self._cut([self._waiting.popleft() for _ in range(count)])
 
     async def _cut(self, truncations: Sequence[PlannedTruncation]) -> None:
-        results: Sequence[StorageError | None]
         try:
             await self._flusher.release([planned.log for planned in truncations])
         except StorageError as failure:
-            results = [failure] * len(truncations)
-        else:
-            results = await asyncio.get_running_loop().run_in_executor(
-                self._log_thread, self._truncate_all, truncations
-            )
-        for planned, error in zip(truncations, results, strict=True):
+            for planned in truncations:
+                planned.done(failure)
+            return
+        plain = [planned for planned in truncations if not planned.keeps_records]
+        results = await self._on_log_thread(partial(self._truncate_all, plain))
+        for planned, error in zip(plain, results, strict=True):
             planned.done(error)
+        for planned in truncations:
+            if planned.keeps_records:
+                planned.done(await self._keep_and_truncate(planned))
+
+    async def _keep_and_truncate(self, planned: PlannedTruncation) -> StorageError | None:
+        size_bytes, what = (
+            0,
+            f"saving the records to be truncated from {planned.log.topic_partition}",
+        )
+        try:
+            if (offset := planned.kept_from) is not None:
+                size_bytes = await self._on_log_thread(partial(size_to_keep, planned.log, offset))
+            # The truncation frees as much as the copy takes.
+            with self._spare.claim(
+                size_bytes, what=what, may_borrow=True, is_temporary=True
+            ) as claim:
+                claim.has_used(size_bytes)
+                return await self._on_log_thread(partial(self._truncate_one, planned))
+        except StorageError as error:
+            return error
+
+    async def _on_log_thread(self, work: Callable[[], T]) -> T:
+        return await asyncio.get_running_loop().run_in_executor(self._log_thread, work)
 
     def _truncate_all(self, truncations: Sequence[PlannedTruncation]) -> list[StorageError | None]:
         return [self._truncate_one(planned) for planned in truncations]
@@ -99,9 +140,7 @@ class LogTruncator:
         """Truncate a log and free the space. Runs on the log thread."""
         now_ms = self._clock.wall_ms()
         try:
-            # Retention may have deleted more here than the leader ever had.
-            first_offset = max(planned.offset, planned.log.log_start_offset)
-            if planned.keeps_records and first_offset < planned.log.log_end_offset:
+            if (first_offset := planned.kept_from) is not None:
                 kept = self._logs.kept.keep_end(planned.log, first_offset)
                 emit(
                     RECORDS_KEPT,

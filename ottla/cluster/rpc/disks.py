@@ -46,6 +46,7 @@ async def measure_disk(
     return DiskUsage(
         usable_bytes=response.usable_bytes,
         total_bytes=response.total_bytes,
+        withheld_bytes=response.withheld_bytes,
         replicas={
             TopicPartition(each.topic, each.partition): ReplicaSize(
                 each.size_bytes, each.end_offset
@@ -76,7 +77,9 @@ class DisksServicer(pb_grpc.DisksServicer):
             [TopicPartition(each.topic, each.partition) for each in request.partitions] or None
         )
         response = pb.MeasureDiskResponse(
-            usable_bytes=disk.usable_bytes, total_bytes=disk.total_bytes
+            usable_bytes=disk.usable_bytes,
+            total_bytes=disk.total_bytes,
+            withheld_bytes=disk.withheld_bytes,
         )
         for (topic, partition), (size_bytes, end_offset) in disk.replicas.items():
             response.replicas.add(

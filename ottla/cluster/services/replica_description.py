@@ -125,6 +125,7 @@ class ReplicaDescription:
         return DiskUsage(
             usable_bytes=usable_bytes,
             total_bytes=total_bytes,
+            withheld_bytes=max(0, usable_bytes - self._directory.spare.available_bytes()),
             replicas={
                 name: _measured(hosted[name])
                 for name in (hosted if partitions is None else partitions)

@@ -13,6 +13,7 @@ removes these files.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -24,6 +25,7 @@ from ottla.storage.directory.partition_directories import truncated_partition
 from ottla.storage.format import LOG_SUFFIX, segment_file
 from ottla.storage.io_errors import storage_error
 from ottla.storage.log.log import PartitionLog
+from ottla.storage.segment.reader import LogRead
 
 _READ_BYTES: Final = MIB
 _FILE_BYTES_MAX: Final = 1024 * MIB
@@ -42,7 +44,8 @@ def keep_records(
 ) -> KeptRecords:
     """Copy all batches from the one with ``offset`` to the end of ``log`` into a new ``directory``.
 
-    Waits for the disk: when it returns, they are there after a crash.
+    Waits for the disk: when it returns, they are there after a crash. A failed copy is removed, so
+    that retries do not fill the disk.
 
     Raises:
         StorageError: the log is damaged, or the disk is full or failed.
@@ -50,8 +53,15 @@ def keep_records(
     try:
         return _copy(log, offset, directory, file_system)
     except OSError as error:
+        with suppress(OSError):
+            file_system.remove(directory)
         doing = f"saving the records to be truncated from {log.topic_partition}"
         raise storage_error(doing, directory.parent, error) from error
+
+
+def size_to_keep(log: PartitionLog, offset: Offset) -> int:
+    """Return the bytes that :func:`keep_records` would write; raises as that does."""
+    return sum(len(read.records) for read in _reads(log, offset))
 
 
 def list_kept(directory: Path, *, file_system: FileSystem) -> Iterator[KeptTruncation]:
@@ -82,21 +92,31 @@ def _copy(
     file_system.make_directory(directory)
     first_offset = next_offset = offset
     file: File | None = None
-    while next_offset < log.log_end_offset:
-        read = log.read(next_offset, max_bytes=_READ_BYTES, end_offset=log.log_end_offset)
-        assert read is not None, log
-        if file is None:
-            first_offset = Offset(read.base_offset)
-        if file is None or file.size + len(read.records) > _FILE_BYTES_MAX:
-            _finish(file)
-            path = segment_file(directory, read.base_offset, LOG_SUFFIX)
-            file = file_system.open(path, create=True)
-        file.append([read.records])
-        next_offset = Offset(read.next_offset)
-    _finish(file)
+    try:
+        for read in _reads(log, offset):
+            if file is None:
+                first_offset = Offset(read.base_offset)
+            if file is None or file.size + len(read.records) > _FILE_BYTES_MAX:
+                _finish(file)
+                path = segment_file(directory, read.base_offset, LOG_SUFFIX)
+                file = file_system.open(path, create=True)
+            file.append([read.records])
+            next_offset = Offset(read.next_offset)
+        _finish(file)
+    finally:
+        if file is not None:
+            file.close()  # An open file would keep its space.
     file_system.sync_directory(directory)
     file_system.sync_directory(directory.parent)
     return KeptRecords(directory, first_offset, next_offset)
+
+
+def _reads(log: PartitionLog, offset: Offset) -> Iterator[LogRead]:
+    while offset < log.log_end_offset:
+        read = log.read(offset, max_bytes=_READ_BYTES, end_offset=log.log_end_offset)
+        assert read is not None, log
+        yield read
+        offset = Offset(read.next_offset)
 
 
 def _finish(file: File | None) -> None:

@@ -210,6 +210,14 @@ class IndexFile:
             connection.commit()
         return has_deleted
 
+    def unused_bytes(self) -> int:
+        """Return the size of the pages that writes fill before the file grows."""
+        with self._translated_errors():
+            [(size_bytes,)] = self._connections.to(self._path).execute(
+                "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size"
+            )
+        return int(size_bytes)
+
     def _commit(self, blocks: Sequence[Block], runs: Sequence[Run], checkpoint: Checkpoint) -> None:
         start_offset = max(checkpoint.start_offset, self.manifest.checkpoint.start_offset)
         checkpoint = replace(checkpoint, start_offset=start_offset)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from msgspec import Struct, field
@@ -20,16 +20,30 @@ _EVEN: Final = bytes(range(0, 256, 2))
 """The last bytes of entries that are not tombstones."""
 
 
-def due_merge(runs: Sequence[Run], *, log_start_offset: int) -> Sequence[Run]:
-    """Return the consecutive runs to rewrite as one; the oldest alone, if half of it expired."""
-    if runs and 2 * log_start_offset >= runs[0].start_offset + runs[0].end_offset:
+def due_merge(
+    runs: Sequence[Run], *, log_start_offset: int, fits: Callable[[Sequence[Run]], bool] = bool
+) -> Sequence[Run]:
+    """Return the consecutive runs to rewrite as one; the oldest alone, if half of it expired.
+
+    Unless a merge ``fits`` on the disk, it gives way to one of newer runs.
+    """
+    if (
+        runs
+        and 2 * log_start_offset >= runs[0].start_offset + runs[0].end_offset
+        and fits(runs[:1])
+    ):
         return runs[:1]
     newer_count = sum(run.entry_count for run in runs)
     for number, run in enumerate(runs[:-1]):
         newer_count -= run.entry_count
-        if run.entry_count <= newer_count:
+        if run.entry_count <= newer_count and fits(runs[number:]):
             return runs[number:]
     return ()
+
+
+def entries_to_merge(runs: Sequence[Run], log_start_offset: int) -> int:
+    """Return how many entries a merge of these runs writes at most."""
+    return sum(min(run.entry_count, max(0, run.end_offset - log_start_offset)) for run in runs)
 
 
 class Cursor(Struct):

@@ -44,7 +44,11 @@ class Archiving(Keeping, World):
 
     def make_fetcher(self):
         self.truncator = LogTruncator(
-            logs=self.logs, flusher=self.flusher, clock=self.clock, log_thread=self.log_thread
+            logs=self.logs,
+            flusher=self.flusher,
+            spare=self.directory.spare,
+            clock=self.clock,
+            log_thread=self.log_thread,
         )
         return TruncatingFetcher(self.truncator)
 

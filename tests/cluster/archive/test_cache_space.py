@@ -149,3 +149,14 @@ async def test_stopping_drops_the_queued_reads_and_does_not_wait_for_the_disk():
     reading.cancel()
 
     assert (site.running.cancelled(), read) == (True, [])
+
+
+@in_virtual_time
+async def test_chunk_stays_in_memory_if_the_disk_has_no_spare_space():
+    site = await singles(1)
+    spare = site.directory.spare
+    spare.claim(spare.available_bytes() - 1, what="a merge")
+    free_bytes = site.disk.usable_bytes(site.directory.path)
+
+    assert await site.read(0) is not None
+    assert site.disk.usable_bytes(site.directory.path) == free_bytes

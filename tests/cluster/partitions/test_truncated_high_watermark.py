@@ -31,7 +31,11 @@ async def with_five_committed_records():
 async def truncate(world, offset, *, restarts, producers=None):
     """Return the error, if there is one."""
     truncator = LogTruncator(
-        logs=world.logs, flusher=world.flusher, clock=world.clock, log_thread=world.log_thread
+        logs=world.logs,
+        flusher=world.flusher,
+        spare=world.directory.spare,
+        clock=world.clock,
+        log_thread=world.log_thread,
     )
     done, log = asyncio.get_running_loop().create_future(), world.partition().log
     truncator.truncate(
