@@ -97,7 +97,7 @@ groups:
           severity: warning
         annotations:
           summary: "A log cannot be compacted, and keeps growing."
-          description: "Read the event `compaction.failed` in the broker's log."
+          description: "Read `compaction.failed` or `compaction.waiting_for_space` in the broker's log."
       - alert: OttlaTransactionHanging
         expr: 'sum by (job) (ottla_transactions_overdue{job=~"ottla.*"}) > 0'
         for: 2m

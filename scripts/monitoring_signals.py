@@ -180,7 +180,7 @@ ROWS: Final = {
                 "30m",
                 WARNING,
                 "a log cannot be compacted, and keeps growing",
-                "read the event `compaction.failed` in the broker's log",
+                "read `compaction.failed` or `compaction.waiting_for_space` in the broker's log",
             ),
         ),
         Signal(

@@ -40,7 +40,8 @@ def state_gauges(sample: BrokerSample) -> Iterable[Metric]:
     )
     yield single(
         "ottla_compaction_failed_logs",
-        "Logs whose last compaction failed; the event compaction.failed says why.",
+        "Logs whose last compaction failed or is waiting for free space; the events "
+        "compaction.failed and compaction.waiting_for_space say why.",
         sample.failed_compactions,
     )
     yield from _cluster_gauges(sample.cluster)
