@@ -61,6 +61,8 @@ class Scheduling(Struct, frozen=True):
     key: bytes | None
     value: bytes | None
     headers: Headers
+    delay_ms: int | None = None
+    """The delay that ``due_ms`` was computed from."""
 
 
 def parse_request(
@@ -84,7 +86,8 @@ def parse_request(
         return Cancellation(topic, key)
     partition = _number(PARTITION, ours[PARTITION]) if PARTITION in ours else None
     due_ms = _due_ms(ours, wall_ms)
-    return Scheduling(topic, key or None, due_ms, partition, ours.get(KEY), value, others)
+    delay_ms = due_ms - wall_ms if DELAY in ours else None
+    return Scheduling(topic, key or None, due_ms, partition, ours.get(KEY), value, others, delay_ms)
 
 
 def milliseconds_of(moment: datetime) -> int:

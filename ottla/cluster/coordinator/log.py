@@ -48,7 +48,7 @@ from ottla.record.keys import read_pairs
 from ottla.record.records import iterate_records, record_bytes
 from ottla.record.transaction_markers import read_marker
 from ottla.replication.leader import ACKS_ALL
-from ottla.runtime.clock import Clock
+from ottla.runtime.clock import BrokerClock
 from ottla.runtime.purgatory import Outcome
 from ottla.storage.segment.damage import DamagedLogError
 
@@ -71,7 +71,7 @@ class GroupLogContext(NamedTuple):
     commits: CommitWaiters
     readers: Executor
     """For reads that wait for the disk, and for decoding."""
-    clock: Clock
+    clock: BrokerClock
     remove_later: RemoveLater
 
 

@@ -219,11 +219,13 @@ class Intake:
     ) -> None:
         _check_current(schedule)
         partition = schedule.partition
-        batches = pieces(records, header, first_index=first_index, wall_ms=self._clock.wall_ms())
+        wall_ms = self._clock.wall_ms()
+        batches = pieces(records, header, first_index=first_index, wall_ms=wall_ms)
         is_first = header.has_producer and _last_sequence(schedule, header) is None
         appended = partition.append(batches, acks=acks)
         if appended.duplicate:
             return
+        schedule.accepted_at(wall_ms)
         if is_first:
             schedule.sequences.started(batches[0].header)
         for offset, (key, value) in enumerate(records, start=appended.base_offset):

@@ -1,7 +1,8 @@
 """Lists, cancels and advances the scheduled records of one target.
 
-Only records that are not yet due are changed. A due one may be on its way to the target, or may
-have been delivered by an earlier leader, so nobody could promise that it will not arrive.
+Only records that are not yet due, or that their target has rejected, are changed. Any other may be
+on its way to the target, or may have been delivered by an earlier leader, so nobody could promise
+that it will not arrive.
 
 The timetable orders only its earliest entry. A page therefore scans a copy of the target's entries,
 in slices, and needs no index that every scheduled record would pay for.
@@ -24,6 +25,7 @@ from ottla.model.jobs import (
     ScheduledPage,
     ScheduledRecord,
 )
+from ottla.model.replacing import replace
 from ottla.runtime.scheduler import give_way
 
 SCAN_ENTRIES: Final = 1_000
@@ -79,23 +81,22 @@ async def change_scheduled(
     else:
         entries = _named(schedule, topic, ids)
     async for some in _read(schedule, topic, sorted(entries, key=entry_offset)):
-        count += _change(schedule, some, action)
+        count += _change(schedule, topic, some, action)
     log.append([GroupRecord(BARRIER_KEY, None)])
     await log.wait_committed(end_offset=log.end_offset, timeout_ms=BARRIER_TIMEOUT_MS)
     log.check_ours()
     return ScheduledChange(count, resume_before if count else 0)
 
 
-def _change(schedule: Schedule, read: Sequence[Due], action: JobAction) -> int:
+def _change(schedule: Schedule, topic: str, read: Sequence[Due], action: JobAction) -> int:
     wall_ms = schedule.context.log.clock.wall_ms()
     records = [
-        GroupRecord(due.key, stored_value(wall_ms, due.payload))
+        GroupRecord(due.key, stored_value(wall_ms, replace(due.payload, delay_ms=0)))
         if action is JobAction.RUN_NOW
         else GroupRecord(due.key, None)
         for due in read
         if due.payload is not None
-        and entry_due_ms(due.entry) > wall_ms
-        and schedule.timetable.is_current(due.entry)
+        and schedule.timetable.is_waiting(topic, due.entry, wall_ms=wall_ms)
     ]
     if action is JobAction.RUN_NOW:
         for record in records:  # A due record is read with its whole batch.
@@ -127,8 +128,9 @@ async def _to_purge(schedule: Schedule, topic: str, before_offset: int) -> list[
         wall_ms = schedule.context.log.clock.wall_ms()
         found += (
             entry
-            for entry in filter(schedule.timetable.is_current, entries)
-            if entry_offset(entry) < before_offset and entry_due_ms(entry) > wall_ms
+            for entry in entries
+            if entry_offset(entry) < before_offset
+            and schedule.timetable.is_waiting(topic, entry, wall_ms=wall_ms)
         )
         if len(found) >= PURGED_MAX:
             break

@@ -5,6 +5,10 @@ or a barrier. A deposed leader cannot do that, so it cannot deliver a record tha
 its successor before it was due. A record's tombstone is written after its delivery is committed,
 so a fail-over can repeat a delivery, but not lose one.
 
+Records are due by the time that the broker's clock confirms. A delay was added to the wall clock of
+its day, which may have been wrong. If a record seems to have been accepted in the future, it is
+therefore delivered after its delay on the monotonic clock at the latest.
+
 Records are decoded on the event loop, in slices of about a millisecond. A thread would hold the
 interpreter's lock for longer than that.
 """
@@ -12,7 +16,7 @@ interpreter's lock for longer than that.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from functools import partial
 from typing import ClassVar, Final
 
@@ -29,7 +33,7 @@ from ottla.coordinator.scheduling.timetable import Delivery, Due, Timetable
 from ottla.model.errors import NotCoordinatorError, OttlaError
 from ottla.model.ids import Offset
 from ottla.model.limits import MIB
-from ottla.record.batch import split_batches
+from ottla.record.batch import RecordBatch, split_batches
 from ottla.record.records import iterate_records
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.scheduler import Work, give_way
@@ -49,6 +53,9 @@ BEHIND_MS: Final = 30
 
 CLOCK_CHECK_MS: Final = 1_000
 """While records are pending, a wall clock that was set forward is noticed within this time."""
+
+SET_BACK_MIN_MS: Final = 5_000
+"""If the clock is set back by less, delays become that much longer, and the log is not searched."""
 
 BARRIER_TIMEOUT_MS: Final = 5_000
 FAILURE_PAUSE_MS: Final = 200
@@ -99,6 +106,8 @@ class Schedule:
         self.log = GroupLog(partition, context.log)
         self.context = context
         self._clock = context.log.clock
+        self._latest_ms = 0
+        """No delay without a deadline was counted from a later time."""
         self._in_flight: dict[asyncio.Future[PartitionAppended], None] = {}
 
     @property
@@ -126,30 +135,56 @@ class Schedule:
         """Append records and apply them to the timetable. They are committed later."""
         first_offset = self.log.end_offset
         self.log.append(records)
+        self.accepted_at(self._clock.wall_ms())
         for offset, record in enumerate(records, start=first_offset):
             self.timetable.apply(offset, record.key, record.value)
         self.wake.set()
+
+    def accepted_at(self, wall_ms: int) -> None:
+        """Take note of a time from which delays in the log were counted."""
+        self._latest_ms = max(self._latest_ms, wall_ms)
+
+    async def _batches(self) -> AsyncIterator[RecordBatch]:
+        offset, end_offset = self.log.start_offset, self.log.end_offset
+        while offset < end_offset:
+            read = await self._read(offset, READ_BYTES_MAX)
+            for batch in split_batches(read.records):
+                if not (batch.header.is_control or batch.header.is_transactional):
+                    yield batch
+            offset = Offset(read.next_offset)
+
+    async def _bound_delays(self) -> None:
+        """Give a deadline to each delay that was counted from a time in the future."""
+        wall_ms, latest_ms = self._clock.wall_ms(), self._latest_ms
+        self.timetable.forget_deadlines()
+        async for batch in self._batches():
+            await give_way(Work.BROKER)
+            if batch.header.max_timestamp <= wall_ms:
+                continue
+            for record in iterate_records(batch):
+                payload = payload_of(record.value)
+                if record.key and payload is not None and payload.delay_ms is not None:
+                    deadline_ms = self._clock.now_ms() + payload.delay_ms
+                    self.timetable.deliver_by(record.offset, record.key, deadline_ms=deadline_ms)
+        if self._latest_ms == latest_ms:  # Nothing later was accepted meanwhile.
+            self._latest_ms = wall_ms
 
     async def _load(self) -> None:
         began_ms = self._clock.now_ms()
         timetable = self.timetable_type(self.context.random_bytes())
         producers: set[tuple[int, int]] = set()
-        offset, count = self.log.start_offset, 0
-        while offset < self.log.end_offset:
-            read = await self._read(offset, READ_BYTES_MAX)
-            for batch in split_batches(read.records):
-                header = batch.header
-                if header.is_control or header.is_transactional:
-                    continue
-                if (producer := (header.producer_id, header.producer_epoch)) not in producers:
-                    producers.add(producer)
-                    self.sequences.started(header)
-                for record in iterate_records(batch):
-                    if record.key is not None and record.offset >= offset:
-                        timetable.apply(record.offset, record.key, record.value)
-                    count += 1
-                    await give_way(Work.BROKER)
-            offset = Offset(read.next_offset)
+        start_offset, count = self.log.start_offset, 0
+        async for batch in self._batches():
+            header = batch.header
+            self.accepted_at(header.max_timestamp)
+            if (producer := (header.producer_id, header.producer_epoch)) not in producers:
+                producers.add(producer)
+                self.sequences.started(header)
+            for record in iterate_records(batch):
+                if record.key is not None and record.offset >= start_offset:
+                    timetable.apply(record.offset, record.key, record.value)
+                count += 1
+                await give_way(Work.BROKER)
         self.log.check_ours()
         self.timetable, self.is_loaded = timetable, True
         self.settled.set()
@@ -158,7 +193,9 @@ class Schedule:
 
     async def _round(self) -> None:
         timetable, clock = self.timetable, self._clock
-        taken = timetable.take_due(wall_ms=clock.wall_ms(), now_ms=clock.now_ms())
+        if clock.wall_ms() < self._latest_ms - SET_BACK_MIN_MS:
+            await self._bound_delays()
+        taken = timetable.take_due(wall_ms=clock.confirmed_ms(), now_ms=clock.now_ms())
         try:
             self._write_tombstones(or_barrier=bool(taken))
             barrier_end = self.log.end_offset
@@ -221,7 +258,11 @@ class Schedule:
     def _deliver(self, taken: Sequence[Due]) -> None:
         context, clock = self.context, self._clock
         routed = self.timetable.route(
-            taken, context.target_of, wall_ms=clock.wall_ms(), now_ms=clock.now_ms()
+            taken,
+            context.target_of,
+            wall_ms=clock.confirmed_ms(),
+            timestamp_ms=clock.wall_ms(),
+            now_ms=clock.now_ms(),
         )
         context.counts.dropped += len(routed.dropped)
         context.counts.failed += len(routed.rejected)
@@ -252,17 +293,16 @@ class Schedule:
             counts.failed += len(delivery.records)
             topic = delivery.topic_partition.topic
             emit(DELIVERY_FAILED, about=topic, topic=topic, reason=str(error))
-            self.timetable.failed(delivery, error, wall_ms=clock.wall_ms(), now_ms=clock.now_ms())
+            self.timetable.failed(delivery, error, now_ms=clock.now_ms())
         self.wake.set()
 
     async def _wait_for_work(self) -> None:
         clock = self._clock
-        is_behind = (
-            self.timetable.wait_ms(wall_ms=clock.wall_ms() - BEHIND_MS, now_ms=clock.now_ms()) == 0
-        )
+        behind_ms = clock.confirmed_ms() - BEHIND_MS
+        is_behind = self.timetable.wait_ms(wall_ms=behind_ms, now_ms=clock.now_ms()) == 0
         await asyncio.sleep(0 if is_behind else ROUND_INTERVAL_MS / 1000)
         self.wake.clear()
-        wait_ms = self.timetable.wait_ms(wall_ms=clock.wall_ms(), now_ms=clock.now_ms())
+        wait_ms = self.timetable.wait_ms(wall_ms=clock.confirmed_ms(), now_ms=clock.now_ms())
         if wait_ms != 0:
             timeout_ms = None if wait_ms is None else min(wait_ms, CLOCK_CHECK_MS)
             await wait_for_event(self.wake, timeout_ms)

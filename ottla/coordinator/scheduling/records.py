@@ -4,7 +4,7 @@ The broker rewrites each request (:mod:`ottla.record.schedule_headers`) before i
 
     key      target topic, "/", schedule id
     value    version (1 byte), due time (8 bytes), then as a MessagePack array:
-             topic id, partition or nil, key, value, headers
+             topic id, partition or nil, key, value, headers, delay or nil
 
 The key includes the target, so a request can only replace or cancel records for a topic that its
 sender may write to. A tombstone means cancelled or delivered.
@@ -41,6 +41,8 @@ class Payload(Struct, frozen=True, array_like=True):
     key: bytes | None
     value: bytes | None
     headers: Sequence[tuple[str, bytes | None]]
+    delay_ms: int | None = None
+    """The requested delay, if no due time was specified. Brokers before 0.6.0 skip this field."""
 
     def delivered_headers(self, stored_key: bytes) -> Headers:
         """Return the headers with the schedule's id, by which consumers recognise a duplicate."""

@@ -36,7 +36,12 @@ def to_store(
         return key, None
     target = target_of(request.topic)
     payload = Payload(
-        target.topic_id.bytes, request.partition, request.key, request.value, request.headers
+        target.topic_id.bytes,
+        request.partition,
+        request.key,
+        request.value,
+        request.headers,
+        request.delay_ms,
     )
     if (rejection := target.rejection(key, payload)) is not None:
         raise rejection

@@ -14,11 +14,15 @@ Each target topic has its own queue, and gets an equal share of a round. A targe
 *lane*. While the lane is full or backing off, its due entries are parked there without their
 records, so an unavailable partition costs no further memory and delays no other.
 
-Due times are compared with the wall clock at each step, and are never converted to monotonic time.
+Due times are compared at each step with ``wall_ms``, a time that has surely passed, and are never
+converted to monotonic time. Retries wait on the monotonic clock, so they do not keep a wrong time.
+Nor does a delay that was counted from one: see :meth:`Timetable.deliver_by`.
 """
 
 from __future__ import annotations
 
+import heapq
+from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import zip_longest
 from typing import Final
@@ -34,7 +38,7 @@ from ottla.coordinator.scheduling.entries import (
     make_entry,
 )
 from ottla.coordinator.scheduling.records import BARRIER_KEY, Payload, Target, due_ms_of
-from ottla.model.errors import OttlaError
+from ottla.model.errors import OttlaError, TopicFullError
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.limits import BATCH_BYTES_MAX, KIB
 from ottla.record.builder import BatchBuilder
@@ -79,6 +83,8 @@ class _Topic(Struct, eq=False):
     name: bytes
     waiting: DueQueue = field(default_factory=DueQueue)
     lanes: dict[int, _Lane] = field(default_factory=dict)
+    postponed: OrderedDict[bytes, int] = field(default_factory=OrderedDict)
+    """Rejected entries, which are in no queue, with the monotonic times of their retries."""
     batch_bytes_max: int = BATCH_BYTES_MAX
     """Lowered when a batch is rejected, until all lanes are idle: a leader's own settings may be
     stricter. It is not per lane, because records without a key are retried in another one."""
@@ -128,7 +134,7 @@ class _Round(Struct):
     """One topic's part of a round."""
 
     target: Target | None
-    wall_ms: int
+    timestamp_ms: int
     now_ms: int
     keyless_partition: int | None = None
     is_open: dict[int, bool] = field(default_factory=dict)
@@ -144,6 +150,8 @@ class Timetable:
         self._topics: dict[bytes, _Topic] = {}
         self._finished: list[Due] = []
         """Delivered or dropped, and without a tombstone so far."""
+        self._deadlines: list[tuple[int, bytes, bytes]] = []
+        """A heap of monotonic times, each with an entry and the name of its topic."""
 
     @property
     def pending_count(self) -> int:
@@ -168,6 +176,15 @@ class Timetable:
         topic.pending += self._index.put(entry)
         self._push(topic, topic.waiting, entry)
 
+    def deliver_by(self, offset: int, key: bytes, *, deadline_ms: int) -> None:
+        """Make a record due at a monotonic time, unless it is due earlier by the wall clock."""
+        if (entry := self.entry_of(key)) is not None and entry_offset(entry) == offset:
+            heapq.heappush(self._deadlines, (deadline_ms, entry, key.partition(b"/")[0]))
+
+    def forget_deadlines(self) -> None:
+        """Undo all calls of :meth:`deliver_by`."""
+        self._deadlines = []
+
     # --- For operators ---
 
     def pending_of(self, name: str) -> int:
@@ -179,7 +196,8 @@ class Timetable:
         """Return copies of a target's queues, which lack the records that are being delivered."""
         if (topic := self._topics.get(name.encode())) is None:
             return []
-        return [topic.waiting.copy(), *(lane.parked.copy() for lane in topic.lanes.values())]
+        parked = (lane.parked.copy() for lane in topic.lanes.values())
+        return [topic.waiting.copy(), list(topic.postponed), *parked]
 
     def entry_of(self, key: bytes) -> bytes | None:
         """Return the entry of the pending record with this stored key."""
@@ -188,6 +206,12 @@ class Timetable:
     def is_current(self, entry: bytes) -> bool:
         """Whether an entry's record is still pending, and was not replaced."""
         return self._index.has(entry)
+
+    def is_waiting(self, name: str, entry: bytes, *, wall_ms: int) -> bool:
+        """Whether a pending record cannot be on its way: it is not due, or waits for a retry."""
+        return self._index.has(entry) and (
+            entry_due_ms(entry) > wall_ms or entry in self._topics[name.encode()].postponed
+        )
 
     def to_read(self, name: str, entries: Iterable[bytes]) -> list[Due]:
         """Return entries of a target for the shell to fill in. They stay in their queues."""
@@ -200,11 +224,15 @@ class Timetable:
         """Return the time until there is work; ``None``: only another event can bring some."""
         if self._finished:
             return 0
-        waits = (
-            max(0, entry_due_ms(first) - wall_ms, retry_at_ms - now_ms)
+        waits = [
+            max(entry_due_ms(first) - wall_ms, retry_at_ms - now_ms)
             for _, _, first, retry_at_ms in self._queues()
-        )
-        return min(waits, default=None)
+        ]
+        postponed = (topic.postponed for topic in self._topics.values() if topic.postponed)
+        waits += (next(iter(each.values())) - now_ms for each in postponed)
+        if self._deadlines:
+            waits.append(self._deadlines[0][0] - now_ms)
+        return max(0, min(waits)) if waits else None
 
     def overdue_ms(self, *, wall_ms: int) -> int:
         """Return how long the earliest undelivered record has been due."""
@@ -220,7 +248,10 @@ class Timetable:
 
         The queues alternate in the result, so that any prefix of it is fair.
         """
+        self._meet_deadlines(wall_ms, now_ms)
         for topic in self._topics.values():
+            if topic.postponed:
+                self._retry(topic, now_ms)
             if topic.lanes:
                 topic.lanes = {
                     number: lane
@@ -242,6 +273,22 @@ class Timetable:
         """Return entries to the queues from which they came."""
         for due in taken:
             self._push(due.topic, due.queue, due.entry)
+
+    def _meet_deadlines(self, wall_ms: int, now_ms: int) -> None:
+        for _ in range(min(ROUND_RECORDS_MAX, len(self._deadlines))):
+            if self._deadlines[0][0] > now_ms:
+                return
+            _, entry, name = heapq.heappop(self._deadlines)
+            if self._index.has(entry) and entry_due_ms(entry) > wall_ms:
+                due_now = make_entry(wall_ms, entry_offset(entry), entry_digest(entry))
+                self._index.put(due_now)
+                self._push(self._topics[name], self._topics[name].waiting, due_now)
+
+    def _retry(self, topic: _Topic, now_ms: int) -> None:
+        for _ in range(min(ROUND_RECORDS_MAX, len(topic.postponed))):
+            if next(iter(topic.postponed.values())) > now_ms:
+                return
+            self._push(topic, topic.waiting, topic.postponed.popitem(last=False)[0])
 
     def _queues(self) -> Iterator[tuple[_Topic, DueQueue, bytes, int]]:
         """Yield the queues that may be taken from, with their first entry and their back-off."""
@@ -271,6 +318,7 @@ class Timetable:
         target_of: Callable[[str], Target | None],
         *,
         wall_ms: int,
+        timestamp_ms: int,
         now_ms: int,
     ) -> Routed:
         """Make batches of the records that were read, in order of due time."""
@@ -284,7 +332,7 @@ class Timetable:
                 continue
             name = due.topic.name.decode(errors="replace")
             if due.topic not in rounds:
-                rounds[due.topic] = _Round(target_of(name), wall_ms, now_ms)
+                rounds[due.topic] = _Round(target_of(name), timestamp_ms, now_ms)
             round_ = rounds[due.topic]
             target, payload = round_.target, due.payload
             due.payload = None
@@ -293,7 +341,7 @@ class Timetable:
                 self._finished.append(due)
             elif (rejection := target.rejection(due.key, payload)) is not None:
                 routed.rejected.append((name, rejection))
-                self._postpone(due, wall_ms)
+                due.topic.postponed[due.entry] = now_ms + REJECTED_RETRY_MS
             elif (delivery := self._place(due, payload, target, round_)) is not None:
                 routed.deliveries.append(delivery)
         return routed
@@ -314,14 +362,14 @@ class Timetable:
         delivery = round_.filling.get(number)
         if delivery is not None:
             added = delivery.builder.try_append(
-                key=key, value=value, headers=headers, timestamp_ms=round_.wall_ms
+                key=key, value=value, headers=headers, timestamp_ms=round_.timestamp_ms
             )
             if added is not None:
                 delivery.records.append(due)
                 return None
         size_bytes_max = min(target.batch_bytes_max, due.topic.batch_bytes_max)
         builder = BatchBuilder(size_bytes_max=size_bytes_max)
-        builder.append(key=key, value=value, headers=headers, timestamp_ms=round_.wall_ms)
+        builder.append(key=key, value=value, headers=headers, timestamp_ms=round_.timestamp_ms)
         name = TopicPartition(target.name, number)
         delivery = round_.filling[number] = Delivery(name, target.topic_id, builder, lane, [due])
         lane.in_flight[delivery] = None
@@ -334,20 +382,21 @@ class Timetable:
         del delivery.lane.in_flight[delivery]
         self._finished += delivery.records
 
-    def failed(self, delivery: Delivery, error: OttlaError, *, wall_ms: int, now_ms: int) -> None:
+    def failed(self, delivery: Delivery, error: OttlaError, *, now_ms: int) -> None:
         """Take note that a delivery failed. Its records stay pending; a rejected batch is split."""
         lane = delivery.lane
         del lane.in_flight[delivery]
-        if error.retriable:
+        is_transient = error.retriable or isinstance(error, TopicFullError)
+        if is_transient:
             lane.retry_at_ms = now_ms + RETRY_MS
         elif len(delivery.records) > 1:
             topic = delivery.records[0].topic
             topic.batch_bytes_max = min(topic.batch_bytes_max, delivery.builder.size_bytes // 2)
         for due in delivery.records:
-            if error.retriable or len(delivery.records) > 1:
+            if is_transient or len(delivery.records) > 1:
                 self._push(due.topic, lane.parked, due.entry)
             elif self._index.has(due.entry):
-                self._postpone(due, wall_ms)
+                due.topic.postponed[due.entry] = now_ms + REJECTED_RETRY_MS
 
     def tombstones(self) -> list[bytes]:
         """Return keys of finished records that are still the latest of their key.
@@ -368,12 +417,6 @@ class Timetable:
 
     def _needs_tombstone(self, due: Due) -> bool:
         return self._index.has(due.entry)
-
-    def _postpone(self, due: Due, wall_ms: int) -> None:
-        due_ms = max(wall_ms, entry_due_ms(due.entry)) + REJECTED_RETRY_MS
-        entry = make_entry(due_ms, due.offset, entry_digest(due.entry))
-        self._index.put(entry)
-        self._push(due.topic, due.topic.waiting, entry)
 
     def _push(self, topic: _Topic, queue: DueQueue, entry: bytes) -> None:
         queue.push(entry)

@@ -14,6 +14,7 @@ from ottla.simulation.checker import read_whole_log
 from tests.simulation.small_cluster import running_cluster
 
 LOG = TopicPartition(SCHEDULED_RECORDS, 0)
+YEAR_MS = 365 * 86_400_000
 
 
 @pytest.fixture
@@ -29,14 +30,16 @@ def leader_of(cluster, partition=LOG):
     return cluster.machines[cluster.image.partition(partition).leader]
 
 
-def schedule(cluster, target, values, *, delay_ms, sequence=0, key=None):
+def schedule(cluster, target, values, *, delay_ms=0, due_ms=None, sequence=0, key=None):
     """Send one batch of an idempotent producer, and return its result."""
     process, results = leader_of(cluster).process, []
     builder = BatchBuilder(producer_id=7, producer_epoch=0, base_sequence=sequence)
     headers = [
         ("schedule.topic", target.topic.encode()),
         ("schedule.partition", b"%d" % target.partition),
-        ("schedule.delay.ms", b"%d" % delay_ms),
+        ("schedule.not.before", b"%d" % due_ms)
+        if due_ms
+        else ("schedule.delay.ms", b"%d" % delay_ms),
     ]
     for value in values:
         builder.append(key=key, value=value, headers=headers, timestamp_ms=1)
@@ -94,14 +97,43 @@ def test_a_deposed_leader_does_not_deliver_what_was_cancelled_at_its_successor(c
     assert delivered(cluster, target) == [b"first"]
 
 
-def test_a_clock_that_is_set_back_postpones_the_delivery(cluster):
+def set_clocks(cluster, step_ms):
+    for machine in cluster.machines:
+        machine.process.clock.wall_offset_ms += step_ms
+
+
+def test_one_clock_that_is_ahead_delivers_nothing_early(cluster):
     target = TopicPartition("web", 0)
-    schedule(cluster, target, [b"v"], delay_ms=300)
-    leader_of(cluster).process.clock.wall_offset_ms -= 3_600_000
-    cluster.wait(600)
+    schedule(cluster, target, [b"v"], delay_ms=3_000)
+    leader_of(cluster).process.clock.wall_offset_ms += YEAR_MS
+    cluster.wait(2_500)
     assert delivered(cluster, target) == []
-    leader_of(cluster).process.clock.wall_offset_ms += 3_600_000
-    cluster.until(lambda: delivered(cluster, target), 1_300)
+    cluster.until(lambda: delivered(cluster, target), 1_000)
+
+
+def test_clocks_that_are_set_back_postpone_a_due_time_but_not_a_delay(cluster):
+    target, due_ms = TopicPartition("web", 0), leader_of(cluster).process.clock.wall_ms() + 4_000
+    schedule(cluster, target, [b"at"], due_ms=due_ms)
+    schedule(cluster, target, [b"after"], delay_ms=4_000, sequence=1)
+    set_clocks(cluster, -YEAR_MS)
+    cluster.wait(3_500)
+    assert delivered(cluster, target) == []
+    cluster.until(lambda: delivered(cluster, target), 5_000)
+    assert delivered(cluster, target) == [b"after"]
+    set_clocks(cluster, YEAR_MS)
+    cluster.until(lambda: b"at" in delivered(cluster, target), 4_000)
+
+
+def test_the_next_leader_ends_a_delay_that_was_counted_from_a_wrong_time(cluster):
+    target, first = TopicPartition("web", 0), leader_of(cluster)
+    set_clocks(cluster, YEAR_MS)
+    cluster.wait(3_000)
+    schedule(cluster, target, [b"v"], delay_ms=4_000)
+    set_clocks(cluster, -YEAR_MS)
+    cluster.wait(3_000)
+    first.kill(power=False)
+    cluster.until(lambda: cluster.image.partition(LOG).leader not in (first.id, -1), 5_000)
+    cluster.until(lambda: delivered(cluster, target), 5_000)
 
 
 @pytest.mark.slow

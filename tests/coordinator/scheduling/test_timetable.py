@@ -57,13 +57,15 @@ class Leader:
         return taken
 
     def route(self, taken, time_ms):
-        return self.timetable.route(taken, self.targets.get, wall_ms=time_ms, now_ms=time_ms)
+        return self.timetable.route(
+            taken, self.targets.get, wall_ms=time_ms, timestamp_ms=time_ms, now_ms=time_ms
+        )
 
     def deliveries(self, time_ms):
         return self.route(self.take(time_ms), time_ms).deliveries
 
     def fail(self, delivery, time_ms, error=RequestTimedOutError):
-        self.timetable.failed(delivery, error("failed"), wall_ms=time_ms, now_ms=time_ms)
+        self.timetable.failed(delivery, error("failed"), now_ms=time_ms)
 
 
 def records(deliveries):
@@ -250,3 +252,47 @@ def test_a_queue_stays_sorted_while_it_is_purged():
         queue.purge(index, steps=3)
     popped = [queue.pop() for _ in iter(queue.first, None)]
     assert list(filter(index.has, popped)) == sorted(current.values())
+
+
+YEAR_MS = 365 * 86_400_000
+
+
+def rejected_a_year_ahead(leader):
+    """Let the target reject all records at monotonic time 0, with a wrong wall clock."""
+    (delivery,) = leader.deliveries(YEAR_MS)
+    leader.timetable.failed(delivery, MessageTooLargeError("failed"), now_ms=0)
+
+
+def test_a_record_that_was_rejected_under_a_wrong_clock_is_retried_after_a_minute():
+    leader = Leader()
+    leader.schedule(b"a", 10)
+    rejected_a_year_ahead(leader)
+    assert leader.timetable.wait_ms(wall_ms=20, now_ms=20) == REJECTED_RETRY_MS - 20
+    assert values(leader.deliveries(REJECTED_RETRY_MS)) == [b"a"]
+
+
+def test_a_record_that_was_rejected_under_a_wrong_clock_keeps_its_due_time():
+    leader = Leader()
+    leader.schedule(b"a", 3 * REJECTED_RETRY_MS)
+    rejected_a_year_ahead(leader)
+    assert leader.deliveries(3 * REJECTED_RETRY_MS - 1) == []
+    assert values(leader.deliveries(3 * REJECTED_RETRY_MS)) == [b"a"]
+
+
+def test_operators_can_list_and_change_a_rejected_record():
+    leader = Leader()
+    leader.schedule(b"a", 10)
+    rejected_a_year_ahead(leader)
+    (entry,) = [entry for some in leader.timetable.entries_of("jobs") for entry in some]
+    assert leader.timetable.is_waiting("jobs", entry, wall_ms=20)
+
+
+def test_a_deadline_delivers_a_record_before_its_due_time_but_not_its_replacement():
+    leader = Leader()
+    for offset, name in enumerate((b"a", b"b")):
+        leader.schedule(name, YEAR_MS)
+        leader.timetable.deliver_by(offset, stored_key("jobs", name), deadline_ms=50)
+    leader.schedule(b"b", YEAR_MS)
+    assert leader.timetable.wait_ms(wall_ms=0, now_ms=0) == 50
+    assert leader.deliveries(49) == []
+    assert values(leader.deliveries(50)) == [b"a"]
