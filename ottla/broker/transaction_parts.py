@@ -105,7 +105,8 @@ def wire_transactions(
         return markers if leader == broker_id else remote.at(leader)
 
     writer = MarkerWriter(metadata, markers_at=markers_at, clock=clock)
-    new_machine = partial(machine, config.transactions.coordinator)
+    expiration_ms = partial(control.settings.number, "transactional.id.expiration.ms")
+    new_machine = partial(machine, config.transactions.coordinator, expiration_ms)
     shards = _shards(config, control, replicas, log_context, writer, new_machine=new_machine)
     service = BrokerTransactionsService(
         shards,

@@ -17,12 +17,14 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from typing import Final
 
 from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.classic.group import ClassicGroup, ClassicState
 from ottla.coordinator.group_table import CommittingGroup
 from ottla.coordinator.offsets import Expiry
+from ottla.coordinator.stored_time import StoredTime
 from ottla.model.replacing import replace
 
 EXPIRED_OFFSETS_PER_TICK_MAX: Final = 10_000
@@ -34,17 +36,18 @@ _NEVER_MS: Final = -1
 
 
 def expiry_of(
-    group: CommittingGroup, empty_since_ms: int, settings: GroupSettings, now_ms: int
+    group: CommittingGroup, empty_since_ms: int, retention_ms: int, time: StoredTime, now_ms: int
 ) -> Expiry | None:
     """Return which offsets of a group are too old; ``None`` for none."""
-    until_ms = now_ms - settings.offsets_retention_ms
-    expiry = Expiry(until_ms, now_ms, group.is_subscribed_to)
+    expiry_ms, plausible_ms = time.expiry_ms(now_ms), partial(time.plausible_ms, now_ms=now_ms)
+    until_ms = expiry_ms - retention_ms
+    expiry = Expiry(until_ms, expiry_ms, group.is_subscribed_to, plausible_ms)
     if isinstance(group, ClassicGroup):
         if group.protocol_type is None:
             return expiry
         if not group.is_empty and (group.state is not ClassicState.STABLE or group.topics is None):
             return None
-    if group.is_empty and empty_since_ms > until_ms:
+    if group.is_empty and plausible_ms(empty_since_ms) > until_ms:
         return replace(expiry, until_ms=_NEVER_MS)
     return expiry
 

@@ -135,7 +135,7 @@ class NewPartitions:
                 missed[name] = range(known, len(partitions))
             first = partitions[0].creation_number
             if known and (count := bisect_right(seen.sightings, first, key=_CREATION_NUMBER)):
-                recent.append((seen.sightings[count - 1].time_ms, name))
+                recent.append((min(seen.sightings[count - 1].time_ms, now_ms), name))
         self._made_ms = {name: time_ms for time_ms, name in sorted(recent)}
         self._remember((), now_ms)
         if highest < seen.creation_number:  # A restored cluster may use the higher ones again.
@@ -150,7 +150,9 @@ class NewPartitions:
         if not new:
             return
         self._remember([name for name, numbers in new.items() if numbers.start == 0], now_ms)
-        self._see(max(image.topics[name].partitions[-1].creation_number for name in new), now_ms)
+        timestamp_ms = self._groups.time.timestamp_ms(now_ms)
+        highest = max(image.topics[name].partitions[-1].creation_number for name in new)
+        self._see(highest, timestamp_ms)
         self._unstored_checks += len(new) * len(self._groups)
         for group in self._groups:
             begun = [
@@ -166,7 +168,7 @@ class NewPartitions:
             ]
             if begun:
                 request = CommitOffsets(group_id=group.group_id, offsets=begun)
-                self._offsets.commit(request, (), image, now_ms, effects)
+                self._offsets.commit(request, (), image, timestamp_ms, effects)
 
     def complete(
         self, group: Group | None, found: Sequence[CommittedOffset]
@@ -196,12 +198,14 @@ class NewPartitions:
                 return topic in group.topics
         return self._offsets.has_topic(group.group_id, topic)
 
-    def _see(self, creation_number: int, now_ms: int) -> None:
+    def _see(self, creation_number: int, time_ms: int) -> None:
         seen = self._seen
         if creation_number <= seen.creation_number:
             return
-        kept = [it for it in seen.sightings if now_ms - it.time_ms <= NEW_TOPICS_REMEMBERED_MS]
-        kept.append(Sighting(creation_number=seen.creation_number + 1, time_ms=now_ms))
+        kept = [
+            it for it in seen.sightings if abs(time_ms - it.time_ms) <= NEW_TOPICS_REMEMBERED_MS
+        ]
+        kept.append(Sighting(creation_number=seen.creation_number + 1, time_ms=time_ms))
         if len(kept) > SIGHTINGS_MAX:
             gaps_ms = [later.time_ms - earlier.time_ms for earlier, later in pairwise(kept)]
             del kept[gaps_ms.index(min(gaps_ms)) + 1]

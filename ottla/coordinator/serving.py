@@ -222,7 +222,8 @@ class GroupServing:
             refused = group.check_commit(request)
         else:
             classic_requests.check_commit(group, request, now_ms)
-        outcomes = self._offsets.commit(request, refused, self.image, now_ms, effects)
+        timestamp_ms = self._groups.time.timestamp_ms(now_ms)
+        outcomes = self._offsets.commit(request, refused, self.image, timestamp_ms, effects)
         effects.answer(token, outcomes)
 
     def _fetch(self, token: Token, request: FetchOffsets, effects: Effects) -> None:

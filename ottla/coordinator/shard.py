@@ -10,10 +10,11 @@ then passes requests to the shard, which does no I/O (see :mod:`~ottla.coordinat
     perform(shard.request(token, request, now_ms))     # for each request
     perform(shard.tick(now_ms))                        # when deadline_ms() has come; look again
                                                        # at it after every call
+    shard.clock_read(reading, now_ms)                  # before each tick, and every second
     perform(shard.resign(error))                       # at the end
 
-``now_ms`` is wall-clock time, because stored timestamps outlive the broker process. The shell keeps
-it from going back.
+``now_ms`` never jumps, but the timestamps in records follow the wall clock; see
+:mod:`~ottla.coordinator.stored_time`.
 
 If a request raises an :exc:`~ottla.model.errors.OttlaError`, that is its response. A group is
 created when a client joins it or commits an offset for it. A stored group is removed when it is
@@ -32,7 +33,7 @@ from typing import Any
 from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.classic.group import ClassicGroup
 from ottla.coordinator.effects import Effects, GroupRecord, Token
-from ottla.coordinator.expiry import ExpirySweep, expiry_of
+from ottla.coordinator.expiry import EXPIRED_OFFSETS_PER_TICK_MAX, ExpirySweep, expiry_of
 from ottla.coordinator.group_table import GroupTable
 from ottla.coordinator.loading import ShardLoading
 from ottla.coordinator.new_partitions import SEEN_KEY, NewPartitions, TopicGrowth
@@ -43,6 +44,7 @@ from ottla.coordinator.serving import GroupServing, listing, summary
 from ottla.coordinator.share.group import ShareGroup
 from ottla.coordinator.share.requests import ShareRequest
 from ottla.coordinator.share.serving import ShareServing
+from ottla.coordinator.stored_time import ClockReading
 from ottla.model.errors import OttlaError
 from ottla.model.ids import ProducerId, TopicId, TopicPartition
 from ottla.model.image import ClusterImage
@@ -58,13 +60,16 @@ class GroupShard:
         *,
         new_member_id: Callable[[str], str],
         growth: TopicGrowth | None = None,
+        confirmed_retention_ms: Callable[[], int] = int,
     ) -> None:
         """Make a shard that is to be loaded.
 
         ``new_member_id`` makes a unique id, out of a readable prefix. ``growth`` may be shared with
-        other shards that see the same images.
+        other shards that see the same images. Offsets are kept for ``confirmed_retention_ms``, if
+        that is longer than the setting.
         """
         self._settings = settings
+        self._confirmed_retention_ms = confirmed_retention_ms
         self._image = ClusterImage(cluster_id="")
         self._offsets = CommittedOffsets(settings.offset_metadata_characters_max)
         self._groups = GroupTable(settings, self._offsets, new_member_id)
@@ -108,6 +113,7 @@ class GroupShard:
         """Begin to coordinate, now that the log has been read to its end."""
         assert self._loading is not None, self
         effects = Effects()
+        self._groups.time.loaded(now_ms)
         self._loading.finish(now_ms, effects)
         self._shares.loaded(self._loading.shares, now_ms, effects)
         self._loading = None
@@ -192,8 +198,14 @@ class GroupShard:
         # It is looked at at once; what time it is the tick will know.
         self._groups.timers.set(group_id, 0)
 
+    def clock_read(self, reading: ClockReading, now_ms: int) -> None:
+        """Take note of the wall clock. What follows comes with the next tick."""
+        self._groups.time.follow(reading, now_ms)
+
     def deadline_ms(self) -> int | None:
         """Return when :meth:`tick` has something to do; ``None``: not before something happens."""
+        if self._groups.time.is_correcting:
+            return 0
         deadlines = (self._groups.timers.deadline_ms(), self._sweep.deadline_ms)
         return min((one for one in deadlines if one is not None), default=None)
 
@@ -208,6 +220,9 @@ class GroupShard:
             assert group is not None, group_id
             group.tick(now_ms, effects)
             self._groups.check_timeouts(group_id, now_ms)
+        if self._groups.time.is_correcting:
+            self._correct_timestamps(effects)
+            return self._settled(effects)
         for group_id in self._sweep.groups_due(now_ms, self._groups.group_ids, self._offsets.count):
             self._expire(group_id, now_ms, effects)
         return self._settled(effects)
@@ -259,6 +274,16 @@ class GroupShard:
 
     # --- Inside ---
 
+    def _correct_timestamps(self, effects: Effects) -> None:
+        count = 0
+        for group_id, correction in self._groups.time.corrections():
+            self._offsets.correct(group_id, correction, effects)
+            if (group := self._groups.classic(group_id)) is not None:
+                group.correct(correction, effects)
+            count += 1 + self._offsets.count(group_id)
+            if count >= EXPIRED_OFFSETS_PER_TICK_MAX:
+                return
+
     def _expire(self, group_id: str, now_ms: int, effects: Effects) -> None:
         group = self._groups.get(group_id)
         if group is None or self._offsets.has_pending(group_id):
@@ -268,7 +293,9 @@ class GroupShard:
                 self._groups.bury(group, effects)
                 self._groups.forget(group_id)
             return
-        expiry = expiry_of(group, self._groups.empty_since_ms(group), self._settings, now_ms)
+        since_ms = self._groups.empty_since_ms(group)
+        retention_ms = max(self._settings.offsets_retention_ms, self._confirmed_retention_ms())
+        expiry = expiry_of(group, since_ms, retention_ms, self._groups.time, now_ms)
         if expiry is not None:
             self._offsets.expire(group_id, expiry, effects)
         expected = isinstance(group, ClassicGroup) and group.members.pending

@@ -11,6 +11,7 @@ from ottla.coordinator.classic.group import ClassicGroup
 from ottla.coordinator.consumer.group import ConsumerGroup
 from ottla.coordinator.shard import GroupShard
 from ottla.coordinator.share.group import ShareGroup
+from ottla.coordinator.stored_time import StoredTime
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.replication.leader import IsrMember
@@ -48,7 +49,7 @@ def test_waiting_for_a_key_twice_fails_with_the_conditions():
 
 
 def test_group_of_each_type_prints_its_type_and_id():
-    classic = ClassicGroup("billing", SETTINGS, str, 0)
+    classic = ClassicGroup("billing", SETTINGS, str, StoredTime(list), 0)
     consumer = ConsumerGroup("billing", SETTINGS, new_member_id=str, image=IMAGE)
     share = ShareGroup("billing", SETTINGS.share, IMAGE)
 

@@ -1,6 +1,6 @@
 """The interface that the shell expects of a shard's state machine; see :mod:`ottla.coordinator`.
 
-Every ``now_ms`` is in milliseconds since 1970, and never decreases during a state machine's life.
+Every ``now_ms`` is the time of a :class:`ShardClock`, which never jumps during a machine's life.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from typing import Any, Protocol
 
 from ottla.coordinator.effects import Effects, GroupRecord, Token
 from ottla.coordinator.requests import GroupListing, GroupRequest, GroupSummary, ListGroups
+from ottla.coordinator.stored_time import ClockReading
 from ottla.model.errors import OttlaError
 from ottla.model.ids import ProducerId, TopicPartition
 from ottla.model.image import ClusterImage
@@ -33,6 +34,9 @@ class ShardMachine(Protocol):
 
     def cancel(self, token: Token) -> None:
         """Take note that this answer is not waited for any more; the next tick acts on it."""
+
+    def clock_read(self, reading: ClockReading, now_ms: int) -> None:
+        """Take note of the wall clock, which timestamps follow; the next tick acts on it."""
 
     def deadline_ms(self) -> int | None:
         """When :meth:`tick` has something to do."""

@@ -43,6 +43,7 @@ from ottla.cluster.coordinator.machine import ShardClock, ShardMachine
 from ottla.cluster.coordinator.open_transactions import OpenTransactions
 from ottla.cluster.coordinator.pending import Waiting, WaitingRequests
 from ottla.coordinator.effects import Answer, Effects, GroupRecord, Token
+from ottla.coordinator.stored_time import ClockReading
 from ottla.model.errors import (
     CoordinatorLoadInProgressError,
     CoordinatorNotAvailableError,
@@ -54,7 +55,7 @@ from ottla.model.errors import (
 from ottla.model.image import ClusterImage
 from ottla.model.limits import GROUP_LOG_RECORDS_MIN, GROUP_LOG_WRITABLE_INTERVAL_MS
 from ottla.runtime.backoff import Backoff
-from ottla.runtime.clock import Clock
+from ottla.runtime.clock import BrokerClock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.purgatory import Outcome
 
@@ -94,7 +95,7 @@ class ShardContext(Struct, Generic[Machine], frozen=True, kw_only=True):
 
     new_machine: Callable[[], Machine]
     waiting: WaitingRequests
-    clock: Clock
+    clock: BrokerClock
     image: Callable[[], ClusterImage]
     lease: HeldLease
     may_read: asyncio.Semaphore
@@ -412,6 +413,19 @@ class HostedShard(Generic[Machine]):
 
     # --- Ticks ---
 
+    def follow_clock(self) -> None:
+        """Let timestamps follow the wall clock, if it has jumped."""
+        if self._machine is not None:
+            self._read_clock(self._machine)
+            self._tick_by(self._machine.deadline_ms())
+
+    def _read_clock(self, machine: Machine) -> None:
+        clock = self._context.clock
+        reading = ClockReading(
+            wall_ms=clock.wall_ms(), confirmed_ms=clock.confirmed_ms(), expiry_ms=clock.expiry_ms()
+        )
+        machine.clock_read(reading, self._now_ms())
+
     def _tick_by(self, deadline_ms: int | None) -> None:
         """Tick at ``deadline_ms``, unless it is done earlier anyway, which then looks again."""
         if deadline_ms is None:
@@ -443,6 +457,7 @@ class HostedShard(Generic[Machine]):
         machine = self._machine
         if machine is None or not self.log.is_ours:
             return
+        self._read_clock(machine)
         deadline_ms, now_ms = machine.deadline_ms(), self._now_ms()
         is_due = deadline_ms is not None and deadline_ms <= now_ms
         if now_ms < self._grace_until_ms:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping
-from typing import Any, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 from ottla.cluster.api.transactions import TransactionMarker
 from ottla.cluster.coordinator.group_shard import HostedGroups
@@ -24,6 +24,10 @@ from ottla.model.errors import NotCoordinatorError, OttlaError
 from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.topic_names import CONSUMER_OFFSETS
+from ottla.runtime.waiting import wait_for_event
+
+CLOCK_CHECK_MS: Final = 1_000
+"""Shards follow a jump of the wall clock within this time."""
 
 Shard = TypeVar("Shard", bound=HostedShard[Any])
 
@@ -91,7 +95,9 @@ class CoordinatorShards(Generic[Shard]):
                             name = f"shard of {shard.log.topic_partition}"
                             self._lives[shard] = runs.create_task(shard.run(), name=name)
                     self._changed.clear()
-                    await self._changed.wait()
+                    while not await wait_for_event(self._changed, CLOCK_CHECK_MS):
+                        for shard in self._shards.values():
+                            shard.follow_clock()
         finally:
             self._is_running = False
             self.close()

@@ -66,7 +66,7 @@ class HostedTransactions(HostedShard[TransactionShard]):
         self, *, states: Collection[str], producer_ids: Collection[int], older_than_ms: int | None
     ) -> Iterator[tuple[str, TransactionMetadata]]:
         """See :meth:`TransactionShard.transactions`; raises as :meth:`submit`."""
-        before_ms = None if older_than_ms is None else self._now_ms() - older_than_ms
+        before_ms = None if older_than_ms is None else self._timestamp_ms() - older_than_ms
         return self._usable(needs_records=False).transactions(
             states=states, producer_ids=producer_ids, began_before_ms=before_ms
         )
@@ -93,7 +93,7 @@ class HostedTransactions(HostedShard[TransactionShard]):
         Commands of 0.3.0 specify ``until_ms``: only commits up to that time count, and no other
         may get it. Returns the time on this shard's clock; raises as :meth:`submit`.
         """
-        while until_ms is not None and (ahead_ms := until_ms - self._now_ms()) >= 0:  # noqa: ASYNC110 -- waits for a time
+        while until_ms is not None and (ahead_ms := until_ms - self._timestamp_ms()) >= 0:  # noqa: ASYNC110 -- waits for a time
             await asyncio.sleep((ahead_ms + 1) / 1000)
         committing = self.transactions(
             states={TransactionState.PREPARE_COMMIT.value}, producer_ids=(), older_than_ms=None
@@ -103,7 +103,11 @@ class HostedTransactions(HostedShard[TransactionShard]):
                 await self.ended(transactional_id)
         timeout_ms = self._context.commit_timeout_ms
         await self.log.wait_committed(end_offset=self.log.end_offset, timeout_ms=timeout_ms)
-        return self._now_ms()
+        return self._timestamp_ms()
+
+    def _timestamp_ms(self) -> int:
+        machine, now_ms = self._machine, self._now_ms()
+        return now_ms if machine is None else machine.timestamp_ms(now_ms)
 
     # --- Markers ---
 

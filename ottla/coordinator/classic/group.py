@@ -48,6 +48,7 @@ from ottla.coordinator.classic.subscription import CONSUMER_PROTOCOL_TYPE, subsc
 from ottla.coordinator.effects import Effects, GroupRecord, Token
 from ottla.coordinator.records import StoredGroup, group_record, group_tombstone
 from ottla.coordinator.requests import Joined, JoinedMember, Synced
+from ottla.coordinator.stored_time import Correction, StoredTime
 from ottla.coordinator.timers import Timers
 from ottla.model.errors import (
     GroupMaxSizeReachedError,
@@ -83,14 +84,16 @@ class ClassicGroup:
         group_id: str,
         settings: GroupSettings,
         new_member_id: Callable[[str], str],
+        time: StoredTime,
         now_ms: int,
     ) -> None:
         """Make an empty group without a protocol type; ``new_member_id`` gets a prefix."""
         self.group_id = group_id
         self.settings = settings
         self.new_member_id = new_member_id
+        self._time = time
         self.state = ClassicState.EMPTY
-        self.state_since_ms = now_ms
+        self.state_since_ms = time.timestamp_ms(now_ms)
         self.generation_id = 0
         self.protocol_type: str | None = None
         """``None``: it never had members."""
@@ -446,6 +449,13 @@ class ClassicGroup:
         self.stored = group_record(self.group_id, stored)
         effects.records.append(self.stored)
 
+    def correct(self, correction: Correction, effects: Effects) -> None:
+        """Correct the time of the last change of state, from which an empty group expires."""
+        before_ms, self.state_since_ms = self.state_since_ms, correction.of(self.state_since_ms)
+        is_stored_empty = self.stored is not None and self.state is ClassicState.EMPTY
+        if is_stored_empty and self.state_since_ms != before_ms:
+            self.store(effects)
+
     def bury(self, effects: Effects) -> None:
         """Let the log forget a group that is empty and has no offsets."""
         assert self.is_empty, self
@@ -463,4 +473,4 @@ class ClassicGroup:
 
     def _enter(self, state: ClassicState, now_ms: int) -> None:
         self.state = state
-        self.state_since_ms = now_ms
+        self.state_since_ms = self._time.timestamp_ms(now_ms)

@@ -17,17 +17,20 @@ Its writes are never committed. But a fatal error for a producer would need no w
 forced: the id's metadata is written again, and the error waits for that commit.
 
 A transaction that is open for longer than its producer allowed is aborted at the next epoch.
-Ids that were not used for ``transactional.id.expiration.ms`` are forgotten.
+Ids that were not used for ``transactional.id.expiration.ms`` are forgotten. Timers are in the
+shard's time, and metadata has timestamps (:mod:`ottla.coordinator.stored_time`). A timer that was
+derived from a timestamp acts only once the clock confirms it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from itertools import takewhile
+from collections.abc import Callable, Collection, Iterator
+from itertools import islice, takewhile
 from typing import Any, Final
 
 from ottla.config.transaction_settings import TransactionSettings
 from ottla.coordinator.effects import Effects, GroupRecord, Token
+from ottla.coordinator.stored_time import ClockReading, StoredTime
 from ottla.coordinator.timers import Timers
 from ottla.coordinator.transactions.decisions import (
     add_partitions,
@@ -84,6 +87,9 @@ TRANSACTION_GRACE_MS: Final = 10_000
 may have been unable to end it.
 """
 
+UNCONFIRMED_RETRY_MS: Final = 5_000
+"""How soon an abort or an expiry is reconsidered, if its time or setting is not confirmed."""
+
 _SAID_BY_THE_LOG: Final = (
     InvalidProducerIdMappingError,
     InvalidTransactionStateError,
@@ -99,12 +105,18 @@ _NEEDS_NO_RECORDS: Final = (DescribeTransaction, VerifyPartitions)
 class TransactionShard:
     """The transactional ids of one partition of ``__transaction_state``."""
 
-    def __init__(self, settings: TransactionSettings) -> None:
-        """Make a shard that is to be loaded."""
+    def __init__(
+        self, settings: TransactionSettings, confirmed_expiration_ms: Callable[[], int] = int
+    ) -> None:
+        """Ids are kept for ``confirmed_expiration_ms``, if that is longer than the setting."""
         self._settings = settings
+        self._confirmed_expiration_ms = confirmed_expiration_ms
         self._known: dict[str, TransactionMetadata] = {}
         self._timers: Timers[str] = Timers()
         """When each is aborted or forgotten, whichever its state allows."""
+        self._time = StoredTime(lambda: self._known)
+        self._open_until_ms: dict[str, int] = {}
+        """When each open transaction has timed out, whatever the wall clock shows."""
         self._prepared: dict[str, int] = {}
         """The position of each whose markers are to be written, in order."""
         self._position = 0
@@ -125,6 +137,7 @@ class TransactionShard:
 
     def loaded(self, now_ms: int) -> Effects:
         """Begin to coordinate, now that the log has been read to its end."""
+        self._time.loaded(now_ms)
         # The clock of the last coordinator may have been ahead of this one.
         self._known |= {
             transactional_id: replace(metadata, started_at_ms=now_ms)
@@ -132,7 +145,7 @@ class TransactionShard:
             if metadata.started_at_ms > now_ms
         }
         for transactional_id, metadata in self._known.items():
-            self._set_timer(transactional_id, metadata)
+            self._set_timer(transactional_id, metadata, now_ms)
             if metadata.state is TransactionState.ONGOING:
                 grace_ms = min(metadata.timeout_ms, TRANSACTION_GRACE_MS)
                 ends_ms = metadata.started_at_ms + metadata.timeout_ms
@@ -185,25 +198,29 @@ class TransactionShard:
         self._resumes_prepared.pop(token, None)
         self._resumes_ended.pop(token, None)
 
+    def clock_read(self, reading: ClockReading, now_ms: int) -> None:
+        """Take note of the wall clock. What follows comes with the next tick."""
+        self._time.follow(reading, now_ms)
+
     def deadline_ms(self) -> int | None:
         """Return when :meth:`tick` has something to do; ``None``: not before something happens."""
-        return self._timers.deadline_ms()
+        return 0 if self._time.is_correcting else self._timers.deadline_ms()
 
     def tick(self, now_ms: int) -> Effects:
         """Abort what is open for too long, and forget what is not used."""
         effects = Effects()
+        if self._time.is_correcting:
+            self._correct_timestamps(effects)
+            return effects
         for _ in range(TRANSACTION_STEPS_PER_TICK_MAX):
             transactional_id = self._timers.pop_due(now_ms)
             if transactional_id is None:
                 break
             metadata = self._known[transactional_id]
             if metadata.state is TransactionState.ONGOING:
-                aborted = metadata.ended_raising(commit=False, fresh_id=None, now_ms=now_ms)
-                self._change(transactional_id, aborted, now_ms, effects)
+                self._abort_if_timed_out(transactional_id, metadata, now_ms, effects)
             else:
-                assert not metadata.is_prepared, metadata
-                del self._known[transactional_id]
-                effects.records.append(transaction_tombstone(transactional_id))
+                self._forget_if_expired(transactional_id, metadata, now_ms, effects)
         return self._with_prepared(effects)
 
     def resign(self, error: OttlaError) -> Effects:
@@ -216,6 +233,10 @@ class TransactionShard:
         return effects
 
     # --- What is asked without waiting ---
+
+    def timestamp_ms(self, now_ms: int) -> int:
+        """Return the timestamp that a decision would get now."""
+        return self._time.timestamp_ms(now_ms)
 
     def transactions(
         self, *, states: Collection[str], producer_ids: Collection[int], began_before_ms: int | None
@@ -238,6 +259,52 @@ class TransactionShard:
 
     # --- Inside ---
 
+    def _abort_if_timed_out(
+        self, transactional_id: str, metadata: TransactionMetadata, now_ms: int, effects: Effects
+    ) -> None:
+        until_ms = self._open_until_ms[transactional_id]
+        open_ms = self._time.confirmed_ms(now_ms) - metadata.started_at_ms
+        if now_ms < until_ms and open_ms < metadata.timeout_ms:
+            self._timers.set(transactional_id, min(until_ms, now_ms + UNCONFIRMED_RETRY_MS))
+            return
+        timestamp_ms = self._time.timestamp_ms(now_ms)
+        aborted = metadata.ended_raising(commit=False, fresh_id=None, now_ms=timestamp_ms)
+        self._change(transactional_id, aborted, now_ms, effects)
+
+    def _forget_if_expired(
+        self, transactional_id: str, metadata: TransactionMetadata, now_ms: int, effects: Effects
+    ) -> None:
+        assert not metadata.is_prepared, metadata
+        used_ms = self._time.plausible_ms(metadata.updated_at_ms, now_ms)
+        expiration_ms = max(self._settings.id_expiration_ms, self._confirmed_expiration_ms())
+        if self._time.expiry_ms(now_ms) - used_ms < expiration_ms:
+            at_ms = max(self._expires_ms(metadata, now_ms), now_ms + UNCONFIRMED_RETRY_MS)
+            self._timers.set(transactional_id, at_ms)
+            return
+        del self._known[transactional_id]
+        effects.records.append(transaction_tombstone(transactional_id))
+
+    def _expires_ms(self, metadata: TransactionMetadata, now_ms: int) -> int:
+        """Return when an idle id expires, by this broker's own clock and setting."""
+        used_ms = self._time.plausible_ms(metadata.updated_at_ms, now_ms)
+        idle_ms = self._time.timestamp_ms(now_ms) - used_ms
+        return now_ms - idle_ms + self._settings.id_expiration_ms
+
+    def _correct_timestamps(self, effects: Effects) -> None:
+        corrections = islice(self._time.corrections(), TRANSACTION_STEPS_PER_TICK_MAX)
+        for transactional_id, correction in corrections:
+            known = self._known[transactional_id]
+            if known.is_prepared:  # All markers of a transaction have the same timestamp.
+                continue
+            corrected = replace(
+                known,
+                started_at_ms=correction.of(known.started_at_ms),
+                updated_at_ms=correction.of(known.updated_at_ms),
+            )
+            if corrected != known:
+                self._known[transactional_id] = corrected
+                effects.records.append(transaction_record(transactional_id, corrected))
+
     def _record_again(self, transactional_id: str) -> GroupRecord:
         known = self._known.get(transactional_id)
         if known is None:
@@ -246,22 +313,23 @@ class TransactionShard:
 
     def _serve(self, request: TransactionRequest[Any], now_ms: int, effects: Effects) -> object:
         known = self._known.get(request.transactional_id)
+        timestamp_ms = self._time.timestamp_ms(now_ms)
         match request:
             case InitProducer():
                 return self._init_producer(known, request, now_ms, effects)
             case EndTransaction():
-                ended = end_transaction(known, request, now_ms)
+                ended = end_transaction(known, request, timestamp_ms)
                 self._change(request.transactional_id, ended, now_ms, effects)
                 return None if ended is None else ended.identity
             case AddPartitions():
-                added = add_partitions(known, request, now_ms)
+                added = add_partitions(known, request, timestamp_ms)
                 self._change(request.transactional_id, added, now_ms, effects)
             case CompleteTransaction():
                 if known is not None and known.is_prepared and known.producer == request.producer:
-                    completed = known.completed(now_ms=now_ms)
+                    completed = known.completed(now_ms=timestamp_ms)
                     self._change(request.transactional_id, completed, now_ms, effects)
             case AbortOpenTransaction():
-                aborted = _aborted(_described(known, request), request, now_ms)
+                aborted = _aborted(_described(known, request), request, timestamp_ms)
                 self._change(request.transactional_id, aborted, now_ms, effects)
             case VerifyPartitions():
                 return _verify(known, request)
@@ -284,7 +352,7 @@ class TransactionShard:
                 f"the limit of {len(self._known)} transactional ids is reached; reuse the same id "
                 "when a producer restarts"
             )
-        begun = init_producer(known, request, now_ms)
+        begun = init_producer(known, request, self._time.timestamp_ms(now_ms))
         self._change(request.transactional_id, begun, now_ms, effects)
         if begun is None:
             return None
@@ -313,24 +381,26 @@ class TransactionShard:
         if metadata is None or metadata is self._known.get(transactional_id):
             return
         if metadata.is_prepared and not metadata.partitions:
-            metadata = metadata.completed(now_ms=now_ms)
+            metadata = metadata.completed(now_ms=self._time.timestamp_ms(now_ms))
         self._known[transactional_id] = metadata
         effects.records.append(transaction_record(transactional_id, metadata))
-        self._set_timer(transactional_id, metadata)
+        self._set_timer(transactional_id, metadata, now_ms)
         if metadata.is_prepared:
             self._await_markers(transactional_id)
         else:
             self._prepared.pop(transactional_id, None)
 
-    def _set_timer(self, transactional_id: str, metadata: TransactionMetadata) -> None:
+    def _set_timer(self, transactional_id: str, metadata: TransactionMetadata, now_ms: int) -> None:
+        if metadata.state is TransactionState.ONGOING:
+            if transactional_id not in self._open_until_ms:
+                until_ms = self._open_until_ms[transactional_id] = now_ms + metadata.timeout_ms
+                self._timers.set(transactional_id, until_ms)
+            return
+        self._open_until_ms.pop(transactional_id, None)
         if metadata.is_prepared:
             self._timers.cancel(transactional_id)
-        elif metadata.state is TransactionState.ONGOING:
-            self._timers.set(transactional_id, metadata.started_at_ms + metadata.timeout_ms)
         else:
-            self._timers.set(
-                transactional_id, metadata.updated_at_ms + self._settings.id_expiration_ms
-            )
+            self._timers.set(transactional_id, self._expires_ms(metadata, now_ms))
 
     def _await_markers(self, transactional_id: str) -> None:
         self._position += 1

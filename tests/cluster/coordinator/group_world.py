@@ -116,6 +116,9 @@ class SmallMachine:
             if token in waiting:
                 waiting.remove(token)
 
+    def clock_read(self, reading: object, now_ms: int) -> None:
+        del reading, now_ms
+
     def deadline_ms(self) -> int | None:
         return self.expires_at_ms
 
