@@ -29,6 +29,8 @@ class AttemptHistory:
         if not (finished or failed):
             return
         start_ms = wall_ms - wall_ms % MINUTE_MS
+        while self._minutes and next(reversed(self._minutes)) > start_ms + MINUTE_MS:
+            self._count -= len(self._minutes.popitem()[1])  # The clock was ahead.
         minute = self._minutes.setdefault(start_ms, {})
         if key not in minute:
             minute[key] = MinuteCounts(start_ms)

@@ -134,7 +134,10 @@ class DeliveryMachine:
         if stored.state is RecordState.ARCHIVING:
             spans.place(span, ARCHIVING)
         elif stored.not_before_ms > wall_ms:
-            span.deadline_ms = now_ms + min(stored.not_before_ms - wall_ms, RETRY_BACKOFF_MAX_MS)
+            wait_ms = stored.not_before_ms - wall_ms
+            if wait_ms > RETRY_BACKOFF_MAX_MS:  # Nobody can request that, so a clock was wrong.
+                wait_ms = self.settings.retry_backoff_max_ms
+            span.deadline_ms = now_ms + wait_ms
             spans.place(span, RETRYING)
         else:
             span.is_suspect = not stored.not_before_ms and self._halvings(span) > 0

@@ -124,12 +124,19 @@ def test_reclaimed_locks_are_bounded(end, locked):
 
 @pytest.mark.parametrize(
     ("left_ms", "deadline_ms"),
-    [(0, None), (1, 6), (2 * RETRY_BACKOFF_MAX_MS, 5 + RETRY_BACKOFF_MAX_MS)],
+    [(0, None), (1, 6), (RETRY_BACKOFF_MAX_MS, 5 + RETRY_BACKOFF_MAX_MS)],
 )
-def test_stored_back_off_continues_but_a_wrong_clock_cannot_prolong_it(left_ms, deadline_ms):
+def test_stored_back_off_continues(left_ms, deadline_ms):
     stored = StoredRange(0, 1, AVAILABLE, 1, WALL_AHEAD_MS + 5 + left_ms)
 
     assert machine_with(stored, now_ms=5).next_deadline_ms == deadline_ms
+
+
+def test_back_off_that_a_wrong_clock_has_stored_is_the_longest_of_the_group():
+    stored = StoredRange(0, 1, AVAILABLE, 1, WALL_AHEAD_MS + 2 * RETRY_BACKOFF_MAX_MS)
+    machine = machine_with(stored, now_ms=5)
+
+    assert machine.next_deadline_ms == 5 + machine.settings.retry_backoff_max_ms
 
 
 @pytest.mark.parametrize(("count", "not_before_ms", "suspects"), [(3, 0, 1), (2, 0, 0), (3, 1, 0)])

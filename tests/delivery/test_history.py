@@ -23,3 +23,11 @@ def test_the_oldest_minutes_are_dropped_at_the_limit_of_counts():
             history.add(key, 1, 0, wall_ms=minute * MINUTE_MS)
 
     assert history.of(0, wall_ms=0)[0].start_ms == MINUTE_MS
+
+
+def test_minutes_of_a_clock_that_was_ahead_are_dropped_after_its_correction():
+    history = AttemptHistory()
+    history.add("mail", 1, 0, wall_ms=365 * HISTORY_MS)
+    history.add("mail", 2, 0, wall_ms=0)
+
+    assert history.of("mail", wall_ms=0) == [MinuteCounts(0, 2, 0)]

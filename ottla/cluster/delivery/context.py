@@ -18,7 +18,7 @@ from ottla.cluster.services.reading import ConsumerReader
 from ottla.config.share_settings import ShareSettings
 from ottla.delivery.machine import DeliveryMachine
 from ottla.model.errors import OttlaError
-from ottla.runtime.clock import Clock
+from ottla.runtime.clock import BrokerClock
 
 
 class DeliveryContext(Struct, frozen=True, kw_only=True):
@@ -37,7 +37,9 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
     threads: Executor
     store: ShareStateStore
     forwarder: Forwarder
-    clock: Clock
+    clock: BrokerClock
+    confirmed_delivery_count_limit: Callable[[], int] | None = None
+    """Replaces that of :attr:`settings`, and changes when peers confirm it."""
     copy_refusal: Callable[[Mapping[str, str], str, str], OttlaError | None] | None = None
     """See :func:`ottla.cluster.access.dead_letters.copy_refusal`; ``None`` without ACLs."""
     machine: type[DeliveryMachine] = DeliveryMachine

@@ -11,6 +11,7 @@ from typing import Final, Protocol
 
 from ottla.cluster.delivery.context import DeliveryContext
 from ottla.model.errors import OttlaError, Result
+from ottla.model.replacing import replace
 from ottla.model.share_state import ShareState, ShareStateRead, ShareStateWrite
 from ottla.runtime.tasks import TaskSupervisor
 
@@ -53,6 +54,7 @@ class DeliveryGroup:
         self.defaults = _NO_CONFIGS
         """Settings that a session has requested, for those that the group does not have."""
         self._configs = _NO_CONFIGS
+        self._broker_settings = context.settings
         self._due: dict[StoreUser, None] = {}
         self._is_calling = False
         self.refresh_settings()
@@ -62,13 +64,18 @@ class DeliveryGroup:
         """Whether it can be forgotten."""
         return not (self.partition_count or self.session_count or self._is_calling)
 
-    def refresh_settings(self) -> None:
-        """Take the settings from the latest metadata."""
+    def refresh_settings(self) -> bool:
+        """Take the settings from the latest metadata; return whether they have changed."""
         own = self.context.metadata.image.group_configs.get(self.group_id, _NO_CONFIGS)
         configs = {**self.defaults, **own}
-        if configs != self._configs:
-            self._configs = configs
-            self.settings = self.context.settings.of_group(configs)
+        broker, confirmed = self._broker_settings, self.context.confirmed_delivery_count_limit
+        if confirmed is not None and confirmed() != broker.delivery_count_limit:
+            self._broker_settings = replace(broker, delivery_count_limit=confirmed())
+        elif configs == self._configs:
+            return False
+        self._configs = configs
+        self.settings = self._broker_settings.of_group(configs)
+        return True
 
     def request_call(self, state: StoreUser) -> None:
         """Include a partition in the next call to the store."""

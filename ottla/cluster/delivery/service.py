@@ -226,6 +226,9 @@ class BrokerDeliveryService:
     def sweep(self) -> None:
         """Drop idle state, and load or verify that of queues."""
         now_ms = self.context.clock.now_ms()
+        # Peers confirm a broker's settings without a change of the metadata.
+        if any(group.refresh_settings() for group in self._groups.values()):
+            self._metadata_changed(self.context.metadata.image)
         queues = dict.fromkeys(self._queue_partitions())
         for partition in self.partitions():
             partition.changed()

@@ -157,7 +157,13 @@ class StoredState:
         if settings.auto_offset_reset == "earliest":
             position = SpecialPosition.EARLIEST
         elif settings.auto_offset_reset == "by_duration":
-            position = max(0, self._clock.wall_ms() - settings.auto_offset_reset_duration_ms)
+            if not self._clock.confirmed_ms():
+                raise RequestTimedOutError(
+                    "share.auto.offset.reset=by_duration needs the time, which the other brokers "
+                    "have not confirmed; retry, or synchronize the brokers' clocks"
+                )
+            # Earlier records are skipped for good.
+            position = max(0, self._clock.expiry_ms() - settings.auto_offset_reset_duration_ms)
         # The end comes first, so that no record can arrive between the two lookups and be missed.
         latest = NO_OFFSET
         if isinstance(position, int):

@@ -89,6 +89,8 @@ class LoopClock:
     def wall_ms(self):
         return START_MS + now_ms()
 
+    confirmed_ms = expiry_ms = wall_ms
+
 
 class LoopWorker:
     """A ``Worker`` whose rounds run on the event loop. They must wait without a timeout."""
