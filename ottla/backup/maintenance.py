@@ -5,10 +5,11 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from msgspec import Struct
 
+from ottla.backup.ages import kept_backups
 from ottla.backup.errors import (
     BackupError,
     DamagedBackupError,
@@ -23,9 +24,6 @@ from ottla.storage.chunks.chunk import StoredFile
 
 Advance = Callable[[int, int], None]
 """Called with the records and the bytes that were processed since the last call."""
-
-HOUR_MS: Final = 3_600_000
-DAY_MS: Final = 24 * HOUR_MS
 
 
 class Verdict(Struct, frozen=True, kw_only=True):
@@ -102,25 +100,6 @@ def verify(store: BackupStore, numbers: Iterable[int], advance: Advance) -> dict
     return {number: [*its.problems, *its.lacks] for number, its in verdicts.items()}
 
 
-def kept_backups(
-    times_ms: Mapping[int, int], *, keep: int, since_ms: int | None, thins: bool = False
-) -> set[int]:
-    """Return the newest ``keep`` of some backups, and those since ``since_ms``.
-
-    With ``thins``, of those that are over an hour older than the newest, only the first of each
-    hour counts, and after a day only the first of each day.
-    """
-    assert keep >= 1, keep
-    numbers = sorted(times_ms)
-    firsts: dict[tuple[int, int], int] = {}
-    for number in numbers:
-        if since_ms is not None and (time_ms := times_ms[number]) >= since_ms:
-            age_ms = times_ms[numbers[-1]] - time_ms if thins else 0
-            period_ms = DAY_MS if age_ms > DAY_MS else HOUR_MS if age_ms > HOUR_MS else 0
-            firsts.setdefault((period_ms, time_ms // period_ms if period_ms else number), number)
-    return {*numbers[-keep:], *firsts.values()}
-
-
 class _Summary(NamedTuple):
     time_ms: int
     file_names: tuple[str, ...]
@@ -144,14 +123,19 @@ def _last_complete(summaries: Mapping[int, _Summary]) -> set[int]:
 class Pruner:
     """Prunes one location. It remembers manifests, which never change, between calls."""
 
-    def __init__(self, store: BackupStore, *, keep: int, thins: bool = False) -> None:
-        """See :func:`kept_backups`."""
+    def __init__(
+        self, store: BackupStore, *, keep: int, period_ms: int | None = None, thins: bool = False
+    ) -> None:
+        """See :func:`~ottla.backup.ages.kept_backups`."""
+        self._period_ms = period_ms
         self._store = store
         self._keep = keep
         self._thins = thins
         self._summaries: dict[int, _Summary] = {}
         self.kept_as_complete: Sequence[int] = ()
         """The backups that the last call kept only because later ones are incomplete."""
+        self.kept_in_doubt: Sequence[int] = ()
+        """Those before ``since_ms`` that it kept, because a clock may have been wrong."""
 
     def prunable(self, since_ms: int | None) -> list[int]:
         """Return the backups that are not kept, including those with a damaged manifest."""
@@ -196,7 +180,12 @@ class Pruner:
             known = {}
         self._summaries = known | self._read([each for each in numbers if each not in known])
         times_ms = {number: summary.time_ms for number, summary in self._summaries.items()}
-        kept = kept_backups(times_ms, keep=self._keep, since_ms=since_ms, thins=self._thins)
+        keep, period_ms = self._keep, self._period_ms
+        kept = kept_backups(
+            times_ms, keep=keep, since_ms=since_ms, period_ms=period_ms, thins=self._thins
+        )
+        by_age = kept.difference(sorted(times_ms)[-keep:])
+        self.kept_in_doubt = sorted(each for each in by_age if times_ms[each] < (since_ms or 0))
         last_complete = _last_complete(self._summaries)
         self.kept_as_complete = sorted(last_complete - kept)
         kept |= last_complete

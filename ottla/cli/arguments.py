@@ -11,7 +11,7 @@ import click
 
 from ottla.cli.output import say
 from ottla.config.points_in_time import timestamp_of
-from ottla.config.quantities import setting_text_of
+from ottla.config.quantities import DURATION, duration_ms_of, setting_text_of
 from ottla.model.wording import duration
 
 _SHORT_RETENTION: Final = re.compile(r"[1-9][0-9]{0,7}")
@@ -62,7 +62,8 @@ def time_option(
     if text is None:
         return None
     try:
-        return AtTime(timestamp_of(text, now_ms=_now_ms()))
+        ago_ms = duration_ms_of(text.strip()) if DURATION.fullmatch(text.strip()) else None
+        return AtTime(timestamp_of(text, now_ms=_now_ms()), ago_ms)
     except ValueError as error:
         raise click.BadParameter(str(error)) from None
 
@@ -103,6 +104,14 @@ class AtTime(NamedTuple):
     """At the first record of that time or later; at the end of the log if there is none."""
 
     timestamp_ms: int
+    ago_ms: int | None = None
+    """The duration that was subtracted from the local clock, if the time was given as one."""
+
+    def earliest_ms(self, now_ms: int) -> int:
+        """Return the time; a duration counts from ``now_ms``, if the local clock was later."""
+        if self.ago_ms is None:
+            return self.timestamp_ms
+        return max(0, min(self.timestamp_ms, now_ms - self.ago_ms))
 
 
 StartingPoint = Beginning | End | AtOffset | AtTime

@@ -13,11 +13,12 @@ from uuid import UUID
 
 import pytest
 
+from ottla.backup.ages import DAY_MS, HOUR_MS, kept_backups
 from ottla.backup.attempt import Attempt
 from ottla.backup.calls import RetriedCalls
 from ottla.backup.errors import BackupError, WrongLocationError
 from ottla.backup.lease import EXPIRY_MS, RENEWAL_MS, Holder
-from ottla.backup.maintenance import DAY_MS, HOUR_MS, Pruner, kept_backups, verify
+from ottla.backup.maintenance import Pruner, verify
 from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.store import BackupStore
 from ottla.record.checksum import crc32c

@@ -9,6 +9,7 @@ from random import Random
 
 import pytest
 
+from ottla.backup.ages import HOUR_MS, kept_backups
 from ottla.backup.attempt import Attempt
 from ottla.backup.chunks import PUT_THREADS, PUTS_AT_ONCE, BackupFiles
 from ottla.backup.errors import (
@@ -18,7 +19,7 @@ from ottla.backup.errors import (
     WrongLocationError,
 )
 from ottla.backup.lease import EXPIRY_MS, RENEWAL_MS, Holder
-from ottla.backup.maintenance import HOUR_MS, Pruner, kept_backups, verify
+from ottla.backup.maintenance import Pruner, verify
 from ottla.backup.repeating import Repetition
 from ottla.backup.store import FORMAT, FORMAT_FILE, BackupStore, open_backups
 from ottla.runtime.directory_store import DirectoryStore

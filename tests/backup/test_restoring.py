@@ -5,10 +5,11 @@ from pathlib import Path
 
 import pytest
 
+from ottla.backup.ages import DAY_MS, HOUR_MS, kept_backups
 from ottla.backup.batches import RUN_BATCHES_MAX, RUN_BYTES_MAX, Cut, runs, up_to
 from ottla.backup.calls import Calls
 from ottla.backup.errors import BackupError, DamagedBackupError, MissingBackupError, using_files
-from ottla.backup.maintenance import DAY_MS, HOUR_MS, Pruner, kept_backups, prune, verify
+from ottla.backup.maintenance import Pruner, prune, verify
 from ottla.backup.metadata import (
     PRODUCER_IDS_SKIPPED,
     SCHEMA_IDS_SKIPPED,

@@ -12,11 +12,9 @@ import click
 from ottla.cli.arguments import AtTime, parse_broker_ids, parse_configs, parse_settings, time_option
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.metrics_port import parse_listen_address
-from ottla.config.points_in_time import timestamp_of
 from ottla.config.quantities import duration_ms_of
 from ottla.model.errors import InvalidConfigError
 from ottla.model.store_location import parse_location
-from ottla.runtime.system_clock import SystemClock
 
 R = TypeVar("R")
 
@@ -75,15 +73,6 @@ def _interval_ms(_context: click.Context, _parameter: click.Parameter, text: str
     return interval_ms
 
 
-def _moving_time(
-    context: click.Context, parameter: click.Parameter, text: str | None
-) -> Callable[[], int] | None:
-    """Return what evaluates a time anew at each call, because a duration counts from now."""
-    if text is None or time_option(context, parameter, text) is None:
-        return None
-    return lambda: timestamp_of(text, now_ms=SystemClock().wall_ms())
-
-
 @backup.command
 @_directory_argument
 @click.option("--full", is_flag=True, help="Copy everything again, for example after damage.")
@@ -97,7 +86,7 @@ def _moving_time(
 @click.option(
     "--keep-since",
     metavar="TIME",
-    callback=_moving_time,
+    callback=time_option,
     help="With --every: remove backups older than this, such as 30d. Of the others, keep all of "
     "the last hour, then one per hour, and after a day one per day.",
 )
@@ -192,8 +181,7 @@ def prune(directory: str, *, keep: int | None, keep_since: AtTime | None, dry_ru
 
     if keep is None and keep_since is None:
         raise click.UsageError("specify --keep, --keep-since or both")
-    since_ms = None if keep_since is None else keep_since.timestamp_ms
-    run.prune(directory, keep=keep or 1, since_ms=since_ms, dry_run=dry_run)
+    run.prune(directory, keep=keep or 1, since=keep_since, dry_run=dry_run)
 
 
 @click.command

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import signal
-from collections.abc import Callable
 from contextlib import suppress
 
 from msgspec import Struct
@@ -14,6 +13,7 @@ from ottla.backup.maintenance import Pruner
 from ottla.backup.manifest import Manifest
 from ottla.backup.repeating import Repetition
 from ottla.backup.store import backups_in
+from ottla.cli.arguments import AtTime
 from ottla.cli.backup.run import private_files, report
 from ottla.cli.client_loop import in_words_of_the_command_line, run_client
 from ottla.cli.connection import Connection
@@ -25,6 +25,7 @@ from ottla.config.addresses import Address
 from ottla.runtime.memory import keep_freed_memory
 from ottla.runtime.objects import StoreUnavailableError
 from ottla.runtime.stores import open_blocking_store
+from ottla.runtime.system_clock import SystemClock
 
 
 class Schedule(Struct, frozen=True, kw_only=True):
@@ -32,7 +33,7 @@ class Schedule(Struct, frozen=True, kw_only=True):
 
     interval_ms: int
     keep: int | None
-    keep_since: Callable[[], int] | None
+    keep_since: AtTime | None
     metrics_listen: Address | None
 
 
@@ -47,7 +48,8 @@ def repeat(
     except StoreUnavailableError as error:
         _warn(f"the store is unavailable, and is retried: {error}")
     repetition = Repetition(store, schedule.interval_ms, _warn)
-    pruner = Pruner(store, keep=schedule.keep or 1, thins=True)
+    date_ms, period_ms = schedule.keep_since or (None, None)
+    pruner = Pruner(store, keep=schedule.keep or 1, period_ms=period_ms, thins=True)
     prunes = schedule.keep or schedule.keep_since
     if not prunes:
         _warn("no backup is ever removed; specify --keep-since or --keep to prune them")
@@ -64,10 +66,11 @@ def repeat(
         report(created, store.location, progress, as_json=as_json)
         return created.manifest
 
+    def since_ms() -> int | None:
+        return date_ms if period_ms is None else SystemClock().wall_ms() - period_ms
+
     async def until_stopped() -> None:
-        task = asyncio.create_task(
-            repetition.run(create, pruner if prunes else None, schedule.keep_since or _never)
-        )
+        task = asyncio.create_task(repetition.run(create, pruner if prunes else None, since_ms))
         for number in (signal.SIGINT, signal.SIGTERM):
             asyncio.get_running_loop().add_signal_handler(number, task.cancel)
         with suppress(asyncio.CancelledError):
@@ -75,10 +78,6 @@ def repeat(
 
     with private_files():
         run_client(until_stopped())
-
-
-def _never() -> None:
-    """Keep no backup because of its time."""
 
 
 def _warn(text: str) -> None:

@@ -12,6 +12,7 @@ from ottla.backup import maintenance
 from ottla.backup.errors import DamagedBackupError, MissingBackupError
 from ottla.backup.manifest import Manifest, TopicBackup
 from ottla.backup.store import open_backups, spare_name
+from ottla.cli.arguments import AtTime
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import ByteCount, print_json, print_table, say
@@ -220,10 +221,11 @@ def _print_verdicts(verdicts: Mapping[int, maintenance.Verdict], *, as_json: boo
             say(f"warning: {spare_name(number)} is missing, so backup {number} has one manifest")
 
 
-def prune(directory: str, *, keep: int, since_ms: int | None, dry_run: bool) -> None:
+def prune(directory: str, *, keep: int, since: AtTime | None, dry_run: bool) -> None:
     """Remove old backups, and name them."""
     store = open_backups(directory)
-    pruner = maintenance.Pruner(store, keep=keep)
+    since_ms, period_ms = since or (None, None)
+    pruner = maintenance.Pruner(store, keep=keep, period_ms=period_ms)
     if dry_run:
         removed = pruner.prunable(since_ms)
     else:
@@ -232,6 +234,11 @@ def prune(directory: str, *, keep: int, since_ms: int | None, dry_run: bool) -> 
     print(f"{'Would remove' if dry_run else 'Removed'} {_backups(removed)}.")
     if kept := pruner.kept_as_complete:
         print(f"Keeping {_backups(kept)}, because the later ones are incomplete.")
+    if kept := pruner.kept_in_doubt:
+        print(
+            f"Keeping {_backups(kept)}, because the times of the other backups do not confirm "
+            "their age, and a clock may be wrong; --keep alone does not depend on clocks."
+        )
 
 
 def _backups(numbers: Sequence[int]) -> str:
