@@ -57,6 +57,7 @@ class SaslSession:
     """The proof of one connection."""
 
     __slots__ = (
+        "deadline_s",
         "ends_s",
         "exchange",
         "expects_bare_token",
@@ -70,8 +71,10 @@ class SaslSession:
         self.mechanisms, self.session_max_ms = sasl
         self.principal: str | None = None
         """Who the client is; ``None`` until it has proved it."""
+        self.deadline_s: float | None = None
+        """When the client has to prove it again, on the monotonic clock; ``None``: never."""
         self.ends_s: float | None = None
-        """When the client has to prove it again, since 1970; ``None``: never."""
+        """When its token expires, since 1970. That comes first if the wall clock jumps forward."""
         self.exchange: Exchange | None = None
         """The attempt under way."""
         self.expects_bare_token = False

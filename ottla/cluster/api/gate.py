@@ -107,7 +107,7 @@ class SessionGate:
     def __init__(self, gate: Gate, ends_s: float) -> None:
         """``ends_s`` is since 1970."""
         self._gate = gate
-        self._ends_s = ends_s
+        self._deadline_s = time.monotonic() + ends_s - time.time()
 
     def refusal(self) -> BrokerNotAvailableError:
         """See :class:`StreamEnd`."""
@@ -121,7 +121,7 @@ class SessionGate:
     async def wait_closing(self) -> None:
         """See :class:`StreamEnd`."""
         try:
-            async with asyncio.timeout(max(0.0, self._ends_s - time.time())):
+            async with asyncio.timeout(max(0.0, self._deadline_s - time.monotonic())):
                 await self._gate.wait_closing()
         except TimeoutError:
             return

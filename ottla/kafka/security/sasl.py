@@ -52,11 +52,17 @@ def check_session(session: SaslSession, api_key: int) -> None:
             "the client has not authenticated; this listener needs SASL "
             "(security.protocol=SASL_PLAINTEXT or SASL_SSL)"
         )
-    if session.ends_s is not None and api_key not in _BEFORE and session.ends_s < time.time():
+    if session.deadline_s is not None and api_key not in _BEFORE and _left_s(session) < 0:
         raise DisconnectError(
             "the client's session has expired (connections.max.reauth.ms, or the expiry of its "
             "token), and it has not re-authenticated"
         )
+
+
+def _left_s(session: SaslSession) -> float:
+    assert session.deadline_s is not None
+    left_s = session.deadline_s - time.monotonic()
+    return left_s if session.ends_s is None else min(left_s, session.ends_s - time.time())
 
 
 class SaslHandshakeHandler:
@@ -124,9 +130,7 @@ class SaslAuthenticateHandler:
         return SaslAuthenticateResponse(
             auth_bytes=answer,
             session_lifetime_ms=(
-                0
-                if session.ends_s is None
-                else max(1, round((session.ends_s - time.time()) * 1000))
+                0 if session.deadline_s is None else max(1, round(_left_s(session) * 1000))
             ),
         )
 
@@ -134,11 +138,13 @@ class SaslAuthenticateHandler:
         if session.principal not in (None, principal):
             raise AuthenticationError("a connection cannot re-authenticate as a different user")
         session.principal = principal
-        session.ends_s = session_end_s(
-            time.time(),
-            proof_ends_s=None if session.exchange is None else session.exchange.ends_s,
+        session.ends_s = None if session.exchange is None else session.exchange.ends_s
+        left_s = session_end_s(
+            0,
+            proof_ends_s=None if session.ends_s is None else session.ends_s - time.time(),
             session_max_ms=session.session_max_ms,
         )
+        session.deadline_s = None if left_s is None else time.monotonic() + left_s
         session.exchange = None
         session.expects_bare_token = False
 
