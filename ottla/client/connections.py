@@ -13,6 +13,7 @@ import asyncio
 import os
 import re
 import ssl
+import time
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -93,6 +94,10 @@ class Connections:
     def now_ms(self) -> float:
         """Return the time by which calls on these connections have their deadlines."""
         return monotonic_ms()
+
+    def wall_ms(self) -> int:
+        """Return the local clock's milliseconds since 1970."""
+        return time.time_ns() // 1_000_000
 
     def backoff(self) -> Backoff:
         """Return the delays for the retries of one call."""

@@ -26,6 +26,7 @@ from typing import Final
 
 from ottla.client.addresses import Address, parse_addresses
 from ottla.client.backoff import Retries
+from ottla.client.brokers_time import BrokersTime
 from ottla.client.cluster_metadata import ClusterMetadata, TopicLeaders
 from ottla.client.connections import Connections
 from ottla.client.errors import AccessDeniedError, NoBrokersAvailableError
@@ -97,6 +98,7 @@ class MetadataCache:
         self._runs = False
         self._requested = asyncio.Event()
         self._refreshing = asyncio.Lock()
+        self._reading_time = asyncio.Lock()
         self._updated = asyncio.Event()
         self._watch = MetadataWatch(
             connections,
@@ -105,6 +107,7 @@ class MetadataCache:
             addresses=self.addresses,
             received=self._watched,
         )
+        self._time = BrokersTime(now_ms=connections.now_ms, wall_ms=connections.wall_ms)
         self.snapshot = ClusterMetadata()
 
     async def connect(self, timeout_ms: int | None = None) -> None:
@@ -171,6 +174,24 @@ class MetadataCache:
             # Even after a success: a broker that keeps answering "not the leader" must not make
             # us ask without pause.
             await asyncio.sleep(backoff.next_delay_ms() / 1000)
+
+    async def clock_error_ms(self) -> int:
+        """Return how far the local clock is ahead of the brokers'. It waits only if that is not 0.
+
+        See :mod:`ottla.client.brokers_time`.
+        """
+        if self._time.is_outdated:
+            async with self._reading_time:
+                if self._time.is_outdated:
+                    with suppress(OttlaError):  # the caller's own request reports an outage
+                        await self._refresh(timeout_ms=PATIENCE_MS)
+                    self._time.requested()
+        return self._time.error_ms
+
+    async def brokers_time_ms(self) -> int:
+        """Return the local time, corrected by :meth:`clock_error_ms`."""
+        error_ms = await self.clock_error_ms()
+        return self._connections.wall_ms() - error_ms
 
     def addresses(self) -> list[Address]:
         """Return where a broker may be found: those known first, then the bootstrap addresses."""
@@ -312,6 +333,7 @@ class MetadataCache:
                 address=address,
                 timeout_ms=timeout_ms,
             )
+            self._time.received(described.now_ms)
             return self.snapshot.with_cluster(described)
         if new := sorted(self._to_create & self._topics):
             # The flag applies to every topic of a request, so these need a request of their own.
@@ -329,6 +351,7 @@ class MetadataCache:
             address=address,
             timeout_ms=timeout_ms,
         )
+        self._time.received(answer.now_ms)
         return self.snapshot.with_metadata(answer, wanted=self._topics)
 
     def _watched(self, answer: cluster_pb2.WatchMetadataResponse) -> None:

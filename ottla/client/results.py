@@ -1,8 +1,9 @@
 """The results of Celery's and Django's tasks, as the keys of one topic.
 
 The topic is created when a call finds it missing. It is not compacted, because chords and progress
-reports are histories. A record's header has its lifetime, which readers apply; the topic's
-retention frees the space later. Calls run on the caller's sockets, and so in any web server.
+reports are histories. A record's header has its lifetime, which readers apply by the brokers'
+time; the topic's retention frees the space later. Calls run on the caller's sockets, and so in any
+web server.
 
 In an outage, a write retries for ``delivery_timeout_ms``, and a read for ``max_block_ms``.
 """
@@ -26,7 +27,7 @@ from ottla.client.admin.topics import TopicAdmin
 from ottla.client.admin.values import NewTopic
 from ottla.client.errors import DeliveryTimeoutError
 from ottla.client.keys.keys import Keys
-from ottla.client.keys.session import ATTEMPT_MAX_MS, LAST_WORD_MS
+from ottla.client.keys.session import ATTEMPT_MAX_MS, LAST_WORD_MS, KeysSession
 from ottla.client.keys.values import ANY, AnyOffset, KeyRecord
 from ottla.client.settings import (
     BOOTSTRAP_DEFAULT,
@@ -92,6 +93,7 @@ class ResultStore:
     def __init__(self, topic: str, options: Mapping[str, Any], lifetime_max_s: float) -> None:
         self._settings = read_settings(ProducerSettings, BOOTSTRAP_DEFAULT, options)
         self._local = LocalClient(partial(_Topic, topic, self._settings, lifetime_max_s))
+        self._clock_error_ms = 0
 
     @classmethod
     def of(cls, topic: str, options: Mapping[str, Any], lifetime_max_s: float) -> ResultStore:
@@ -107,7 +109,13 @@ class ResultStore:
     def get_many(self, keys: Sequence[bytes]) -> dict[bytes, KeyRecord]:
         """Return the last records of those keys that have a value."""
         found = self._call(lambda client: client.get_many(keys), self._settings.max_block_ms)
-        return {each.key: each for each in found if each and _is_live(each)}
+        return {each.key: each for each in found if each and self.is_live(each)}
+
+    def is_live(self, record: KeyRecord) -> bool:
+        """Return whether a record that was just read has a value that has not expired."""
+        lifetime_ms = float(dict(record.headers).get(_LIFETIME) or math.inf)
+        now_ms = time.time() * 1000 - self._clock_error_ms
+        return record.value is not None and now_ms < record.timestamp_ms + lifetime_ms
 
     def history(self, last: KeyRecord, after: int | None) -> list[KeyRecord]:
         """Return a key's records after an offset, up to and including ``last``."""
@@ -143,7 +151,7 @@ class ResultStore:
 
         async def write(client: Keys) -> None:
             last = None
-            while last is None or _may_replace(last, progress):
+            while last is None or not self.is_live(last) or _may_replace(last, progress):
                 with suppress(ConflictError, OutcomeUnknownError):
                     await _put(client, key, value, headers, last.offset if last else ABSENT)
                     return
@@ -154,7 +162,12 @@ class ResultStore:
     def _call(self, work: Callable[[Keys], Awaitable[T]], timeout_ms: float | None = None) -> T:
         if timeout_ms is None:
             timeout_ms = self._settings.delivery_timeout_ms
-        result: T = self._local.call(_Topic.perform, work, timeout_ms)
+
+        async def with_time(client: Keys) -> T:
+            self._clock_error_ms = await client._run(KeysSession.clock_error_ms)  # noqa: SLF001
+            return await work(client)
+
+        result: T = self._local.call(_Topic.perform, with_time, timeout_ms)
         return result
 
 
@@ -183,7 +196,7 @@ class Watch:
         for key, last in changed.items():
             if last is not None:
                 new = self._store.history(last, self.offsets[key]) if self._every_value else [last]
-                records += list(takewhile(_is_live, reversed(new)))[::-1]
+                records += list(takewhile(self._store.is_live, reversed(new)))[::-1]
             self.offsets[key] = last.offset if last else ABSENT
         size_bytes = sum(len(each.value) for each in records)
         if 2 * len(changed) >= len(first) or 2 * size_bytes >= KEY_RESPONSE_BYTES_MAX:
@@ -291,11 +304,6 @@ def _headers(lifetime_s: float) -> list[tuple[str, bytes]]:
     return [] if math.isinf(lifetime_s) else [(_LIFETIME, b"%d" % (1000 * lifetime_s))]
 
 
-def _is_live(record: KeyRecord) -> bool:
-    lifetime_ms = float(dict(record.headers).get(_LIFETIME) or math.inf)
-    return record.value is not None and time.time() * 1000 < record.timestamp_ms + lifetime_ms
-
-
 def _may_replace(record: KeyRecord, progress: Progress) -> bool:
     stored = int(dict(record.headers).get(_PROGRESS) or Progress.UNFINISHED)
-    return not _is_live(record) or (stored <= progress and stored != Progress.SUCCEEDED)
+    return stored <= progress and stored != Progress.SUCCEEDED

@@ -42,6 +42,7 @@ from ottla.django.results import Results, result_of, state_of, task_of, update_r
 from ottla.model.errors import InvalidTopicError, OttlaError
 from ottla.model.replacing import replace
 from ottla.model.topic_names import check_topic_name
+from ottla.record.schedule_headers import milliseconds_of
 from ottla.runtime.futures import may_go_unretrieved, shield
 
 
@@ -154,7 +155,8 @@ class _Sender:
                 self._creations[queue] = may_go_unretrieved(creation)
             await shield(creation)
         schedule_id = None if due is None else task_id
-        await producer.send_and_wait(queue, value, not_before=due, schedule_id=schedule_id)
+        timing = await producer.timing(None if due is None else milliseconds_of(due))
+        await producer.send_and_wait(queue, value, schedule_id=schedule_id, **timing)
 
 
 _senders: Final[dict[str, LocalClient[_Sender]]] = {}

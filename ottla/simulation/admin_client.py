@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any, Final, cast
 
 import grpc
@@ -47,7 +48,7 @@ def for_admin_clients(
         lambda server: add_LogServicer_to_server(LogServicer(services, clock, calls), server),
         lambda server: add_TopicsServicer_to_server(TopicsServicer(services, calls), server),
         lambda server: add_ConfigsServicer_to_server(ConfigsServicer(services, calls), server),
-        lambda server: add_ClusterServicer_to_server(ClusterServicer(services, calls), server),
+        partial(add_ClusterServicer_to_server, ClusterServicer(services, clock, calls)),
         KeysServicer(services.keys, calls).add_to,
         BackupsServicer(services.backups, calls).add_to,
         lambda server: add_ShareGroupsServicer_to_server(
@@ -66,6 +67,9 @@ class SimulatedConnections(Connections):
 
     def now_ms(self) -> float:
         return self._process.clock.now_ms()
+
+    def wall_ms(self) -> int:
+        return self._process.clock.wall_ms()
 
     def backoff(self) -> Backoff:
         return replace(super().backoff(), random_source=self._process.world.random)

@@ -99,10 +99,6 @@ class SimulatedKeys(Keys):
         )
         connections = SimulatedConnections(self._settings, network, client)
         self.session = self._session = _ErraticSession(topic, self._settings, connections, client)
-        self._clock = client.clock
-
-    def _wall_ms(self) -> int:
-        return self._clock.wall_ms()
 
 
 class RecordedClient(CoroutineClient):

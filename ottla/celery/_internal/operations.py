@@ -7,7 +7,7 @@ is in the producer, a failure is transient only if the message is certainly not 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, assert_never
 
@@ -22,7 +22,6 @@ from ottla.client.admin.session import session_of
 from ottla.client.clock import monotonic_ms
 from ottla.client.errors import BufferFullError, DeliveryTimeoutError
 from ottla.client.producer.delivery import RecordHandle, wait_for_outcome
-from ottla.client.producer.producer import Producer
 from ottla.client.producer.task_producer import TaskProducer
 from ottla.client.settings import (
     connection_options,
@@ -216,9 +215,9 @@ def unconfirmed(error: OttlaError) -> UnconfirmedError:
     )
 
 
-def _send(producer: Producer, topic: str, message: requests.Outgoing) -> Awaitable[RecordHandle]:
+async def _send(producer: TaskProducer, topic: str, message: requests.Outgoing) -> RecordHandle:
     if isinstance(message, requests.ToStream):
-        return producer.send(topic, message.value, key=message.key, partition=0)
-    return producer.send(
-        topic, message.value, not_before=message.due_ms, schedule_id=message.task_id
-    )
+        timing = await producer.timing(None)
+        return await producer.send(topic, message.value, key=message.key, partition=0, **timing)
+    timing = await producer.timing(message.due_ms)
+    return await producer.send(topic, message.value, schedule_id=message.task_id, **timing)

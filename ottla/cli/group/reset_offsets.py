@@ -13,6 +13,7 @@ from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, say
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.resets import ResetPlan, Target, plan_reset
+from ottla.client.admin.session import session_of
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
 
@@ -82,10 +83,10 @@ def reset(
 async def plan(admin: Admin, name: str, topics: Sequence[str], goal: Goal) -> ResetPlan:
     """Plan the reset that the options describe. Raises as :func:`named` and ``plan_reset``."""
     partitions = await named(admin, topics) if topics else None
-    return await plan_reset(admin, name, target_of(goal), partitions)
+    return await plan_reset(admin, name, await target_of(admin, goal), partitions)
 
 
-def target_of(goal: Goal) -> Target:
+async def target_of(admin: Admin, goal: Goal) -> Target:
     """Return the target that an option describes."""
     match goal:
         case Beginning():
@@ -94,7 +95,9 @@ def target_of(goal: Goal) -> Target:
             return Target("end")
         case ToOffset(offset):
             return Target("offset", offset)
-        case AtTime(timestamp_ms):
+        case AtTime(timestamp_ms, ago_ms):
+            if ago_ms is not None:
+                timestamp_ms = goal.earliest_ms(await session_of(admin).metadata.brokers_time_ms())
             return Target("time", timestamp_ms)
         case Shift(offsets):
             return Target("shift", offsets)

@@ -141,7 +141,8 @@ def reset(
 
     async def plan(admin: Admin) -> ResetPlan:
         partitions = await reset_offsets.named(admin, topics) if topics else None
-        return await plan_queue_reset(admin, name, reset_offsets.target_of(goal), partitions)
+        target = await reset_offsets.target_of(admin, goal)
+        return await plan_queue_reset(admin, name, target, partitions)
 
     planned = with_admin(connection, plan)
     if not planned.changes:

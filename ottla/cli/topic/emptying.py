@@ -11,15 +11,17 @@ from ottla.cli.connection import Connection
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.emptying import Emptying, plan_emptying
 from ottla.client.admin.logs import total_of
+from ottla.client.admin.session import session_of
 
 
 def empty_topics(
     connection: Connection, names: Sequence[str], *, before: AtTime | None, yes: bool
 ) -> None:
     """Show what would go, ask, and delete it."""
-    before_ms = None if before is None else before.timestamp_ms
 
     async def plan(admin: Admin) -> dict[str, Emptying]:
+        now_ms = await session_of(admin).metadata.brokers_time_ms()
+        before_ms = None if before is None else before.earliest_ms(now_ms)
         return {name: await plan_emptying(admin, name, before_ms=before_ms) for name in names}
 
     plans = with_admin(connection, plan)

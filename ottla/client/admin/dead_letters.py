@@ -223,6 +223,7 @@ class _Run:
         if not offsets:
             return
         state, producer = self.state.resolving(offsets), self._producer
+        timestamp_ms = await session_of(self._admin).metadata.brokers_time_ms()
         async with producer.transaction():
             for letter in resent:
                 has_partition = letter.partition in await producer.partitions_for(letter.topic)
@@ -232,8 +233,11 @@ class _Run:
                     key=letter.key,
                     headers=letter.headers,
                     partition=letter.partition if has_partition else None,
+                    timestamp_ms=timestamp_ms,
                 )
-            stored = await producer.send(self._topic.companion.topic, state.encode(), partition=0)
+            stored = await producer.send(
+                self._topic.companion.topic, state.encode(), partition=0, timestamp_ms=timestamp_ms
+            )
         self.state, self._state_offset = state, (await stored).offset
         self.count += offsets.count
 

@@ -17,7 +17,6 @@ that is the first one that the object has seen.
 from __future__ import annotations
 
 import math
-import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Any, Self, TypeAlias, TypeVar, Unpack
@@ -385,13 +384,8 @@ class Keys:
             _, value = await self._run(lambda own: own.schemas.encode(self._topic, None, value))
         raw, headers = serialized(self._writing, value, headers)
         added = request.records.add(key=await self._key(key), value=raw)
-        # The same in every retry, by which a leader recognizes a batch that compaction has emptied.
-        added.timestamp_ms = self._wall_ms()
         for name, content in checked_headers(headers) if headers else ():
             added.headers.add(key=name, value=content)
-
-    def _wall_ms(self) -> int:
-        return time.time_ns() // 1_000_000
 
     async def _states(self, response: pb.KeyStates) -> dict[bytes, KeyRecord | None]:
         seen = self._seen(response.incarnation)

@@ -116,6 +116,11 @@ class KeysSession:
         topic = await self._metadata.topic(self._topic, timeout_ms=timeout_ms)
         return partition_for_key(key, len(topic.partitions))
 
+    async def clock_error_ms(self) -> int:
+        """Return how far the local clock is ahead of the brokers'."""
+        await self.start()
+        return await self._metadata.clock_error_ms()
+
     async def call(
         self, key: bytes, request: Request, attempts: AppendAttempts | None = None
     ) -> Any:  # noqa: ANN401 -- the request's response
@@ -160,6 +165,11 @@ class KeysSession:
         self, key: bytes, request: pb.AppendIfRequest, conditions: Mapping[bytes, int]
     ) -> pb.AppendIfResponse.Written:
         """Return where the records are; raises as :meth:`ottla.client.Keys.append`."""
+        await self.start()
+        # The same in every retry, by which a leader recognizes a batch that compaction has emptied.
+        timestamp_ms = await self._metadata.brokers_time_ms()
+        for record in request.records:
+            record.timestamp_ms = timestamp_ms
         attempts = AppendAttempts(conditions)
         request.publisher, request.sequence = self._names.take()
         try:

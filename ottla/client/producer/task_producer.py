@@ -44,6 +44,21 @@ class TaskProducer(Producer):
             await asyncio.wait([self._starting])
         await super().stop()
 
+    async def timing(self, due_ms: int | None) -> dict[str, Any]:
+        """Return the arguments of ``send`` for a task, which may be due at a local time.
+
+        That time was most likely computed from the local clock, so only its distance counts if the
+        brokers' clocks disagree.
+        """
+        session = self._usable()
+        error_ms = await session.metadata.clock_error_ms()
+        if not error_ms:
+            return {"not_before": due_ms}
+        now_ms = session.connections.wall_ms()
+        if due_ms is None:
+            return {"timestamp_ms": now_ms - error_ms}
+        return {"delay": (due_ms - now_ms) / 1000}
+
     def send_soon(self, handle: RecordHandle) -> None:
         """Put a record into the next request, which saves an iteration of the event loop."""
         self._usable().send_soon(handle)
