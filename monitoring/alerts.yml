@@ -65,7 +65,7 @@ groups:
           severity: critical
         annotations:
           summary: "A broker truncated records that may have been acknowledged, and kept a copy."
-          description: "Look at them (docs/operations.md#records-that-were-kept), then remove the copy."
+          description: "Look at them (docs/operations.md#records-that-were-kept), and produce those that matter again before you remove the copy."
       - alert: OttlaDiskFailed
         expr: 'ottla_directory_has_failed{job=~"ottla.*"} > 0'
         for: 1m
@@ -89,7 +89,7 @@ groups:
           severity: critical
         annotations:
           summary: "A disk is full; the broker rejects records."
-          description: "Free some space (docs/operations.md#a-full-disk)."
+          description: "`ottla doctor` shows what takes the space (docs/troubleshooting.md#a-disk-fills-up)."
       - alert: OttlaCompactionFailing
         expr: 'ottla_compaction_failed_logs{job=~"ottla.*"} > 0'
         for: 30m
@@ -169,7 +169,7 @@ groups:
           severity: warning
         annotations:
           summary: "Less than 10 % of a disk is free."
-          description: "Enlarge it, or reduce retention (docs/operations.md#a-full-disk)."
+          description: "`ottla doctor` shows what takes the space (docs/troubleshooting.md#a-disk-fills-up)."
       - alert: OttlaDiskFillingUp
         expr: 'clamp_min(predict_linear(ottla_directory_usable_bytes{job=~"ottla.*"}[6h], 86400), 0) < 1'
         for: 1h
@@ -177,7 +177,7 @@ groups:
           severity: warning
         annotations:
           summary: "At the rate of the last six hours, a disk will be full within a day."
-          description: "Enlarge it, or shorten the retention of the topic that grows."
+          description: "`ottla doctor` shows what takes the space (docs/troubleshooting.md#a-disk-fills-up)."
       - alert: OttlaArchivingBehind
         expr: 'sum by (job, instance) (ottla_partition_upload_is_behind{job=~"ottla.*"}) > 0'
         for: 10m
@@ -265,7 +265,7 @@ groups:
           severity: warning
         annotations:
           summary: "PostgreSQL retains too much WAL (docs/connect.md#monitoring) for a connector."
-          description: "Get the connector running, or remove it; if it runs, look for a long transaction."
+          description: "Get the connector running, or remove it if it is no longer needed; if it runs, look for a long transaction."
       - alert: OttlaBackupDown
         expr: '1 - up{job=~"backup-ottla.*"} > 0'
         for: 5m

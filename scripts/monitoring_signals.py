@@ -128,7 +128,8 @@ ROWS: Final = {
                 "1m",
                 CRITICAL,
                 "a broker truncated records that may have been acknowledged, and kept a copy",
-                "[look at them](operations.md#records-that-were-kept), then remove the copy",
+                "[look at them](operations.md#records-that-were-kept), and produce those that "
+                "matter again before you remove the copy",
             ),
         ),
         Signal(
@@ -167,7 +168,7 @@ ROWS: Final = {
                 "1m",
                 CRITICAL,
                 "a disk is full; the broker rejects records",
-                "[free some space](operations.md#a-full-disk)",
+                "`ottla doctor` shows [what takes the space](troubleshooting.md#a-disk-fills-up)",
             ),
         ),
         Signal(
@@ -370,7 +371,7 @@ ROWS: Final = {
                 "5m",
                 WARNING,
                 "less than 10 % of a disk is free",
-                "enlarge it, or [reduce retention](operations.md#a-full-disk)",
+                "`ottla doctor` shows [what takes the space](troubleshooting.md#a-disk-fills-up)",
             ),
         ),
         Signal(
@@ -383,7 +384,7 @@ ROWS: Final = {
                 "1h",
                 WARNING,
                 "at the rate of the last six hours, a disk will be full within a day",
-                "enlarge it, or shorten the retention of the topic that grows",
+                "`ottla doctor` shows [what takes the space](troubleshooting.md#a-disk-fills-up)",
             ),
         ),
         Signal(
@@ -600,7 +601,8 @@ ROWS: Final = {
                 "10m",
                 WARNING,
                 "PostgreSQL retains [too much WAL](connect.md#monitoring) for a connector",
-                "get the connector running, or remove it; if it runs, look for a long transaction",
+                "get the connector running, or remove it if it is no longer needed; if it runs, "
+                "look for a long transaction",
             ),
         ),
     ),

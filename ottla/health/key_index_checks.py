@@ -19,12 +19,14 @@ def check_failures(facts: Facts) -> Iterator[Finding]:
             if partition.key_index is not None and partition.key_index.failure
         }
         if failures:
+            reason = next(iter(failures.values()))
+            action = "Free space on its disk" if "free space" in reason else "Remove the cause"
             yield Finding(
                 severity=Severity.ERROR,
                 check="key index",
                 problem=f"Broker {broker_id} cannot build the key index of "
-                f"{named(list(failures))}: {next(iter(failures.values()))}.",
-                remedy="Remove the cause; the broker keeps retrying. Until then, reads by key and "
+                f"{named(list(failures))}: {reason}.",
+                remedy=f"{action}; the broker keeps retrying. Until then, reads by key and "
                 "conditional appends may fail, and compaction waits.",
                 topics=first_topics(name.topic for name in failures),
             )

@@ -79,26 +79,23 @@ def test_lost_objects_are_rebuilt_taken_from_a_backup_or_given_up(user, tmp_path
         assert user.finding("archived offsets") is None
 
 
-def test_lost_chunk_is_repaired_from_the_local_segment(user, tmp_path):
+def test_lost_page_is_rebuilt_without_a_loss(user, tmp_path):
     store = tmp_path / "store"
     with cluster_in(tmp_path / "data", store) as cluster, Admin(cluster.bootstrap) as admin:
         user.connect_to(cluster.bootstrap)
-        settings = {"remote.storage.enable": "true", "segment.bytes": str(MIB)}
-        admin.create_topics([NewTopic("events", 1, 1, settings)])
-        with Producer(cluster.bootstrap) as producer:
-            for _ in range(2):
-                producer.send_and_wait("events", random.Random(1).randbytes(700_000))
-        eventually(lambda: "intact" in user.run("archive", "verify"))
+        admin.create_topics([NewTopic("events", 1, 1, ARCHIVED)])
+        archive(cluster, range(10))
         held = user.holdings()
-    chunks_in(store)[0].unlink()
+    for lost in list(store.rglob("*.page")):
+        lost.unlink()
 
     with cluster_in(tmp_path / "data", store) as cluster:
         user.connect_to(cluster.bootstrap)
-        user.run("archive", "verify", status=1)
+        assert "events-0" in read(cluster, 9)
         with user.resolving(
             "health/archive_checks.py:check_reads", "archive repair", "of events-0", held=held
         ) as advice:
-            assert "repaired" in advice.follow()
+            advice.follow()
 
 
 def test_chunk_that_only_followers_have_is_taken_from_one(user, tmp_path):
