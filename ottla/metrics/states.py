@@ -84,7 +84,7 @@ def _confirmation_gauges(confirmation: Confirmation) -> Iterable[Metric]:
     yield single(
         "ottla_deletions_are_postponed",
         "1 while this broker keeps data because its peers have not confirmed its time or its "
-        "settings, or because the time jumped ahead; ottla doctor says which.",
+        "settings, or because the time jumped ahead.",
         not confirmation.is_confirmed
         or confirmation.postponed_ms > 0
         or bool(confirmation.replaced_settings),
