@@ -101,6 +101,8 @@ class PartitionToAppend(Struct, frozen=True):
     """Whether the service has done what takes long."""
     verification: object = None
     """What the service knows of the transaction."""
+    uses_reserve: bool = False
+    """Whether a broker is moving these records out of another log, which a full disk allows."""
 
 
 class PartitionAppended(Struct, frozen=True, gc=False):

@@ -2,7 +2,8 @@
 
 A partition with queued batches has one task, and one run in flight: everything that was queued
 while the previous run was being committed. That keeps the order through retries, and makes many
-small appends cost few messages. Partitions do not wait for each other.
+small appends cost few messages. Partitions do not wait for each other. Batches that may use the
+disk reserve have their own queue, so that they do not wait behind those that a full disk rejects.
 
 A run, or the pause before a retry, is abandoned when the partition gets a new leader. The abandoned
 run names the old leader epoch, so it cannot arrive late at a later leader.
@@ -72,6 +73,7 @@ class _Queue(Struct):
     """The batches of one partition; those in flight are at the front."""
 
     name: TopicPartition
+    uses_reserve: bool
     batches: deque[_Queued] = field(default_factory=deque)
     size_bytes: int = 0
     failure: OttlaError | None = None
@@ -93,7 +95,7 @@ class BrokerForwarder:
         self._metadata = metadata
         self._leader_at = leader_at
         self._bytes_max = bytes_max
-        self._queues: dict[TopicPartition, _Queue] = {}
+        self._queues: dict[tuple[TopicPartition, bool], _Queue] = {}
         self._tasks: asyncio.TaskGroup | None = None
         self.queued_bytes = 0
         metadata.subscribe(self._abandon_outdated)
@@ -118,6 +120,7 @@ class BrokerForwarder:
         timeout_ms: int,
         topic_id: TopicId | None = None,
         in_wave: bool = False,
+        uses_reserve: bool = False,
     ) -> asyncio.Future[PartitionAppended]:
         loop = asyncio.get_running_loop()
         committed: asyncio.Future[PartitionAppended] = loop.create_future()
@@ -127,7 +130,7 @@ class BrokerForwarder:
             leadership = _leadership(self._metadata.image, topic_partition)
             if leadership is None or topic_id not in (None, leadership.topic_id):
                 raise _unknown(topic_partition)
-            queue = self._queue_with_space(topic_partition, size_bytes)
+            queue = self._queue_with_space(topic_partition, size_bytes, uses_reserve=uses_reserve)
         except OttlaError as error:
             committed.set_exception(error.with_traceback(None))
             return committed
@@ -139,11 +142,13 @@ class BrokerForwarder:
         self.queued_bytes += size_bytes
         return committed
 
-    def _queue_with_space(self, name: TopicPartition, size_bytes: int) -> _Queue:
+    def _queue_with_space(
+        self, name: TopicPartition, size_bytes: int, *, uses_reserve: bool
+    ) -> _Queue:
         """Half of the memory is kept for idle partitions, so unavailable ones cannot fill it."""
         if self._tasks is None:
             raise _not_running()
-        queue, total_bytes = self._queues.get(name), self.queued_bytes + size_bytes
+        queue, total_bytes = self._queues.get((name, uses_reserve)), self.queued_bytes + size_bytes
         if queue is None or not queue.batches:
             is_full = self.queued_bytes > 0 and total_bytes > self._bytes_max
         else:
@@ -157,7 +162,7 @@ class BrokerForwarder:
                 "are waiting for partition leaders; retry later"
             )
         if queue is None:
-            queue = self._queues[name] = _Queue(name)
+            queue = self._queues[name, uses_reserve] = _Queue(name, uses_reserve)
             self._tasks.create_task(self._drain(queue))
         return queue
 
@@ -174,7 +179,7 @@ class BrokerForwarder:
                         failures += 1
                         continue
             failures = 0
-        del self._queues[queue.name]
+        del self._queues[queue.name, queue.uses_reserve]
 
     def _prune(self, queue: _Queue) -> _Leadership | None:
         """Remove finished batches at the front; return where to send the rest, if any are left."""
@@ -198,7 +203,14 @@ class BrokerForwarder:
             return LeaderNotAvailableError("it has no leader")
         sent = _next_run(queue)
         batches = [each.batch for each in sent]
-        run = Run(queue.name, leadership.topic_id, leadership.epoch, batches, sent[0].in_wave)
+        run = Run(
+            queue.name,
+            leadership.topic_id,
+            leadership.epoch,
+            batches,
+            sent[0].in_wave,
+            uses_reserve=queue.uses_reserve,
+        )
         results = await self._leader_at(leadership.leader).append(run)
         failure = None
         for queued, result in zip(sent, results, strict=True):

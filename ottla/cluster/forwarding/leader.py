@@ -44,6 +44,8 @@ class Run(Struct, frozen=True):
     """Whether it waits at the leader's :class:`WaveBarrier`."""
     source: BrokerId = NO_BROKER
     """The broker that sent it, if that is not the leader itself."""
+    uses_reserve: bool = False
+    """See :attr:`PartitionToAppend.uses_reserve`."""
 
 
 class Leader(Protocol):
@@ -115,8 +117,9 @@ class LocalLeader:
 
     async def _begin(self, run: Run, batch: bytes) -> PendingProduce:
         addressed_partition(self._partitions, run.topic_partition, run.topic_id, run.leader_epoch)
+        batches = (RecordBatch.at(batch),)
         pending = await self._produce.prepare_and_begin(
-            [PartitionToAppend(run.topic_partition, (RecordBatch.at(batch),))],
+            [PartitionToAppend(run.topic_partition, batches, uses_reserve=run.uses_reserve)],
             acks=ACKS_ALL,
             timeout_ms=RUN_COMMIT_TIMEOUT_MS,
         )

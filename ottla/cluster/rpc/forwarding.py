@@ -129,6 +129,7 @@ class _Stream(CallingEnd[Run, _Results, pb.ForwardResponse]):
                 leader_epoch=run.leader_epoch,
                 batches=run.batches,
                 in_wave=run.in_wave,
+                uses_reserve=run.uses_reserve,
             )
         return request
 
@@ -211,6 +212,5 @@ def _run(run: pb.ForwardRequest.Run, source: BrokerId) -> Run:
     except ValueError:
         raise InvalidRequestError("specify each topic by its 16-byte id") from None
     name = TopicPartition(run.topic, run.partition)
-    return Run(
-        name, topic_id, LeaderEpoch(run.leader_epoch), list(run.batches), run.in_wave, source
-    )
+    epoch = LeaderEpoch(run.leader_epoch)
+    return Run(name, topic_id, epoch, list(run.batches), run.in_wave, source, run.uses_reserve)

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from typing import Final
 
 from ottla.cluster.api.services import PartitionDescription
-from ottla.cluster.partitions.data_directory import DataDirectory
+from ottla.cluster.partitions.data_directory import DataDirectory, Use
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.services.directory_survey import DirectorySurvey
@@ -77,8 +77,10 @@ class ReplicaDescription:
 
     @property
     def directory_failure(self) -> StorageError | None:
-        """Why the directory takes no records; ``None`` while all is well."""
-        return self._directory.trouble
+        """Why the directory takes no records, not even in its reserve; else ``None``."""
+        return (
+            None if self._directory.available_bytes(Use.COORDINATION) else self._directory.trouble
+        )
 
     def machine(self) -> Machine:
         """Describe the machine, and the disk with the directory."""

@@ -94,6 +94,17 @@ async def test_batches_queued_during_a_run_are_sent_together_in_order(setup):
     assert [each.base_offset for each in await asyncio.gather(*futures)] == list(range(64))
 
 
+async def test_batch_that_may_use_the_disk_reserve_does_not_wait_behind_others(setup):
+    setup.append(batch(b"published"))
+    published, _ = await setup.next_run()
+
+    setup.append(batch(b"due"), uses_reserve=True)
+    due, _ = await setup.next_run()
+
+    assert (published.uses_reserve, due.uses_reserve) == (False, True)
+    assert due.batches == [batch(b"due")]
+
+
 async def test_a_transient_failure_is_retried_before_later_batches(setup):
     first, second, third = batch(b"1"), batch(b"2"), batch(b"3")
     setup.append(first), setup.append(second)

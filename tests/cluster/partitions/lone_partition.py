@@ -84,7 +84,9 @@ class Fetcher:
 class LonePartition:
     """Its log has ``records`` batches of epoch 1, of which those before ``start`` are deleted."""
 
-    def __init__(self, *, records=3, start=0, high_watermark=0, is_synced=True, **configs):
+    def __init__(
+        self, *, records=3, start=0, high_watermark=0, is_synced=True, directory=None, **configs
+    ):
         self.site, self.storage, self.fetcher = Site(), World(), Fetcher()
         self.log, settings = self.storage.log, settings_of(**configs)
         self.log.reconfigure(settings.log)
@@ -97,7 +99,7 @@ class LonePartition:
             now_ms=lambda: UPTIME_MS + now_ms(), wall_ms=lambda: NOW_MS + now_ms()
         )
         self.context = PartitionContext(
-            directory=DataDirectory(DIRECTORY),
+            directory=directory or DataDirectory(DIRECTORY),
             flusher=self.site.flusher,
             log_starts=SimpleNamespace(keep=self.starts_to_keep.append),
             waiters=Waiters.none_yet(clock),

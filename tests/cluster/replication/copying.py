@@ -85,6 +85,7 @@ class CopyingWorld(World):
             clock=self.clock,
             readers=self.readers,
             identity_wait_ms=20,
+            full_followers=self.replicas.full_followers,
         )
         self.remote: CopyingWorld | None = None
         self.catch_up_rate: int | None = None

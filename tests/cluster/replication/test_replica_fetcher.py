@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from ottla.model.errors import OttlaError
+from ottla.model.errors import DiskFullError, OttlaError
 from ottla.model.ids import NO_BROKER, BrokerEpoch, Offset, TopicPartition
 from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
@@ -343,6 +343,21 @@ async def test_a_disk_that_was_full_copies_on(pair: Pair) -> None:
 
     await pair.copied()
     assert pair.records(pair.two) == pair.records(pair.one)
+
+
+async def test_leader_learns_when_the_disk_of_its_follower_is_full_and_when_it_is_not(
+    pair: Pair,
+) -> None:
+    await pair.put_orders()
+    await pair.copied()
+    reports = pair.one.replicas.full_followers.rejected_uses
+
+    pair.two.directory.fail(DiskFullError("no space left on device"))
+    await until(lambda: OTHER in reports)
+    pair.two.directory.has_room()
+    await pair.one.appended(name="orders")
+
+    await until(lambda: not reports)
 
 
 async def test_a_disk_that_fails_ends_copying(pair: Pair) -> None:
