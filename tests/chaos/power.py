@@ -113,4 +113,10 @@ def powered_cluster(
             size=size, data_directory=directory, start_timeout_s=60, **options
         ) as processes,
     ):
-        yield PoweredCluster(processes, disks)
+        cluster = PoweredCluster(processes, disks)
+        try:
+            yield cluster
+        finally:  # pytest shows this if the test has failed
+            for broker_id, broker in enumerate(cluster.brokers):
+                if broker.is_running:
+                    print(f"--- the end of broker {broker_id}'s log\n{cluster.logs(broker_id)}")

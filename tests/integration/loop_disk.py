@@ -81,8 +81,9 @@ class LoopDisk:
         self._occupy("filler", leave_bytes)
 
     def clear(self) -> None:
-        """Delete the file that :meth:`fill` wrote."""
+        """Delete the file that :meth:`fill` wrote, so that no power cut brings it back."""
         (self.directory / "filler").unlink()
+        _run("sync", self.directory)
 
     def cut_power(self) -> None:
         """Let nothing more reach the disk. Kill its users next, then call :meth:`restore_power`."""

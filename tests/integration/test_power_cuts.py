@@ -10,6 +10,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
+from ottla.client import Admin, NewTopic, Producer, TopicPartition
 from ottla.testing.forked_brokers import launch
 from tests.chaos import applications, transaction_clients
 from tests.chaos.applications import Applications
@@ -134,3 +135,21 @@ async def test_disks_that_another_program_fills_lose_nothing_even_in_a_power_cut
         await others.check_stored()
         await account_is_clean(plain)
     await check_disks(cluster)
+
+
+async def test_replica_that_moved_away_is_not_missing_after_two_power_cuts(tmp_path):
+    partition = TopicPartition("orders", 0)
+    with powered_cluster(tmp_path, "ext4", free_bytes=100 * MIB, launcher=launch) as cluster:
+        async with Admin(cluster.bootstrap) as admin, Producer(cluster.bootstrap) as producer:
+            await admin.create_topics([NewTopic("orders", 1)])
+            await producer.send_and_wait("orders", b"kept")
+            await cluster.stop(2)  # its checkpoints now list the replica
+            await cluster.start(2)
+            await admin.reassign({partition: (0, 1)})
+            await until(lambda: any(cluster.disks[2].directory.glob("orders-0.*-delete")))
+
+            for _ in range(3):
+                await cluster.power_cycle(2)
+
+            await producer.send_and_wait("orders", b"after")
+        assert cluster.false_alarms() == []
