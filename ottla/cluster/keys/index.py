@@ -17,6 +17,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Executor
 from contextlib import suppress
 from enum import Enum, auto
+from functools import partial
 from random import Random
 from typing import Final, NamedTuple, TypeVar
 
@@ -246,6 +247,13 @@ class KeyIndex:
         )
 
     @property
+    def _may_borrow(self) -> bool:
+        """Whether it must keep up with producers, or let compaction free a full disk."""
+        if self._stable_offset - self.end_offset > 2 * self._context.sizes.lag_offsets:
+            return False  # It is being built.
+        return not self.partition.directory.is_full or self._holds_compaction_back
+
+    @property
     def is_merge_due(self) -> bool:
         """Whether runs should be merged, or swept of expired entries."""
         self._compare_with_log()
@@ -294,13 +302,7 @@ class KeyIndex:
 
     async def flush(self) -> None:
         """Write the entries in memory to the file, and advance the checkpoint."""
-        store, partition = self._store, self.partition
-        # Reads by key need it while producers write, and compaction to free a full disk.
-        is_needed = not partition.directory.is_full or self._holds_compaction_back
-        is_building = self._stable_offset - self.end_offset > 2 * self._context.sizes.lag_offsets
-        await self._write(
-            _Activity.FLUSH, lambda: store.flush(may_borrow=is_needed and not is_building)
-        )
+        await self._write(_Activity.FLUSH, partial(self._store.flush, may_borrow=self._may_borrow))
 
     async def merge(self) -> None:
         """Do one merge that is due."""
@@ -310,6 +312,7 @@ class KeyIndex:
             lambda: store.merge(
                 log_start_offset=partition.log.log_start_offset,
                 keeps_history=not partition.settings.is_compacted,
+                may_borrow=self._may_borrow,
             ),
         )
 

@@ -40,6 +40,9 @@ STORED_ENTRY_BYTES: Final = ENTRY_BYTES + ENTRY_BYTES // 8
 WRITE_AHEAD_BYTES: Final = 3 * MIB
 """SQLite's log has a second copy of what is written, up to about this much."""
 
+BORROWED_BYTES_MAX: Final = 8 * MIB
+"""A merge up to this size may borrow like a flush, which stops if there are too many runs."""
+
 T = TypeVar("T")
 
 
@@ -152,7 +155,7 @@ class IndexStore:
         self._unflushed = SortedEntries()
         self.checkpoint_offset, self.unflushed_bytes = end_offset, 0
 
-    async def merge(self, *, log_start_offset: int, keeps_history: bool) -> None:
+    async def merge(self, *, log_start_offset: int, keeps_history: bool, may_borrow: bool) -> None:
         """Merge the runs that are due, if any, and drop expired entries from them."""
         due = partial(due_merge, self.file.manifest.runs, log_start_offset=log_start_offset)
         if not due():
@@ -164,9 +167,15 @@ class IndexStore:
             size_bytes = entries_to_merge(runs, log_start_offset) * STORED_ENTRY_BYTES
             return _with_write_ahead(size_bytes) - min(size_bytes, unused_bytes)
 
-        available_bytes = self._spare.available_bytes()
+        loan_bytes = BORROWED_BYTES_MAX if may_borrow else 0
+        available_bytes = max(
+            self._spare.available_bytes(),
+            min(loan_bytes, self._spare.available_bytes(may_borrow=True)),
+        )
         old = due(fits=lambda runs: needed_bytes(runs) <= available_bytes) or due()
-        with self._spare.claim(needed_bytes(old), what="a merge") as claim:
+        size_bytes = needed_bytes(old)
+        is_loan = may_borrow and size_bytes <= loan_bytes
+        with self._spare.claim(size_bytes, what="a merge", may_borrow=is_loan) as claim:
             await self._merge(old, claim, log_start_offset, keeps_history=keeps_history)
 
     async def _merge(

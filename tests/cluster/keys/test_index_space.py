@@ -39,12 +39,25 @@ async def test_build_waits_for_spare_space_and_then_finishes(table):
     await until(lambda: table.index.end_offset == 40 and not table.partition.key_index.failure)
 
 
-async def test_without_spare_space_flushes_keep_up_with_producers_and_merges_wait(table):
+async def test_index_keeps_up_with_producers_without_spare_space(table):
     await table.create()
     table.world.leave_free(KEPT)
 
     for key in (b"a", b"b"):
         await table.flush(key)
+
+    await until(lambda: table.index.run_count == 1)
+
+
+async def test_merge_waits_on_a_full_disk(table):
+    await table.create(**COMPACTED)
+    await table.put(b"a")
+    await table.roll()
+    await table.checkpointed()
+    await table.put(b"b")
+    table.world.leave_free(RESERVE // 2)
+
+    await table.roll()
 
     assert "a merge is waiting for free space" in await failure(table)
     assert (table.index.run_count, await table.offset_of(b"a")) == (2, 0)
