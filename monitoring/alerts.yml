@@ -178,6 +178,22 @@ groups:
         annotations:
           summary: "At the rate of the last six hours, a disk will be full within a day."
           description: "`ottla doctor` shows what takes the space (docs/troubleshooting.md#a-disk-fills-up)."
+      - alert: OttlaTopicNearlyFull
+        expr: 'max by (job, topic) (ottla_partition_size_limit_used_bytes{job=~"ottla.*"} / (ottla_partition_size_limit_bytes{job=~"ottla.*"} > 0)) >= 0.8'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A topic has used 80 % of its size limit."
+          description: "Free space in it, or raise its limit (docs/operations.md#limiting-a-topic)."
+      - alert: OttlaTopicFull
+        expr: '(max by (job, topic) (ottla_partition_size_limit_used_bytes{job=~"ottla.*"} / (ottla_partition_size_limit_bytes{job=~"ottla.*"} > 0)) >= bool 1) > 0'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A topic has reached its size limit, and rejects producers."
+          description: "Free space in it, or raise its limit (docs/operations.md#limiting-a-topic)."
       - alert: OttlaArchivingBehind
         expr: 'sum by (job, instance) (ottla_partition_upload_is_behind{job=~"ottla.*"}) > 0'
         for: 10m

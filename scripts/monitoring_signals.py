@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import Final
 
 from monitoring_backups import BACKUP_SIGNALS
+from monitoring_size_limits import SIZE_LIMIT_SIGNALS
 from monitoring_types import CRITICAL, WARNING, Alert, Signal
 
 
@@ -401,6 +402,7 @@ ROWS: Final = {
             "bytes",
             is_ranked=True,
         ),
+        *SIZE_LIMIT_SIGNALS,
         Signal(
             "Partitions whose archiving is behind",
             "sum by (job, instance) (ottla_partition_upload_is_behind{$job})",

@@ -5,9 +5,32 @@ from __future__ import annotations
 import click
 
 from ottla.cli.arguments import time_option
+from ottla.config.quantities import size_bytes_of
 
 json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 yes_option = click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+
+
+def _size_limit(
+    _context: click.Context, _parameter: click.Parameter, text: str | None
+) -> dict[str, str]:
+    """Return the setting that ``--max-size`` stands for."""
+    if text is None:
+        return {}
+    try:
+        return {"max.topic.bytes": str(-1 if text == "none" else size_bytes_of(text))}
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None
+
+
+max_size_option = click.option(
+    "--max-size",
+    "size_limit",
+    metavar="SIZE",
+    callback=_size_limit,
+    help="Reject producers at this size, e.g. 10GB, or none. Each partition gets an equal share, "
+    "and nothing is deleted. Sets max.topic.bytes.",
+)
 replication_factor_option = click.option(
     "--replication-factor",
     type=click.IntRange(min=1),

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import Count
+from ottla.client.admin.size_limits import TopicUsage, usage_of
 from ottla.client.admin.sizes import archived_bytes, uploads_behind, with_sizes
 from ottla.client.admin.stalled_brokers import describe_if_stalled
 from ottla.client.admin.values import (
@@ -40,6 +41,8 @@ class TopicRow(NamedTuple):
     under_replicated: int
     archived_bytes: int = 0
     uploads_behind: str = ""
+    usage: TopicUsage | None = None
+    """``None``: it has no size limit."""
 
 
 class BrokerRow(NamedTuple):
@@ -100,6 +103,7 @@ def topic_row(topic: TopicDescription, records: Count | None) -> TopicRow:
         under_replicated=sum(map(is_under_replicated, parts)),
         archived_bytes=archived_bytes(topic),
         uploads_behind=uploads_behind(topic),
+        usage=usage_of(topic),
     )
 
 

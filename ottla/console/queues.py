@@ -14,6 +14,7 @@ from ottla.client.admin.jobs import JobCounts
 from ottla.client.admin.offset_sets import OffsetSet
 from ottla.client.admin.queue_readers import resend_warnings
 from ottla.client.admin.queue_state import QueueDescription, describe_queues
+from ottla.client.admin.size_limits import TopicUsage, find_usages
 from ottla.console.charts import Chart, chart
 from ottla.console.page import Page, address, now_ms, sentence_of
 from ottla.console.text import number
@@ -39,11 +40,12 @@ async def queues_page(page: Page) -> Response:
     admin, asked = await page.admin(), {"find": page.asked("find")}
     names = [each for each in await admin.list_queues() if asked["find"].lower() in each.lower()]
     skip = page.asked_number("skip", 0, most=len(names))
-    found = await describe_queues(admin, names[skip : skip + ROWS])
+    shown = names[skip : skip + ROWS]
+    found, usages = await asyncio.gather(describe_queues(admin, shown), find_usages(admin, shown))
     return await page.render(
         "queues.html",
         rows=[
-            (name, None if isinstance(each, OttlaError) else each, _status(each))
+            (name, None if isinstance(each, OttlaError) else each, _status(each, usages.get(name)))
             for name, each in found.items()
         ],
         count=len(names),
@@ -69,14 +71,15 @@ async def _queue_page(page: Page, name: str) -> Response:
             jobs = (await admin.list_jobs(name, "dead", limit=LETTERS_SHOWN)).jobs
         except OttlaError as error:
             why_none = str(error)
-    history = None
+    usage, history = (await find_usages(admin, [name])).get(name), None
     with suppress(OttlaError, TimeoutError):
         async with asyncio.timeout(HISTORY_TIMEOUT_S):
             history = history_of(await admin.job_history(name), now_ms(), is_day=is_day)
     return await page.render(
         "queue.html",
         queue=queue,
-        condition=_status(queue),
+        condition=_status(queue, usage),
+        usage=usage,
         partitions=queue.partitions[:PARTITIONS_SHOWN],
         history=history,
         is_day=is_day,
@@ -151,14 +154,15 @@ async def resolve_letters(page: Page) -> Response:
     return page.go_to(*back, **asked, done=text)
 
 
-def _status(queue: QueueDescription | OttlaError) -> tuple[str, str, str]:
+def _status(queue: QueueDescription | OttlaError, usage: TopicUsage | None) -> tuple[str, str, str]:
     """Return the level, the text and the explanation of a queue's badge."""
-    if isinstance(queue, OttlaError):
-        return "bad", "unavailable", sentence_of(queue)
-    if queue.unavailable:
-        return "bad", "unavailable", sentence_of(queue.unavailable[0].error)
+    if isinstance(queue, OttlaError) or queue.unavailable:
+        error = queue if isinstance(queue, OttlaError) else queue.unavailable[0].error
+        return "bad", "unavailable", sentence_of(error)
     if queue.archiving_error:
         return "bad", "stuck", sentence_of(queue.archiving_error)
+    if usage is not None and usage.is_nearly_full:
+        return ("bad", "full", str(usage)) if usage.is_full else ("warn", "nearly full", str(usage))
     if queue.unfinished and not queue.members:
         return "warn", "no workers", ""
     if queue.dead_letter_ids:

@@ -36,7 +36,7 @@ PARTITIONS_SHOWN: Final = 500
 
 COMMON: Final = frozenset(
     {
-        *("cleanup.policy", "retention.ms", "retention.bytes"),
+        *("cleanup.policy", "retention.ms", "retention.bytes", "max.topic.bytes"),
         *("min.insync.replicas", "max.message.bytes", "compression.type"),
     }
 )
@@ -66,6 +66,7 @@ COLUMNS: Final[Mapping[str, Callable[[Listed], Any]]] = {
     "trouble": lambda each: (
         each.topic.offline,
         each.topic.under_replicated,
+        each.topic.usage is not None and each.topic.usage.is_nearly_full,
         bool(each.topic.uploads_behind),
     ),
 }
@@ -219,8 +220,15 @@ def status_of(partition: PartitionDescription, least_in_sync: int) -> tuple[str,
         return "bad", "offline", "no leader: it cannot be read or written until a replica is back"
     if len(partition.in_sync_replicas) < min(least_in_sync, len(required_replicas(partition))):
         return "bad", "under-replicated", f"{not_in_sync}: writes with acks=all are rejected"
+    if partition.size_limit is not None and partition.size_limit.used_ratio >= 1:
+        return "bad", "full", "producers are rejected"
     if is_under_replicated(partition):
         return "warn", "under-replicated", not_in_sync
+    return _background_status(partition)
+
+
+def _background_status(partition: PartitionDescription) -> tuple[str, str, str]:
+    """Return the badge of a partition that serves clients normally."""
     if partition.archive is not None and partition.archive.is_behind:
         return "warn", "archiving behind", partition.archive.backlog
     if partition.adding_replicas or partition.removing_replicas:

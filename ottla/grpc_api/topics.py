@@ -10,7 +10,7 @@ from ottla.controller.requests import NewPartitions, NewTopic
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_common.errors import to_message
 from ottla.grpc_common.mapping import message_of, value_of
-from ottla.model.administration import ArchiveStatus
+from ottla.model.administration import ArchiveStatus, SizeLimitStatus
 from ottla.model.errors import OttlaError, Result
 from ottla.runtime.scheduler import Work, paced
 from ottla.v1 import topics_pb2, topics_pb2_grpc
@@ -23,6 +23,10 @@ if TYPE_CHECKING:
 def _archive(status: ArchiveStatus | None) -> topics_pb2.ArchiveStatus | None:
     """Convert the status of a partition's archive, if it has one."""
     return None if status is None else message_of(topics_pb2.ArchiveStatus, status)
+
+
+def _size_limit(status: SizeLimitStatus | None) -> topics_pb2.SizeLimitStatus | None:
+    return None if status is None else message_of(topics_pb2.SizeLimitStatus, status)
 
 
 async def add_topics(
@@ -56,6 +60,7 @@ async def add_topics(
                 removing_replicas=part.image.removing_replicas,
                 offline_reason=part.offline_reason,
                 archive=_archive(part.archive),
+                size_limit=_size_limit(part.size_limit),
             )
 
 

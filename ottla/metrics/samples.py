@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from msgspec import Struct, field
 
-from ottla.model.administration import ArchiveStatus, KeyIndexStatus
+from ottla.model.administration import ArchiveStatus, KeyIndexStatus, SizeLimitStatus
 from ottla.model.confirmation import Confirmation
 
 
@@ -27,6 +27,7 @@ class PartitionSample(Struct, frozen=True, kw_only=True):
     is_under_min_insync: bool = False
     archive: ArchiveStatus | None = None
     key_index: KeyIndexStatus | None = None
+    size_limit: SizeLimitStatus | None = None
 
 
 class DirectorySample(Struct, frozen=True, kw_only=True):

@@ -48,7 +48,8 @@ def state_gauges(sample: BrokerSample) -> Iterable[Metric]:
     yield from _confirmation_gauges(sample.confirmation)
     yield from _partition_totals(sample.partitions)
     yield from _partition_gauges(sample.partitions)
-    yield from _archive_gauges(sample.partitions)
+    yield from _status_gauges(sample.partitions, "archive", _ARCHIVE_GAUGES)
+    yield from _status_gauges(sample.partitions, "size_limit", _SIZE_LIMIT_GAUGES)
     yield from _key_index_gauges(sample.partitions)
     yield from _directory_gauges(sample.directories)
     yield from _group_gauges(sample.groups)
@@ -139,11 +140,26 @@ _ARCHIVE_GAUGES: Final = {
 }
 
 
-def _archive_gauges(partitions: Sequence[PartitionSample]) -> Iterable[Metric]:
-    archived = [each for each in partitions if each.archive]
-    for name, (attribute, help_text) in _ARCHIVE_GAUGES.items():
-        labels = ((each.topic, str(each.partition)) for each in archived)
-        series = zip(labels, map(attrgetter(f"archive.{attribute}"), archived), strict=True)
+_SIZE_LIMIT_GAUGES: Final = {
+    "ottla_partition_size_limit_bytes": (
+        "share_bytes",
+        "The partition's share of max.topic.bytes, at which its leader rejects producers.",
+    ),
+    "ottla_partition_size_limit_used_bytes": (
+        "used_bytes",
+        "Bytes of the partition that count towards max.topic.bytes.",
+    ),
+}
+
+
+def _status_gauges(
+    partitions: Sequence[PartitionSample], status: str, gauges: dict[str, tuple[str, str]]
+) -> Iterable[Metric]:
+    """Yield the gauges of the partitions that have the field ``status``."""
+    found = [each for each in partitions if getattr(each, status)]
+    for name, (attribute, help_text) in gauges.items():
+        labels = ((each.topic, str(each.partition)) for each in found)
+        series = zip(labels, map(attrgetter(f"{status}.{attribute}"), found), strict=True)
         yield Metric(name, help_text, ("topic", "partition"), series)
 
 

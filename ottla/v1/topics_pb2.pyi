@@ -132,7 +132,7 @@ class DescribeTopicsResponse(_message.Message):
     def __init__(self, topics: _Optional[_Iterable[_Union[DescribeTopicsResponse.Topic, _Mapping]]] = ...) -> None: ...
 
 class PartitionDescription(_message.Message):
-    __slots__ = ("partition", "leader", "leader_epoch", "replicas", "in_sync_replicas", "eligible_leader_replicas", "log_start_offset", "high_watermark", "size_bytes", "adding_replicas", "removing_replicas", "offline_reason", "archive")
+    __slots__ = ("partition", "leader", "leader_epoch", "replicas", "in_sync_replicas", "eligible_leader_replicas", "log_start_offset", "high_watermark", "size_bytes", "adding_replicas", "removing_replicas", "offline_reason", "archive", "size_limit")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -146,6 +146,7 @@ class PartitionDescription(_message.Message):
     REMOVING_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     OFFLINE_REASON_FIELD_NUMBER: _ClassVar[int]
     ARCHIVE_FIELD_NUMBER: _ClassVar[int]
+    SIZE_LIMIT_FIELD_NUMBER: _ClassVar[int]
     partition: int
     leader: int
     leader_epoch: int
@@ -159,7 +160,18 @@ class PartitionDescription(_message.Message):
     removing_replicas: _containers.RepeatedScalarFieldContainer[int]
     offline_reason: str
     archive: ArchiveStatus
-    def __init__(self, partition: _Optional[int] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., in_sync_replicas: _Optional[_Iterable[int]] = ..., eligible_leader_replicas: _Optional[_Iterable[int]] = ..., log_start_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., size_bytes: _Optional[int] = ..., adding_replicas: _Optional[_Iterable[int]] = ..., removing_replicas: _Optional[_Iterable[int]] = ..., offline_reason: _Optional[str] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ...) -> None: ...
+    size_limit: SizeLimitStatus
+    def __init__(self, partition: _Optional[int] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., in_sync_replicas: _Optional[_Iterable[int]] = ..., eligible_leader_replicas: _Optional[_Iterable[int]] = ..., log_start_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., size_bytes: _Optional[int] = ..., adding_replicas: _Optional[_Iterable[int]] = ..., removing_replicas: _Optional[_Iterable[int]] = ..., offline_reason: _Optional[str] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ..., size_limit: _Optional[_Union[SizeLimitStatus, _Mapping]] = ...) -> None: ...
+
+class SizeLimitStatus(_message.Message):
+    __slots__ = ("used_bytes", "share_bytes", "topic_limit_bytes")
+    USED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    SHARE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_LIMIT_BYTES_FIELD_NUMBER: _ClassVar[int]
+    used_bytes: int
+    share_bytes: int
+    topic_limit_bytes: int
+    def __init__(self, used_bytes: _Optional[int] = ..., share_bytes: _Optional[int] = ..., topic_limit_bytes: _Optional[int] = ...) -> None: ...
 
 class ArchiveStatus(_message.Message):
     __slots__ = ("archived_bytes", "end_offset", "local_start_offset", "waiting_bytes", "waiting_ms", "upload_error", "deletion_error", "unreadable_objects", "read_error")

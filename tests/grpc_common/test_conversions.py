@@ -79,6 +79,7 @@ VALUES_OF_MESSAGES = {message: value for value, message in MESSAGES_OF_VALUES.it
     groups_pb2.ListGroupsResponse.Group: GroupListing,
     cluster_pb2.KeyIndexStatus: administration.KeyIndexStatus,
     topics_pb2.ArchiveStatus: administration.ArchiveStatus,
+    topics_pb2.SizeLimitStatus: administration.SizeLimitStatus,
     transactions_pb2.TransactionListing: TransactionListing,
 }
 """The value that each call of ``message_of`` converts."""

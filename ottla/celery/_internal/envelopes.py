@@ -11,6 +11,7 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
+from celery._state import get_current_worker_task
 from kombu.utils.json import JSONEncoder
 
 from ottla.celery._internal.names import Layout
@@ -40,7 +41,8 @@ def to_queue(layout: Layout, queue: str, message: Mapping[str, Any]) -> ToQueue:
     with suppress(KeyError, TypeError, ValueError):  # as on Redis, that is the default priority
         step = layout.step_of(int(message["properties"]["priority"]))
     if (eta := _future_eta(message)) is None:
-        return ToQueue(queue, encode(message), step)
+        is_from_task = get_current_worker_task() is not None
+        return ToQueue(queue, encode(message), step, is_from_task=is_from_task)
     due = min(eta, datetime.now(UTC) + _DELAY_MAX)
     value, due_ms = (
         encode({**message, _IS_SCHEDULED: due == eta}),

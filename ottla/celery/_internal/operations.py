@@ -26,7 +26,7 @@ from ottla.client.producer.task_producer import TaskProducer
 from ottla.client.settings import (
     connection_options,
 )
-from ottla.model.errors import GroupIdNotFoundError, OttlaError
+from ottla.model.errors import GroupIdNotFoundError, OttlaError, TopicFullError
 
 if TYPE_CHECKING:
     from ottla.client.admin.admin import Admin
@@ -164,8 +164,15 @@ class Operations:
             for each in records:
                 handles.append(await _send(self._producer, *each))
                 self._producer.send_soon(handles[-1])
-            for handle in handles:
-                await handle
+            for index, (topic, message) in enumerate(records):
+                try:
+                    await handles[index]
+                except TopicFullError:
+                    if not (isinstance(message, requests.ToQueue) and message.is_from_task):
+                        raise
+                    # Celery would drop the rest of a chain. A scheduled record waits for space.
+                    handles[index] = await self._producer.send(topic, message.value, delay=0)
+                    await handles[index]
         except OttlaError as error:
             for handle in handles:
                 await wait_for_outcome(handle)

@@ -19,6 +19,8 @@ class ToQueue(_Request, frozen=True):
     step: int = 0
     due_ms: int | None = None
     task_id: str | None = None
+    is_from_task: bool = False
+    """Whether a running task sends it, for example as the next step of its chain."""
 
 
 class ToStream(_Request, frozen=True):

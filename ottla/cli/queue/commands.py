@@ -11,6 +11,7 @@ from ottla.cli.arguments import AtTime, Beginning, End, parse_settings
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.options import (
     json_option,
+    max_size_option,
     replication_factor_option,
     to_offset_option,
     to_timestamp_option,
@@ -53,6 +54,7 @@ def queue() -> None:
     "broker's num.partitions]",
 )
 @replication_factor_option
+@max_size_option
 @_config_option
 @json_option
 @connection_options
@@ -61,6 +63,7 @@ def create(
     *,
     partitions: int | None,
     replication_factor: int | None,
+    size_limit: Mapping[str, str],
     configs: Mapping[str, str],
     as_json: bool,
     connection: Connection,
@@ -77,7 +80,7 @@ def create(
         names,
         partitions=partitions or 0,
         replication_factor=replication_factor or 0,
-        configs=configs,
+        configs={**configs, **size_limit},
         as_json=as_json,
     )
 
@@ -109,12 +112,15 @@ def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> 
 
 @queue.command
 @click.argument("name")
+@max_size_option
 @_config_option
 @connection_options
-def alter(name: str, *, configs: Mapping[str, str], connection: Connection) -> None:
-    """Change the settings of a queue's group."""
-    if not configs:
-        raise click.UsageError("specify a setting with --config")
+def alter(
+    name: str, *, size_limit: Mapping[str, str], configs: Mapping[str, str], connection: Connection
+) -> None:
+    """Change a queue's size limit, or the settings of its group."""
+    if not (configs := {**configs, **size_limit}):
+        raise click.UsageError("specify a setting with --config or --max-size")
     from ottla.cli.queue import run as work  # noqa: PLC0415 -- brings gRPC along
 
     work.alter(connection, name, configs)

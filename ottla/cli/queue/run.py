@@ -22,6 +22,8 @@ from ottla.client.admin.queue_readers import other_readers
 from ottla.client.admin.queue_retention import retention_warning
 from ottla.client.admin.queue_state import QueueDescription, scheduled_count
 from ottla.client.admin.resets import ResetPlan, plan_queue_reset
+from ottla.client.admin.size_limits import TopicUsage, find_usages
+from ottla.config.topic_settings import MAX_TOPIC_BYTES
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import GroupIdNotFoundError, OttlaError
 from ottla.model.queues import KEEP_UNFINISHED
@@ -95,24 +97,30 @@ def list_(connection: Connection, *, as_json: bool) -> None:
 def describe(connection: Connection, names: Sequence[str], *, as_json: bool) -> None:
     """Describe queues."""
 
-    async def call(admin: Admin) -> list[QueueDescription]:
-        return [await admin.describe_queue(name) for name in names]
+    async def call(admin: Admin) -> list[tuple[QueueDescription, TopicUsage | None]]:
+        usages = await find_usages(admin, names)
+        return [(await admin.describe_queue(name), usages.get(name)) for name in names]
 
     queues = with_admin(connection, call)
     if as_json:
-        print_json([_as_document(each) for each in queues])
-    for index, queue in enumerate(queues):
+        print_json([_as_document(*each) for each in queues])
+    for index, (queue, usage) in enumerate(queues):
         if not as_json:
             if index:
                 print()
-            _print_queue(queue)
+            _print_queue(queue, usage)
         _explain(queue)
+        if usage and usage.is_full:
+            say(f"warning: queue {queue.name} is full, and rejects new jobs")
 
 
 def alter(connection: Connection, name: str, configs: Mapping[str, str]) -> None:
-    """Change settings of a queue's group."""
-    for key in configs:
-        if not is_group_setting(key):
+    """Change a queue's size limit, or settings of its group."""
+    changes: dict[ConfigResource, list[ConfigChange]] = {}
+    for key, value in configs.items():
+        owner = ConfigResource.group(name) if is_group_setting(key) else ConfigResource.topic(name)
+        changes.setdefault(owner, []).append(ConfigChange(key, value))
+        if not is_group_setting(key) and key != MAX_TOPIC_BYTES:
             raise CommandError(
                 f"{key} is not a setting of a share group; those begin with 'share.' or "
                 "'errors.deadletterqueue.', and topic settings belong to the topic"
@@ -120,8 +128,9 @@ def alter(connection: Connection, name: str, configs: Mapping[str, str]) -> None
 
     async def call(admin: Admin) -> None:
         await admin.describe_queue(name)  # fails if the queue does not exist
-        changes = [ConfigChange(key, value) for key, value in configs.items()]
-        await admin.alter_configs({ConfigResource.group(name): changes})
+        if len(changes) > 1:
+            await admin.alter_configs(changes, validate_only=True)
+        await admin.alter_configs(changes)
 
     with_admin(connection, call)
     print(f"altered queue {name}")
@@ -241,11 +250,13 @@ def _explain(queue: QueueDescription) -> None:
         )
 
 
-def _print_queue(queue: QueueDescription) -> None:
+def _print_queue(queue: QueueDescription, usage: TopicUsage | None) -> None:
     facts = _summary(queue)
     oldest_s = facts.pop("oldest_seconds")
     facts["oldest"] = duration(1000 * oldest_s) if isinstance(oldest_s, int) else None
     facts["scheduled"] = queue.scheduled
+    if usage:
+        facts["size limit"] = str(usage)
     print_facts(dict(zip(facts, _cells(*facts.values()), strict=True)) | dict(queue.configs))
     print_table(
         PARTITION_COLUMNS,
@@ -272,7 +283,7 @@ def _print_queue(queue: QueueDescription) -> None:
         )
 
 
-def _as_document(queue: QueueDescription) -> dict[str, object]:
+def _as_document(queue: QueueDescription, usage: TopicUsage | None) -> dict[str, object]:
     partitions = []
     for each in queue.partitions:
         fields = asdict(each)
@@ -283,6 +294,12 @@ def _as_document(queue: QueueDescription) -> dict[str, object]:
         "archiving": queue.archiving,
         "archiving_error": queue.archiving_error,
         "dead_letter_topic": queue.dead_letter_topic,
+        "size_limit": usage
+        and {
+            "used_bytes": usage.used_bytes,
+            "limit_bytes": usage.fullest.topic_limit_bytes,
+            "is_full": usage.is_full,
+        },
         "configs": queue.configs,
         "partitions": partitions,
         "members": [

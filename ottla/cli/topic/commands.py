@@ -8,7 +8,7 @@ import click
 
 from ottla.cli.arguments import AtTime, parse_broker_ids, parse_settings, time_option
 from ottla.cli.connection import Connection, connection_options
-from ottla.cli.options import json_option, replication_factor_option, yes_option
+from ottla.cli.options import json_option, max_size_option, replication_factor_option, yes_option
 
 
 def _parse_configs(
@@ -49,6 +49,7 @@ def topic() -> None:
     help="Number of partitions.  [default: the broker's num.partitions]",
 )
 @replication_factor_option
+@max_size_option
 @_config_option
 @click.option("--if-not-exists", is_flag=True, help="Do not fail if a topic already exists.")
 @json_option
@@ -58,6 +59,7 @@ def create(
     *,
     partitions: int | None,
     replication_factor: int | None,
+    size_limit: Mapping[str, str],
     configs: Mapping[str, str],
     if_not_exists: bool,
     as_json: bool,
@@ -74,7 +76,7 @@ def create(
         names,
         partitions=partitions or 0,
         replication_factor=replication_factor or 0,
-        configs=configs,
+        configs={**configs, **size_limit},
         if_not_exists=if_not_exists,
         as_json=as_json,
     )
@@ -125,6 +127,7 @@ def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> 
     metavar="N",
     help="New number of replicas per partition. The command waits until they are in sync.",
 )
+@max_size_option
 @_config_option
 @click.option(
     "--delete-config",
@@ -140,6 +143,7 @@ def alter(
     *,
     partitions: int | None,
     replication_factor: int | None,
+    size_limit: Mapping[str, str],
     configs: Mapping[str, str],
     deleted_configs: Sequence[str],
     yes: bool,
@@ -151,10 +155,11 @@ def alter(
     partitions separate the old and new values of keys in a compacted topic: for those changes the
     command prints a warning and, at a terminal, asks first.
     """
+    configs = {**configs, **size_limit}
     if not (partitions or replication_factor or configs or deleted_configs):
         raise click.UsageError(
-            "nothing to alter; specify --partitions, --replication-factor, --config or "
-            "--delete-config"
+            "nothing to alter; specify --partitions, --replication-factor, --max-size, "
+            "--config or --delete-config"
         )
     both = sorted(set(configs) & set(deleted_configs))
     if both:

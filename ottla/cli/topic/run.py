@@ -15,6 +15,7 @@ from ottla.client.admin import consequences
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import Count, records_of_topics
 from ottla.client.admin.queue_retention import LIMITS, retention_warning
+from ottla.client.admin.size_limits import percent_used, usage_of
 from ottla.client.admin.sizes import archived_bytes, compaction_of, uploads_behind, with_sizes
 from ottla.client.admin.values import CreatedTopic, NewTopic, PartitionDescription, TopicDescription
 from ottla.model.administration import (
@@ -155,7 +156,15 @@ def describe(connection: Connection, names: Sequence[str], *, as_json: bool) -> 
                 (*row, *_archive_cells(each.archive))
                 for row, each in zip(rows, topic.partitions, strict=True)
             ]
+        if usage := usage_of(topic):
+            columns = (*columns, "of limit")
+            rows = [
+                (*row, percent_used(each.size_limit) if each.size_limit else "?")
+                for row, each in zip(rows, topic.partitions, strict=True)
+            ]
         print_table(columns, rows)
+        if usage and usage.is_full:
+            say(f"warning: topic {topic.name} is full, and rejects producers")
         if behind := uploads_behind(topic):
             say(f"warning: {behind}")
 
@@ -244,6 +253,8 @@ def _facts(topic: TopicDescription, configs: Sequence[ConfigEntry]) -> dict[str,
     for entry in configs:
         if entry.source is not ConfigSource.DEFAULT_CONFIG:
             facts[entry.key] = entry.value
+    if usage := usage_of(topic):
+        facts["size limit"] = str(usage)
     return facts
 
 
@@ -322,6 +333,7 @@ def _as_document(
                 ),
                 "archive": each.archive
                 and {**asdict(each.archive), "is_behind": each.archive.is_behind},
+                "size_limit": each.size_limit and asdict(each.size_limit),
             }
             for each in topic.partitions
         ],

@@ -126,4 +126,5 @@ def _completed(topic: str, partition: PartitionDescription, hosted: Hosted) -> P
         high_watermark=found.high_watermark,
         size_bytes=found.size_bytes,
         archive=found.archive,
+        size_limit=found.size_limit,
     )

@@ -43,7 +43,12 @@ from ottla.cluster.api.transactions import TransactionMarkersService, Transactio
 from ottla.controller.requests import CreatedTopic, NewPartitions, NewTopic
 from ottla.coordinator.requests import GroupListing, GroupRequest, ListGroups
 from ottla.metrics.history import History
-from ottla.model.administration import ArchiveStatus, BrokerDescription, RecentChange
+from ottla.model.administration import (
+    ArchiveStatus,
+    BrokerDescription,
+    RecentChange,
+    SizeLimitStatus,
+)
 from ottla.model.errors import InvalidRequestError, OttlaError, Result
 from ottla.model.ids import (
     BrokerId,
@@ -103,6 +108,8 @@ class PartitionToAppend(Struct, frozen=True):
     """What the service knows of the transaction."""
     uses_reserve: bool = False
     """Whether a broker is moving these records out of another log, which a full disk allows."""
+    only_deletes: bool = False
+    """Whether the service has found nothing but tombstones, for a topic with a size limit."""
 
 
 class PartitionAppended(Struct, frozen=True, gc=False):
@@ -463,6 +470,7 @@ class PartitionDescription(Struct, frozen=True):
     offline_reason: str = ""
     """Why it has no leader, if that is for the log that this broker has."""
     archive: ArchiveStatus | None = None
+    size_limit: SizeLimitStatus | None = None
 
 
 class TopicDescription(Struct, frozen=True):

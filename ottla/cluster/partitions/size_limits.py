@@ -259,10 +259,9 @@ class SizeLimits:
         if not partition.is_leader:
             return None
         finished = Offset(0) if self.backlogs is None else self.backlogs.finished_before(partition)
-        log = partition.log
         if finished is None:
             return None
-        return min(max(finished, log.log_start_offset), log.log_end_offset)
+        return min(max(finished, partition.local_start_offset), partition.log.log_end_offset)
 
     async def _move_start(self, partition: Partition, offset: Offset) -> None:
         log, meter = partition.log, self._meter(partition)

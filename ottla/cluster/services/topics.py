@@ -159,6 +159,7 @@ class BrokerTopicsService:
             Offset(hosted.high_watermark),
             hosted.size_bytes,
             archive=hosted.archive,
+            size_limit=hosted.size_limit,
         )
 
     def _why_nowhere(self) -> StorageError | None:

@@ -18,7 +18,7 @@ from ottla.coordinator.scheduling.timetable import (
     RETRY_MS,
     Timetable,
 )
-from ottla.model.errors import MessageTooLargeError, RequestTimedOutError
+from ottla.model.errors import MessageTooLargeError, RequestTimedOutError, TopicFullError
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch
 from ottla.record.key_hash import partition_for_key
@@ -188,6 +188,15 @@ def test_a_batch_that_the_leader_rejects_is_split_and_retried_at_once():
     (delivery,) = leader.deliveries(1)
     leader.fail(delivery, 1, MessageTooLargeError)
     assert [values([each]) for each in leader.deliveries(1)] == [[b"a"], [b"b"], [b"c"]]
+
+
+def test_records_for_a_full_topic_are_retried_together_after_a_pause():
+    leader = Leader()
+    for name in (b"a", b"b"):
+        leader.schedule(name, 1, partition=0)
+    leader.fail(*leader.deliveries(1), 1, TopicFullError)
+    assert leader.deliveries(1) == []
+    assert [values([each]) for each in leader.deliveries(1 + RETRY_MS)] == [[b"a", b"b"]]
 
 
 def test_a_rejected_batch_without_keys_is_split_although_it_goes_to_another_partition():
