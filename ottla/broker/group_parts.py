@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 from uuid import uuid4
@@ -20,11 +20,13 @@ from ottla.cluster.coordinator.service import BrokerGroupsService
 from ottla.cluster.coordinator.shard import ShardContext
 from ottla.cluster.coordinator.shards import GroupShards
 from ottla.cluster.coordinator.share_state import BrokerShareStateStore
+from ottla.cluster.coordinator.unread import AskCoordinator, Unread, unread_here
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.lag_meter import Lag, LagMeter, Position
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.rpc.lags import measure_remotely
 from ottla.cluster.rpc.share_state import RemoteShareState, ShareStateServicer
+from ottla.cluster.rpc.unread import UnreadRecordsServicer, find_unread_remotely
 from ottla.cluster.services.transaction_verification import TransactionVerifier
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
@@ -91,6 +93,8 @@ class ShareStateParts(NamedTuple):
     """For the partitions that this broker leads."""
     servicer: ShareStateServicer
     """For the leaders on other brokers."""
+    ask_unread: AskCoordinator
+    unread_servicer: UnreadRecordsServicer
 
 
 def wire_share_state(
@@ -116,7 +120,21 @@ def wire_share_state(
         broker_id=control.broker_id,
         incarnation_id=control.incarnation_id,
     )
-    return ShareStateParts(store, ShareStateServicer(groups))
+
+    async def find_unread(names: Collection[str]) -> Unread:
+        return await unread_here(shards.shards, names, metadata.image)
+
+    async def ask_unread(broker_id: BrokerId, names: Collection[str]) -> Unread:
+        if broker_id == control.broker_id:
+            return await find_unread(names)
+        if (broker := metadata.image.brokers.get(broker_id)) is None:
+            return Unread()
+        address = address_of(broker)
+        return await find_unread_remotely(control.channels, address, names, asker=control.broker_id)
+
+    return ShareStateParts(
+        store, ShareStateServicer(groups), ask_unread, UnreadRecordsServicer(find_unread)
+    )
 
 
 def lag_measure(

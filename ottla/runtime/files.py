@@ -134,5 +134,8 @@ class FileSystem(Protocol):
     def identity(self, path: Path) -> str:
         """Return what distinguishes this file from its copies, the same as long as it exists."""
 
+    def link_count(self, path: Path) -> int:
+        """Return how many names the file has: more than one if someone made a hard link."""
+
     def usable_bytes(self, path: Path) -> tuple[int, int]:
         """Return (free for us, total) bytes of the disk that holds ``path``."""

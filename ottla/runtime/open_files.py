@@ -252,6 +252,9 @@ class OpenFiles:
     def identity(self, path: Path) -> str:
         return self._status(path, self._file_system.identity)
 
+    def link_count(self, path: Path) -> int:
+        return self._status(path, self._file_system.link_count)
+
     def usable_bytes(self, path: Path) -> tuple[int, int]:
         return self._status(path, self._file_system.usable_bytes)
 

@@ -329,6 +329,9 @@ class PosixFileSystem:
         # The number of a file that was removed is soon another one's, so its birth counts, too.
         return f"{status.st_ino}-{_born_ns(path, status)}"
 
+    def link_count(self, path: Path) -> int:
+        return path.stat().st_nlink
+
     def usable_bytes(self, path: Path) -> tuple[int, int]:
         status = os.statvfs(path)
         return status.f_bavail * status.f_frsize, status.f_blocks * status.f_frsize

@@ -117,6 +117,9 @@ class RetryingFileSystem:
     def identity(self, path: Path) -> str:
         return self._file_system.identity(path)
 
+    def link_count(self, path: Path) -> int:
+        return self._file_system.link_count(path)
+
     def usable_bytes(self, path: Path) -> tuple[int, int]:
         return self._file_system.usable_bytes(path)
 

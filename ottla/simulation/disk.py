@@ -301,6 +301,10 @@ class SimulatedDisk:
             self._refuse_after_crash()
             return f"{_as_file(path, self._find(path)).number:08}"
 
+    def link_count(self, path: Path) -> int:
+        self.identity(path)  # fails as that does
+        return 1
+
     def usable_bytes(self, path: Path) -> tuple[int, int]:
         with self._mutex:
             self._refuse_after_crash()

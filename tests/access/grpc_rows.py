@@ -66,6 +66,7 @@ BETWEEN_BROKERS = {
     "SubscriptionRelay.Relay",
     "TransactionMarkers.AddPartitions",
     "TransactionMarkers.WriteMarkers",
+    "UnreadRecords.FindUnread",
 }
 """Brokers are not subject to rules."""
 

@@ -196,6 +196,25 @@ def test_segment_is_not_shortened_under_a_read_in_progress() -> None:
     assert world.segment_bases()[0] == START
 
 
+class LinkedDisk(SimulatedDisk):
+    links = 1
+
+    def link_count(self, path) -> int:
+        del path
+        return self.links
+
+
+def test_segment_is_not_shortened_once_it_has_a_hard_link() -> None:
+    world = world_with_deleted_beginning(disk := LinkedDisk(seed=1))
+    split = begin(world)
+    while world.log.segment_count == 2:
+        split.step()
+    linked, names, disk.links = world.content(0, ".log"), world.names(""), 2
+    with pytest.raises(TransientStorageError, match="hard link"):
+        split.step()
+    assert (world.content(0, ".log"), world.names("")) == (linked, names)
+
+
 def test_damaged_batch_is_reported_and_not_copied() -> None:
     world = world_with_deleted_beginning()
     file = world.disk.open(world.file(0, ".log"))

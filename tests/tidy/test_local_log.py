@@ -31,6 +31,7 @@ MAY_USE_THE_LOCAL_LOG = (
     "cluster/partitions/image_change.py",
     "cluster/partitions/maintenance.py",
     "cluster/partitions/partition.py",
+    "cluster/partitions/reclaiming.py",
     "cluster/partitions/truncation.py",
     "cluster/partitions/verifier.py",
     "cluster/controller/log_reporter.py",  # elections compare disks

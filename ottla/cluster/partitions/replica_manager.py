@@ -53,6 +53,7 @@ from ottla.cluster.partitions.image_change import (
 )
 from ottla.cluster.partitions.partition import Partition, PartitionContext
 from ottla.cluster.partitions.settings import PartitionSettings, SettingsOf, TopicSettingsCache
+from ottla.cluster.partitions.size_limits import SizeLimits
 from ottla.metrics.instruments import Instruments
 from ottla.model.errors import (
     NotLeaderOrFollowerError,
@@ -128,6 +129,7 @@ class ReplicaManager:
         self.index_needed: Callable[[Partition], object] = lambda _partition: None
         """Called with each new partition that has ``key.index``."""
         self._partitions: dict[TopicPartition, Partition] = {}
+        self.size_limits = SizeLimits(self._partitions, metadata, log_thread)
         self._by_topic_id: dict[tuple[TopicId, int], Partition] = {}
         self._offline: dict[TopicPartition, StorageError] = {}
         self._postponed: set[TopicPartition] = set()
@@ -150,6 +152,11 @@ class ReplicaManager:
     def partitions(self) -> Mapping[TopicPartition, Partition]:
         """The hosted partitions; read-only."""
         return self._partitions
+
+    @property
+    def image(self) -> ClusterImage:
+        """The newest image, which the partitions follow or are about to."""
+        return self._metadata.image
 
     @property
     def offline(self) -> Mapping[TopicPartition, StorageError]:

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from types import MappingProxyType
 from typing import Final
 
 from ottla.model.errors import StorageError
@@ -28,8 +29,16 @@ from ottla.storage.directory.log_removals import LogRemovals, Removal
 from ottla.storage.io_errors import storage_error
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log.removal import RemovedSegments, empty, remove_deleted
-from ottla.storage.log.retention_plan import CheckBudget, RetentionPlan, carry_out, plan_retention
+from ottla.storage.log.retention_plan import (
+    CheckBudget,
+    RetentionPlan,
+    carry_out,
+    plan_exactly,
+    plan_retention,
+)
 from ottla.storage.segment.damage import DamagedLogError
+
+_NONE: Final[Mapping[TopicPartition, int]] = MappingProxyType({})
 
 
 class LogRetention:
@@ -53,10 +62,15 @@ class LogRetention:
         self.removals: Final = LogRemovals()
 
     def plan(
-        self, high_watermarks: Mapping[TopicPartition, Offset], *, wall_ms: int
+        self,
+        high_watermarks: Mapping[TopicPartition, Offset],
+        *,
+        wall_ms: int,
+        exact: Mapping[TopicPartition, int] = _NONE,
     ) -> list[RetentionPlan]:
         """Find what should leave which log. Changes nothing; may wait for the disk.
 
+        The logs in ``exact`` get exact retention, and lose the records before these offsets.
         Logs without a high watermark, failed and damaged ones are passed over. Raises
         :exc:`StorageError` if the disk fails.
         """
@@ -69,6 +83,14 @@ class LogRetention:
                 plan = plan_retention(
                     log, high_watermark=high_watermark, wall_ms=wall_ms, budget=budget
                 )
+                if topic_partition in exact:
+                    plan = plan_exactly(
+                        log,
+                        plan,
+                        high_watermark=high_watermark,
+                        wall_ms=wall_ms,
+                        unneeded_before=exact[topic_partition],
+                    )
             except DamagedLogError:
                 continue  # A reader there gets the error.
             except OSError as error:

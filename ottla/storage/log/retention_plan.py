@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 
 from ottla.model.ids import Offset
 from ottla.model.limits import KIB, MIB
+from ottla.storage.log.exact_retention import first_retained
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log.removal import RemovedSegments
 from ottla.storage.log.retention import (
@@ -48,22 +49,29 @@ class RetentionPlan(NamedTuple):
 
     log: PartitionLog
     deletable: tuple[Deletable, ...]
-    """Oldest first; at least one, unless ``is_partial``. The last may be the active segment."""
+    """Oldest first. The last may be the active segment."""
     is_partial: bool = False
     """Whether the next segment seems to have expired, and the next plan continues to check it."""
+    exact_start: int = 0
+    """Where exact retention lets the log start, which may be within a segment."""
 
     @property
     def log_start_offset(self) -> Offset:
         """Where the log will start."""
+        return Offset(max(self.segments_end, self.exact_start, self.log.log_start_offset))
+
+    @property
+    def segments_end(self) -> Offset:
+        """The end of the segments that leave the log; 0 without any."""
         if not self.deletable:
-            return self.log.log_start_offset
+            return Offset(0)
         return Offset(self.deletable[-1].segment.next_offset)
 
     @property
     def is_done(self) -> bool:
         """Whether all of the segments have left the log."""
         first_offset = self.log.segments.all[0].base_offset
-        return not self.is_partial and first_offset >= self.log_start_offset
+        return not self.is_partial and first_offset >= self.segments_end
 
 
 def plan_retention(
@@ -91,6 +99,30 @@ def plan_retention(
         return None
     log.sync_names()
     return RetentionPlan(log, tuple(deletable))
+
+
+def plan_exactly(
+    log: PartitionLog,
+    plan: RetentionPlan | None,
+    *,
+    high_watermark: Offset,
+    wall_ms: int,
+    unneeded_before: int,
+) -> RetentionPlan | None:
+    """Extend ``plan`` to single records; those before ``unneeded_before`` go whatever their age.
+
+    Raises as :func:`plan_retention`.
+    """
+    plan = plan or RetentionPlan(log, ())
+    if plan.is_partial:
+        return plan
+    rules = RetentionRules(log.config.retention_ms, log.config.retention_bytes)
+    retained = first_retained(log, rules, start_offset=plan.log_start_offset, wall_ms=wall_ms)
+    start = min(max(retained, unneeded_before), high_watermark)
+    if start > plan.log_start_offset:
+        log.sync_names()
+        return plan._replace(exact_start=start)
+    return plan if plan.deletable else None
 
 
 def _deletable(log: PartitionLog, high_watermark: Offset, wall_ms: int) -> list[Deletable]:
@@ -122,10 +154,10 @@ def carry_out(plan: RetentionPlan, *, wall_ms: int) -> RemovedSegments | None:
         StorageError: the disk failed or is full, now or earlier.
     """
     log = plan.log
-    if not plan.deletable:
+    if not (plan.deletable or plan.exact_start) or plan.exact_start > log.log_end_offset:
         return None
-    if plan.log_start_offset > log.active_segment().base_offset:
-        if plan.log_start_offset != log.log_end_offset:
+    if plan.segments_end > log.active_segment().base_offset:
+        if plan.segments_end != log.log_end_offset:
             return None  # It was appended to, or cut, since then. The next plan will see.
         log.roll(now_ms=wall_ms)
     return log.delete_records_before(plan.log_start_offset)

@@ -27,7 +27,7 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from ottla.model.errors import StorageError
+from ottla.model.errors import StorageError, TransientStorageError
 from ottla.model.producers import EncodedProducers
 from ottla.runtime.file_errors import passes
 from ottla.storage.compaction.segment_writer import SegmentWriter
@@ -118,7 +118,7 @@ class Split:
         No step follows an error, or a truncation or the deletion of the log.
 
         Raises:
-            TransientStorageError: no space, or no descriptor; the log is intact.
+            TransientStorageError: no space, no descriptor, or a hard link; the log is intact.
             DamagedLogError: the segment is damaged.
             StorageError: the disk failed.
         """
@@ -139,6 +139,7 @@ class Split:
         first = _first_kept(state, segment)
         if not 0 < first.position < segment.extent.size_bytes:
             return
+        self._check_not_linked()
         segment.verified_indexes()
         pieces: list[_Piece] = []
         yield from self._find_pieces(first, pieces)
@@ -168,6 +169,12 @@ class Split:
                 pieces.append(_Piece(start, EncodedProducers(snapshot, earlier)))
             yield True
 
+    def _check_not_linked(self) -> None:
+        """Operators copy a running broker by hard links, which would lose the pieces."""
+        path = self._path(self._segment.base_offset, LOG_SUFFIX)
+        if self._state.file_system.link_count(path) > 1:
+            raise TransientStorageError(f"{path} has a hard link; remove that to free its space")
+
     def _batch_at(self, position: int) -> OffsetPosition:
         return trusting_index_first(self._segment, lambda it: it.batch_at(position), closed=True)
 
@@ -176,7 +183,9 @@ class Split:
         try:
             segment.open_indexes()
             self._copy(piece.start)
-            new = self._put_in_place(piece)
+            self._put_in_place(piece)
+            self._check_not_linked()
+            new = self._open(piece.start.offset)
         except (OSError, StorageError):
             self._discard(piece.start.offset)
             raise
@@ -216,7 +225,7 @@ class Split:
             writer.discard()
             raise
 
-    def _put_in_place(self, piece: _Piece) -> Segment:
+    def _put_in_place(self, piece: _Piece) -> None:
         """Give the piece its names, durably. The log is last: without it, the rest is garbage."""
         state, files, base_offset = self._state, self._state.file_system, piece.start.offset
         if not state.snapshots.has(base_offset):
@@ -234,6 +243,9 @@ class Split:
             if files.exists(written := self._path(base_offset, suffix + CLEANED_SUFFIX)):
                 files.rename(written, self._path(base_offset, suffix))
         files.sync_directory(state.directory)
+
+    def _open(self, base_offset: int) -> Segment:
+        state, files = self._state, self._state.file_system
         new = Segment(
             state.directory,
             base_offset,

@@ -6,6 +6,7 @@ import asyncio
 from itertools import count
 
 from ottla.cluster.api.share import AcquireLimits, PartitionToAcknowledge, PartitionToShare
+from ottla.cluster.coordinator.unread import Unread
 from ottla.cluster.delivery.context import DeliveryContext
 from ottla.cluster.delivery.retention import QueueRetention
 from ottla.cluster.delivery.service import BrokerDeliveryService
@@ -83,11 +84,15 @@ class Sharing(World):
         context = self.make_context()
         self.store = context.store
         self.delivery = BrokerDeliveryService(context, self.gate)
-        self.maintenance.retention_guard = QueueRetention(self.delivery)
+        self.unread = Unread(shards=[0])
+        self.maintenance.retention_guard = QueueRetention(self.delivery, self.ask_coordinator)
         self._running = asyncio.create_task(self.delivery.run())
         await self.create_topic("jobs", partitions=2)
         await self.change_partition("jobs", 0, replicas=(ME, OTHER))
         await self.configure()
+
+    async def ask_coordinator(self, _broker_id, _topics):
+        return self.unread
 
     def make_context(self):
         return DeliveryContext(

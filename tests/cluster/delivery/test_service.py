@@ -217,7 +217,8 @@ async def test_retention_waits_a_limited_time_for_the_coordinator(world):
     world.store.is_open.clear()
     world.delivery.sweep()
 
-    assert await ms_until(QueueRetention(world.delivery).refresh()) == VERIFICATION_TIMEOUT_MS
+    retention = QueueRetention(world.delivery, world.ask_coordinator)
+    assert await ms_until(retention.refresh()) == VERIFICATION_TIMEOUT_MS
 
 
 # --- Operators ---

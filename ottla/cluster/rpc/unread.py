@@ -1,0 +1,65 @@
+"""``ottla.v1.UnreadRecords``, both ends: a leader asks what other groups have not read."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Collection
+from typing import TYPE_CHECKING, Final
+
+import grpc
+
+from ottla.cluster.coordinator.unread import Unread
+from ottla.cluster.rpc.channels import BrokerChannels
+from ottla.config.addresses import Address
+from ottla.grpc_common.errors import abort
+from ottla.model.errors import OttlaError
+from ottla.model.ids import BrokerId, TopicPartition
+from ottla.security.identity import check_broker
+from ottla.v1 import unread_records_pb2 as pb
+from ottla.v1 import unread_records_pb2_grpc as pb_grpc
+
+if TYPE_CHECKING:
+    from ottla.grpc_common.errors import Context
+
+UNREAD_TIMEOUT_MS: Final = 3_000
+"""The maintenance of the logs waits this long for a coordinator that does not respond."""
+
+
+async def find_unread_remotely(
+    channels: BrokerChannels, address: Address, topics: Collection[str], *, asker: BrokerId
+) -> Unread:
+    """Return what another broker knows; no shards if it does not respond in time."""
+    request = pb.FindUnreadRequest(broker_id=asker, topics=topics)
+    timeout_s = UNREAD_TIMEOUT_MS / 1000
+    try:
+        async with asyncio.timeout(timeout_s):  # includes resolving the name
+            stub = pb_grpc.UnreadRecordsStub(await channels.current(address))
+            response = await stub.FindUnread(request, timeout=timeout_s)
+    except (grpc.aio.AioRpcError, TimeoutError):
+        return Unread()
+    offsets = {TopicPartition(one.topic, one.partition): one.offset for one in response.positions}
+    return Unread(list(response.shards), offsets)
+
+
+class UnreadRecordsServicer(pb_grpc.UnreadRecordsServicer):
+    """Serves the leaders on other brokers."""
+
+    def __init__(self, find: Callable[[Collection[str]], Awaitable[Unread]]) -> None:
+        self._find = find
+
+    def add_to(self, server: grpc.aio.Server) -> None:
+        """Have ``server`` serve it."""
+        pb_grpc.add_UnreadRecordsServicer_to_server(self, server)
+
+    async def FindUnread(
+        self, request: pb.FindUnreadRequest, context: Context
+    ) -> pb.FindUnreadResponse:
+        try:
+            check_broker(context.auth_context(), BrokerId(request.broker_id))
+        except OttlaError as error:
+            await abort(context, error)
+        unread = await self._find(request.topics)
+        response = pb.FindUnreadResponse(shards=unread.shards)
+        for (topic, partition), offset in unread.offsets.items():
+            response.positions.add(topic=topic, partition=partition, offset=offset)
+        return response
