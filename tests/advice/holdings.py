@@ -31,7 +31,7 @@ async def add_bystanders(admin):
     """Give a cluster an event store, a group's offset and jobs, unless it has them."""
     if LEDGER in await admin.list_topics():
         return
-    await admin.create_topics([NewTopic(LEDGER, 1, configs={"key.index": "true"})])
+    await admin.create_topics([NewTopic(LEDGER, 1, configs={"retention.ms": "-1"})])
     await admin.create_queue(JOBS, partitions=1)
     connection = Connection()
     async with Producer(connection.servers, **connection.options()) as producer:

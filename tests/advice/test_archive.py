@@ -79,15 +79,15 @@ def test_lost_objects_are_rebuilt_taken_from_a_backup_or_given_up(user, tmp_path
         assert user.finding("archived offsets") is None
 
 
-def test_lost_page_is_rebuilt_without_a_loss(user, tmp_path):
-    store = tmp_path / "store"
+def test_lost_chunk_is_repaired_without_a_loss(user, tmp_path):
+    store, backups = tmp_path / "store", tmp_path / "backups"
     with cluster_in(tmp_path / "data", store) as cluster, Admin(cluster.bootstrap) as admin:
         user.connect_to(cluster.bootstrap)
         admin.create_topics([NewTopic("events", 1, 1, ARCHIVED)])
         archive(cluster, range(10))
         held = user.holdings()
-    for lost in list(store.rglob("*.page")):
-        lost.unlink()
+        user.run("backup", "create", backups)
+    chunks_in(store)[0].unlink()
 
     with cluster_in(tmp_path / "data", store) as cluster:
         user.connect_to(cluster.bootstrap)
@@ -95,7 +95,8 @@ def test_lost_page_is_rebuilt_without_a_loss(user, tmp_path):
         with user.resolving(
             "health/archive_checks.py:check_reads", "archive repair", "of events-0", held=held
         ) as advice:
-            advice.follow()
+            assert "--backup" in advice.follow(status=1)
+            assert "repaired from backup" in advice.follow("--backup", backups)
 
 
 def test_chunk_that_only_followers_have_is_taken_from_one(user, tmp_path):
