@@ -19,6 +19,7 @@ from msgspec import Struct, field
 from ottla.cluster.api.services import PartitionAppended, PartitionToAppend
 from ottla.cluster.controller.catch_up import ATTEMPT_TIMEOUT_MS, MetadataCatchUp
 from ottla.cluster.metadata_cache import MetadataCache
+from ottla.cluster.partitions.data_directory import Use
 from ottla.cluster.scheduling.schedule import SLICE_RECORDS, Schedule
 from ottla.cluster.scheduling.scheduler import Scheduler
 from ottla.cluster.services.produce import Accepted
@@ -222,7 +223,10 @@ class Intake:
         wall_ms = self._clock.wall_ms()
         batches = pieces(records, header, first_index=first_index, wall_ms=wall_ms)
         is_first = header.has_producer and _last_sequence(schedule, header) is None
-        appended = partition.append(batches, acks=acks)
+        only_cancels = all(value is None for _, value in records)
+        appended = partition.append(
+            batches, acks=acks, use=Use.COPIES if only_cancels else Use.RECORDS
+        )
         if appended.duplicate:
             return
         schedule.accepted_at(wall_ms)

@@ -276,6 +276,7 @@ class Schedule:
                 delivery.builder.build(),
                 timeout_ms=DELIVERY_TIMEOUT_MS,
                 topic_id=delivery.topic_id,
+                uses_reserve=True,
             )
             self._in_flight[committed] = None
             committed.add_done_callback(partial(self._completed, delivery))
