@@ -26,6 +26,8 @@ WRONG_SETTINGS: Final[Mapping[str, str]] = {
     "log.retention.ms": "500",
     "log.retention.bytes": "1",
     "log.cleaner.delete.retention.ms": "0",
+    "log.cleanup.policy": "compact",
+    "unclean.leader.election.enable": "true",
     "offsets.retention.minutes": "1",
     "transactional.id.expiration.ms": "300",
     "producer.id.expiration.ms": "100",

@@ -9,21 +9,26 @@ from typing import Any, Final
 from ottla.coordinator.requests import CommitOffsets, FetchOffsets, GroupRequest, OffsetToCommit
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset, TopicPartition
+from ottla.model.share_delivery import AcknowledgeType
 from ottla.record.builder import BatchBuilder
 from ottla.replication.leader import ACKS_ALL
 from ottla.simulation.applications import Coordinator, CoroutineClient
 from ottla.simulation.clients import APPEND_TIMEOUT_MS
 from ottla.simulation.conversation import Produce
 from ottla.simulation.history import History
+from ottla.simulation.jobs import JobId, Jobs, Moment
+from ottla.simulation.share_workers import Outcome, ShareWorker
 from ottla.simulation.transactional_producer import FencedError, TransactionalProducer
 from ottla.simulation.transactions import Transaction
-from ottla.simulation.true_time import DRIFT, deletion_tolerance_ms
+from ottla.simulation.true_time import DRIFT, deletion_tolerance_ms, delivery_tolerance_ms
 from ottla.simulation.values import Updates
 from ottla.simulation.workload import Site
-from ottla.simulation.world import Violation
+from ottla.simulation.world import Violation, World
 
 LONG_TIMEOUT_MS: Final = 600_000
-"""Of a transaction that must outlast every seed."""
+"""Of a transaction that must outlast every seed; also a back-off."""
+POSTPONED_LOCK_MS: Final = 1_500
+ATTEMPTS_MAX: Final = 5
 
 
 class SiteClient(CoroutineClient):
@@ -160,3 +165,46 @@ class AbandonedTransactions(SiteClient):
             except _AbandonedError:
                 self.world.counts["abandoned transactions"] += 1
             await self.wait(1_000, 3_000)
+
+
+class PostponedJobs(Jobs):
+    """Jobs that no leader may deliver again, because their back-off outlasts the seed."""
+
+    def __init__(self, world: World) -> None:
+        super().__init__(world, lock_ms=POSTPONED_LOCK_MS, attempts_max=ATTEMPTS_MAX)
+        self._postponed: dict[JobId, Moment] = {}
+
+    def confirmed(
+        self, job_id: JobId, kind: AcknowledgeType, *, asked: Moment, retry_after_ms: int | None
+    ) -> None:
+        del kind
+        if retry_after_ms is not None and asked.leader_epoch >= 0:
+            self._world.counts["postponed jobs"] += 1
+            self._postponed.setdefault(job_id, Moment(self._world.now_ms, asked.leader_epoch))
+
+    def delivered(
+        self, job_id: JobId, value: bytes | None, *, to: object, attempt: int, asked: Moment
+    ) -> None:
+        super().delivered(job_id, value, to=to, attempt=attempt, asked=asked)
+        since = self._postponed.get(job_id)
+        if (
+            since is not None
+            and since.at_ms < asked.at_ms
+            and since.leader_epoch <= asked.leader_epoch
+            and delivery_tolerance_ms(self._world) < LONG_TIMEOUT_MS
+        ):
+            raise Violation("RetryIsNotEarly", f"{job_id} was postponed at {since}, for minutes")
+
+
+class Postponer(ShareWorker):
+    """Releases every job for longer than the seed lasts."""
+
+    def _process(self, held: dict[JobId, bool]) -> list[Outcome]:
+        outcomes = [
+            Outcome(job, AcknowledgeType.RELEASE, LONG_TIMEOUT_MS)
+            if exists
+            else Outcome(job, AcknowledgeType.GAP)
+            for job, exists in sorted(held.items())
+        ]
+        held.clear()
+        return outcomes

@@ -20,15 +20,19 @@ from ottla.simulation.applications import CoroutineClient
 from ottla.simulation.checker import read_whole_log
 from ottla.simulation.invariants import CLEANUP_POLICY_KEY
 from ottla.simulation.lifetime_clients import (
+    POSTPONED_LOCK_MS,
     AbandonedTransactions,
     DormantGroups,
     PatientTransactions,
+    PostponedJobs,
+    Postponer,
     Writer,
 )
 from ottla.simulation.lifetimes import DAY_MS
 from ottla.simulation.node import BrokerProcess
 from ottla.simulation.recovery import logs_of
 from ottla.simulation.service_workload import Plan, partitions_of
+from ottla.simulation.share_workers import worker_group
 from ottla.simulation.table import Table
 from ottla.simulation.workload import Site
 
@@ -44,6 +48,7 @@ BEFORE_LEAP_MS: Final = 2_000
 FLEETING: Final = TopicPartition("fleeting", 0)
 SCRATCH: Final = TopicPartition("scratch", 0)
 UNHURRIED: Final = TopicPartition("unhurried", 0)
+POSTPONERS: Final = "postponers"
 
 _COMPACTED: Final = {CLEANUP_POLICY_KEY: "compact", "max.compaction.lag.ms": "1500"}
 _SHORT_LIVED: Final[Mapping[str, Mapping[str, str]]] = {
@@ -80,7 +85,10 @@ class LifetimeWorkload:
         chosen = {name: _LONG_LIVED[name] for name in world.random.sample(list(_LONG_LIVED), 3)}
         self._written = [self._topic(*each) for each in {**_SHORT_LIVED, **chosen}.items()]
         topics = (*self._written, self._topic(UNHURRIED.topic, {}))
-        self.requests: Sequence[Request] = [CreateTopics(topics=topics)]
+        self.requests: Sequence[Request] = [
+            CreateTopics(topics=topics),
+            worker_group(POSTPONERS, {"share.record.lock.duration.ms": POSTPONED_LOCK_MS}),
+        ]
         self._clients: list[CoroutineClient] = []
         self._groups: DormantGroups | None = None
 
@@ -100,6 +108,13 @@ class LifetimeWorkload:
             PatientTransactions(site, UNHURRIED),
             AbandonedTransactions(site, UNHURRIED),
         ]
+        if self._world.chance(1 / 2):
+            where = (site.world, site.network, next(site.numbers), site.brokers)
+            machines, jobs = self._plan.machines, PostponedJobs(self._world)
+            topics = [UNHURRIED.topic]
+            self._clients.append(
+                Postponer(*where, machines=machines, topics=topics, jobs=jobs, group=POSTPONERS)
+            )
         for client in (*self._clients, self._groups):
             client.start()
         if self._leaps:

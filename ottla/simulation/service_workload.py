@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
-from ottla.controller.requests import NewTopic, Request
+from ottla.controller.requests import ConfigChanges, NewTopic, Request
+from ottla.model.administration import ConfigChange
 from ottla.model.ids import Offset, TopicPartition
 from ottla.simulation.invariants import Invariants
 from ottla.simulation.node import BrokerMachine
@@ -59,3 +60,9 @@ def partitions_of(topics: Sequence[NewTopic]) -> list[TopicPartition]:
         for topic in topics
         for number in range(topic.partitions or 1)
     ]
+
+
+def config_changes(name: str, settings: Mapping[str, object]) -> tuple[ConfigChanges]:
+    """Return what gives one topic or group these settings."""
+    changes = tuple(ConfigChange(key, str(value)) for key, value in settings.items())
+    return (ConfigChanges(name=name, changes=changes),)

@@ -6,7 +6,7 @@ request gets no response. The broker then notices the closed connection late, or
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -18,6 +18,7 @@ from ottla.cluster.api.share import (
     PartitionToShare,
     ShareSession,
 )
+from ottla.controller.requests import AlterGroupConfigs
 from ottla.coordinator.requests import ConsumerHeartbeatResult, ConsumerJoin
 from ottla.coordinator.share.requests import ShareHeartbeat
 from ottla.model.errors import InvalidRecordStateError, OttlaError, RetriableError
@@ -30,6 +31,7 @@ from ottla.simulation.conversation import Ask
 from ottla.simulation.jobs import JobId, Jobs, Moment
 from ottla.simulation.members import NO_MEMBER
 from ottla.simulation.node import BrokerMachine, BrokerProcess
+from ottla.simulation.service_workload import config_changes
 from ottla.simulation.values import values_of
 from ottla.simulation.world import Violation
 
@@ -53,8 +55,20 @@ _OUTCOMES: Final = {
 """With their weights; ``None``: the worker forgets the record, whose lock expires."""
 
 
+def worker_group(name: str, settings: Mapping[str, object]) -> AlterGroupConfigs:
+    """Return the request that sets up a group for these workers, with further ``settings``."""
+    usual = {
+        "share.auto.offset.reset": "earliest",
+        "share.session.timeout.ms": 3_000,
+        "share.heartbeat.interval.ms": HEARTBEAT_INTERVAL_MS,
+    }
+    return AlterGroupConfigs(groups=config_changes(name, {**usual, **settings}))
+
+
 @dataclass(frozen=True, slots=True)
-class _Outcome:
+class Outcome:
+    """What a worker acknowledges for a record."""
+
     job: JobId
     kind: AcknowledgeType
     retry_after_ms: int | None = None
@@ -86,7 +100,7 @@ class _Connection:
     async def exchange(
         self,
         services: Services,
-        outcomes: Sequence[_Outcome],
+        outcomes: Sequence[Outcome],
         wanted: Sequence[TopicPartition],
         limits: AcquireLimits,
     ) -> dict[JobId, bool] | None:
@@ -142,7 +156,7 @@ class _Connection:
             self._jobs.released(self)
         return acquired
 
-    async def _acknowledge(self, session: ShareSession, outcomes: Sequence[_Outcome]) -> None:
+    async def _acknowledge(self, session: ShareSession, outcomes: Sequence[Outcome]) -> None:
         ranges: dict[TopicPartition, list[Acknowledgement]] = {}
         for each in outcomes:
             self._jobs.acknowledging(each.job, each.kind, by=self)
@@ -163,7 +177,7 @@ class _Connection:
                 raise Violation("NothingUnexpected", f"{self} got {result.error!r} for {each}")
 
 
-def _extend(ranges: list[Acknowledgement], outcome: _Outcome) -> None:
+def _extend(ranges: list[Acknowledgement], outcome: Outcome) -> None:
     first, end = outcome.job.offset, outcome.job.offset + 1
     last = ranges[-1] if ranges else None
     if last and (last.end_offset, last.type, last.retry_after_ms) == (
@@ -277,7 +291,7 @@ class ShareWorker(CoroutineClient):
         self._abandon(broker)
         self.ask_metadata()
 
-    def _process(self, held: dict[JobId, bool]) -> list[_Outcome]:
+    def _process(self, held: dict[JobId, bool]) -> list[Outcome]:
         """Draw the outcomes of the records; those that are renewed stay in ``held``."""
         world, outcomes = self.world, []
         for job, exists in sorted(held.items()):
@@ -288,7 +302,7 @@ class ShareWorker(CoroutineClient):
             waits = kind is AcknowledgeType.RELEASE and world.chance(1 / 3)
             if kind is not None:
                 outcomes.append(
-                    _Outcome(job, kind, world.between(*RETRY_AFTER_MS) if waits else None)
+                    Outcome(job, kind, world.between(*RETRY_AFTER_MS) if waits else None)
                 )
         return outcomes
 

@@ -20,9 +20,7 @@ from typing import Final, TypeVar
 
 from ottla.cluster.api.services import Services
 from ottla.controller.requests import (
-    AlterGroupConfigs,
     AlterTopicConfigs,
-    ConfigChanges,
     CreateTopics,
     DeleteTopics,
     NewTopic,
@@ -31,7 +29,6 @@ from ottla.controller.requests import (
     Request,
 )
 from ottla.model import queues
-from ottla.model.administration import ConfigChange
 from ottla.model.errors import GroupIdNotFoundError, RetriableError
 from ottla.model.ids import NO_BROKER, Offset, TopicPartition
 from ottla.model.jobs import JobAction
@@ -45,8 +42,8 @@ from ottla.simulation.jobs import JobId, Jobs
 from ottla.simulation.lifetime_clients import LONG_TIMEOUT_MS, SiteClient
 from ottla.simulation.members import Group, Member
 from ottla.simulation.nemesis import DOWN_LONG_MS
-from ottla.simulation.service_workload import Plan
-from ottla.simulation.share_workers import ShareWorker
+from ottla.simulation.service_workload import Plan, config_changes
+from ottla.simulation.share_workers import ShareWorker, worker_group
 from ottla.simulation.transactional_producer import TransactionalProducer
 from ottla.simulation.transactions import Fate, Transaction
 from ottla.simulation.watched import BULK
@@ -162,11 +159,6 @@ class _Command(SiteClient):
         await self.insist(send)
 
 
-def _changes(name: str, settings: Mapping[str, object]) -> tuple[ConfigChanges]:
-    changes = tuple(ConfigChange(key, str(value)) for key, value in settings.items())
-    return (ConfigChanges(name=name, changes=changes),)
-
-
 class ShortageWorkload:
     """Implements :class:`~ottla.simulation.service_workload.ServiceWorkload`; list it last."""
 
@@ -188,7 +180,7 @@ class ShortageWorkload:
             machine.disk.capacity_bytes = machine.capacity_bytes = DISK_BYTES
         self.requests: Sequence[Request] = [
             CreateTopics(topics=tuple(self._topics())),
-            AlterGroupConfigs(groups=tuple(self._groups())),
+            *self._groups(),
         ]
 
     @property
@@ -210,19 +202,16 @@ class ShortageWorkload:
         elif self._ballast == "move":
             yield topic(BALLAST.topic, {}, replicas=1)
 
-    def _groups(self) -> Iterable[ConfigChanges]:
+    def _groups(self) -> Iterable[Request]:
         settings = {
-            "share.auto.offset.reset": "earliest",
-            "share.session.timeout.ms": 3_000,
-            "share.heartbeat.interval.ms": 700,
             "share.record.lock.duration.ms": LOCK_MS,
             "share.delivery.count.limit": ATTEMPTS_MAX,
             "share.retry.backoff.ms": 100,
         }
-        yield from _changes(SAMPLERS, settings)
+        yield worker_group(SAMPLERS, settings)
         if self._is_queue:
             own = {queues.DEAD_LETTER_TOPIC: LETTERS, queues.COPY_RECORD: "true"}
-            yield from _changes(FILLER.topic, {**settings, **own, queues.KEEP_UNFINISHED: "true"})
+            yield worker_group(FILLER.topic, {**settings, **own, queues.KEEP_UNFINISHED: "true"})
 
     # --- Filling ---
 
@@ -316,7 +305,7 @@ class ShortageWorkload:
 
     def _start_background_writer(self) -> None:
         if self._ballast == "compaction":
-            lag = _changes(BALLAST.topic, {"max.compaction.lag.ms": 1_000})
+            lag = config_changes(BALLAST.topic, {"max.compaction.lag.ms": 1_000})
             self._submit(AlterTopicConfigs(topics=lag))
         elif self._ballast == "move":
             image = self._plan.invariants.ledger(BALLAST).image
@@ -389,7 +378,7 @@ class ShortageWorkload:
                 self._run(_Command(self._site, Ask(_purge)))
             case "retention.bytes" | "retention.ms":
                 limit = {str(remedy): FILLER_BYTES // 8 if remedy == "retention.bytes" else 1_000}
-                self._submit(AlterTopicConfigs(topics=_changes(FILLER.topic, limit)))
+                self._submit(AlterTopicConfigs(topics=config_changes(FILLER.topic, limit)))
             case "deleted records":
                 ledger = self._plan.invariants.ledger(FILLER)
                 offset = Offset(ledger.committed_end - self._world.random.choice((0, 10)))
