@@ -30,6 +30,9 @@ LONG_TIMEOUT_MS: Final = 600_000
 POSTPONED_LOCK_MS: Final = 1_500
 ATTEMPTS_MAX: Final = 5
 
+_KEYED: Final = Updates(tombstones=0.0, producers_expire=False)
+"""A broker that takes the topic for a compacted one then accepts the records."""
+
 
 class SiteClient(CoroutineClient):
     """A client at a site, which can write."""
@@ -120,7 +123,7 @@ class PatientTransactions(SiteClient):
         super().__init__(site)
         self._partition = partition
         self._producer = TransactionalProducer(
-            self, self.name, History(), second=True, timeout_ms=LONG_TIMEOUT_MS
+            self, self.name, History(), second=True, updates=_KEYED, timeout_ms=LONG_TIMEOUT_MS
         )
 
     async def live(self) -> None:
@@ -158,7 +161,7 @@ class AbandonedTransactions(SiteClient):
         numbers = count()
         while not self.ending:
             name = f"abandoned{next(numbers)}"
-            producer = TransactionalProducer(self, name, History(), second=True)
+            producer = TransactionalProducer(self, name, History(), second=True, updates=_KEYED)
             try:
                 transaction = Transaction({self._partition: [producer.new_value()]})
                 await producer.write(transaction, before_end=abandon)

@@ -78,6 +78,7 @@ WEIGHTS: Final[Mapping[str, int]] = {
     "slow network": 2,
     "slow disk": 3,
     "clock jump": 1,
+    "wrong clock": 2,
     "full disk": 1,
     "stop": 2,
     "wipe": 3,

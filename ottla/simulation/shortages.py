@@ -75,10 +75,15 @@ FILLER_BYTES: Final = 4 * MIB
 """The space for records when the filler starts."""
 BALLAST_BYTES: Final = 5 * MIB
 """More than the reserve."""
+BALLAST_RECORDS: Final = 80
+BALLAST_KEYS: Final = 76
+"""Compaction has something to remove, and must copy nearly all."""
 RECORD_BYTES: Final = 48 * KIB
 INTRUSION_BYTES: Final = (256 * KIB, MIB)
 """What the other program adds to disks that have little more than their reserves."""
 STUCK_MS: Final = 1_500
+BACKGROUND_MS: Final = 6_000
+"""Enough for compaction or a move to begin."""
 LOCK_MS: Final = 1_500
 ATTEMPTS_MAX: Final = 4
 
@@ -86,6 +91,8 @@ FILLING_MAX_MS: Final = 60_000
 SERVING_MAX_MS: Final = 30_000
 REMEDY_MAX_MS: Final = 120_000
 
+BALLASTS: Final = ("", "", "", "", "compaction", "move")
+"""What happens to a large topic during the shortage, if there is one."""
 REMEDIES: Final = (
     *("workers", "purge", "retention.bytes", "retention.ms", "deleted records"),
     *("deleted topic", "larger disk", "removed file"),
@@ -109,7 +116,7 @@ class _Sender(SiteClient):
             builder, number = BatchBuilder(), number + 1
             value = b"%d:%d" % (self.number, number)
             builder.append(
-                key=b"%d" % (number % 100),
+                key=b"%d" % (number % BALLAST_KEYS),
                 value=value,
                 headers=(("padding", bytes(self._size_bytes)),),
                 timestamp_ms=self.clock.wall_ms(),
@@ -164,12 +171,20 @@ class ShortageWorkload:
 
     topics: Sequence[NewTopic] = ()
 
-    def __init__(self, plan: Plan, *, remedy: str | None = None, ballast: float = 1 / 3) -> None:
-        """Use ``remedy``, or each in turn by the seed; ``ballast`` is how likely there is one."""
+    def __init__(
+        self,
+        plan: Plan,
+        *,
+        remedy: str | None = None,
+        ballasts: Sequence[str] = BALLASTS,
+        patience_ms: int = REMEDY_MAX_MS,
+    ) -> None:
+        """Use ``remedy``, or each in turn by the seed; it has ``patience_ms`` to take effect."""
+        self._patience_ms = patience_ms
         self._plan = plan
         self._world = world = plan.world
         self._remedy = remedy or REMEDIES[world.seed % len(REMEDIES)]
-        self._ballast = world.random.choice(("compaction", "move")) * world.chance(ballast)
+        self._ballast = world.random.choice(ballasts)
         self._clients: list[CoroutineClient] = []
         self._jobs = {
             group: Jobs(world, lock_ms=LOCK_MS, attempts_max=ATTEMPTS_MAX)
@@ -221,7 +236,8 @@ class ShortageWorkload:
         self._transaction = self._run(_OpenTransaction(site))
         senders = [self._run(_Sender(site, NOTES, 10, limit=10))]
         if self._ballast:
-            senders.append(self._run(_Sender(site, BALLAST, BALLAST_BYTES // 80, limit=80)))
+            size_bytes = BALLAST_BYTES // BALLAST_RECORDS
+            senders.append(self._run(_Sender(site, BALLAST, size_bytes, BALLAST_RECORDS)))
         self._await(
             "ClusterForms",
             SERVING_MAX_MS,
@@ -284,7 +300,8 @@ class ShortageWorkload:
         world.run_until(world.now_ms + world.between(*DOWN_LONG_MS))
         self._await("FullClusterServes", SERVING_MAX_MS, self._what_has_no_leader)
         self._start_background_writer()
-        self._await("FullClusterServes", SERVING_MAX_MS, *self._start_probes())
+        probes = self._start_probes()
+        self._await("FullClusterServes", min(SERVING_MAX_MS, self._patience_ms), *probes)
         self._filler.die()
         self._apply_remedy()
         self._await_space()
@@ -313,6 +330,8 @@ class ShortageWorkload:
             other = self._plan.machines[image.leader - 1].id
             move = Reassignment(topic_partition=BALLAST, replicas=(other,))
             self._submit(Reassign(partitions=(move,)))
+        if self._ballast:
+            self._world.run_until(self._world.now_ms + BACKGROUND_MS)
 
     def _start_probes(self) -> Sequence[Callable[[], str | None]]:
         """Start clients that need no space for records; return what says whether they are done."""
@@ -407,7 +426,7 @@ class ShortageWorkload:
                 return f"after the remedy '{remedy}', not all replicas of {NOTES} take records"
             return None
 
-        self._await("FullClusterRecovers", REMEDY_MAX_MS, unwritable)
+        self._await("FullClusterRecovers", self._patience_ms, unwritable)
 
     def missing(self) -> str | None:
         """:meth:`end` has waited for everything."""
