@@ -1,8 +1,8 @@
 """Chooses the remedy for a disk that is short of space.
 
-A remedy is offered only if it frees enough on that disk to end the finding. Those that delete no
-record come first. The last one limits a topic whose records expire anyway, and states what it
-deletes. If there is none, the disk must grow.
+A remedy is offered only if it frees enough on that disk to end the finding. Those that delete
+nothing, or only finished jobs, come first. The last one limits a topic whose records expire anyway,
+and states what it deletes. If there is none, the disk must grow.
 
 Sizes of parts of a log are estimates: they assume that its records have the same size.
 """
@@ -26,6 +26,7 @@ from ottla.model.ids import TopicPartition
 from ottla.model.limits import GIB, KIB, MIB
 from ottla.model.metadata_levels import SIZE_LIMITS
 from ottla.model.queues import KEEP_UNFINISHED
+from ottla.model.replacing import replace
 from ottla.model.wording import as_size, counted, named, plural
 
 RETAINED_BYTES_MIN: Final = 1_000_000
@@ -97,35 +98,50 @@ def _files(shortage: Shortage) -> Iterator[Remedy]:
 
 
 def _jobs(shortage: Shortage) -> Iterator[Remedy]:
-    """Yield the remedies for queues, whose finished jobs a broker deletes when space is short."""
-    queues = [it for it in shortage.facts.queues if it.configs.get(KEEP_UNFINISHED) == "true"]
+    """Yield the remedies for queues, whose retention deletes only finished jobs."""
+    facts = shortage.facts
     starts = {
         each.topic_partition: each.start_offset or 0  # in doubt, its jobs are unfinished
-        for queue in queues
+        for queue in facts.queues
         for each in queue.partitions
-        if each.topic_partition.topic == queue.name
+        if each.topic_partition.topic == queue.name and queue.configs.get(KEEP_UNFINISHED) == "true"
     }
-    finished, unfinished = Counter[str](), Counter[str]()
+
+    def finished_bytes(replica: HostedPartition) -> int:
+        start_offset = starts.get(replica.topic_partition, 0)
+        return _bytes_before(start_offset, replica, replica.log_start_offset)
+
+    for name, replicas in shortage.large_topics():
+        others = replace(facts, queues=tuple(it for it in facts.queues if it.name != name))
+        if not why_kept(others, name) and (limit := _limit(shortage, replicas, finished_bytes)):
+            command = f"ottla topic alter NAME --config retention.bytes={limit.kept_bytes}"
+            yield Remedy(
+                f"Delete the finished jobs of queue {name} beyond the newest "
+                f"{as_size(limit.kept_bytes)} of each partition from now on. That frees about "
+                f"{as_size(limit.freed_bytes)} here; unfinished jobs stay.{_unread(facts, name)}",
+                about(name, command),
+                (name,),
+            )
+    backlogs = Counter[str]()
     for replica in shortage.disk.replicas:
-        if (start := starts.get(name := replica.topic_partition)) is not None:
-            size_bytes = _bytes_before(start, replica, replica.log_start_offset)
-            finished[name.topic] += size_bytes
-            unfinished[name.topic] += replica.size_bytes - size_bytes
-    if finished.total() >= shortage.needed_bytes:
-        names = [name for name, size in finished.most_common() if size]
-        yield Remedy(
-            f"Finished jobs of queue {named(names)} take about {as_size(finished.total())}. The "
-            "broker deletes them when space is short, unless another group has not read them, or "
-            "the topic sets its own retention.ms; in that case, lower it.",
-            topics=first_topics(names),
-        )
-    if finished.total() + unfinished.total() >= shortage.needed_bytes:
-        names = [name for name, size in unfinished.most_common() if size]
+        if replica.topic_partition in starts:
+            backlogs[replica.topic_partition.topic] += replica.size_bytes - finished_bytes(replica)
+    if backlogs.total() >= shortage.needed_bytes:
+        names = [name for name, size in backlogs.most_common() if size]
         yield Remedy(
             f"Start or add workers for queue {named(names)}: unfinished jobs take about "
-            f"{as_size(unfinished.total())}, which is freed as they finish.",
+            f"{as_size(backlogs.total())}, and only finished ones can be deleted.",
             topics=first_topics(names),
         )
+
+
+def _unread(facts: Facts, topic: str) -> str:
+    """Return a sentence, after a space, on the groups that a deletion may harm; empty if none."""
+    if not (unread := facts.unread.get(topic)):
+        return ""
+    groups = named([f"{group} ({counted(lag, 'record')})" for group, lag in unread.items()])
+    subject = f"{plural(len(unread), 'Group')} {groups} {plural(len(unread), 'has', 'have')}"
+    return f" {subject} not read all of it, and may lose unread records."
 
 
 def _bytes_before(offset: int, replica: HostedPartition, start_offset: int) -> int:
@@ -280,15 +296,8 @@ def _retentions(shortage: Shortage) -> Iterator[Remedy]:
             f"Enlarge the disk, or keep only the newest {as_size(limit.kept_bytes)} of each "
             f"partition of topic {name} from now on. That frees about {as_size(limit.freed_bytes)} "
             f"here, and permanently deletes about the oldest {deleted:,} of its "
-            f"{counted(records, 'record')} on all brokers."
+            f"{counted(records, 'record')} on all brokers.{_unread(facts, name)}"
         )
-        if unread := facts.unread.get(name):
-            groups = named([f"{group} ({counted(n, 'record')})" for group, n in unread.items()])
-            count = len(unread)
-            text += (
-                f" {plural(count, 'Group')} {groups} {plural(count, 'has', 'have')} not read all "
-                "of it, and may lose unread records."
-            )
         command = f"ottla topic alter NAME --config retention.bytes={limit.kept_bytes}"
         yield Remedy(text, about(name, command), (name,))
 

@@ -41,11 +41,15 @@ def on_disks(user, directory, size, **settings):
         yield cluster, disks[0]
 
 
+def write(cluster, topic, size_bytes):
+    with Producer(cluster.bootstrap, compression_type="none") as producer:
+        for _ in range(size_bytes // RECORD_BYTES):
+            producer.send(topic, os.urandom(RECORD_BYTES))
+
+
 def fill(cluster, disk, topic):
     """Write to a topic until a third of the disk is free; another program then fills it."""
-    with Producer(cluster.bootstrap, compression_type="none") as producer:
-        for _ in range(2 * disk.free_bytes // 3 // RECORD_BYTES):
-            producer.send(topic, os.urandom(RECORD_BYTES))
+    write(cluster, topic, 2 * disk.free_bytes // 3)
     disk.fill(leave_bytes=8 * MIB)
 
 
@@ -120,6 +124,24 @@ def test_backlog_is_left_to_workers(user, tmp_path):
 
         eventually(lambda: user.findings(SHORT) == [])
         assert {each[0] for each in user.lost(held)} == {"mail"}
+
+
+def test_finished_jobs_are_deleted_and_unfinished_ones_stay(user, tmp_path):
+    with on_disks(user, tmp_path, 1) as (cluster, disk), Admin(cluster.bootstrap) as admin:
+        user.run("queue", "create", "mail", "--config", "retention.ms=604800000")
+        user.holdings()
+        with Worker("mail", ignore, bootstrap_servers=cluster.bootstrap):
+            write(cluster, "mail", 2 * disk.free_bytes // 3)
+            eventually(lambda: not admin.describe_queue("mail").unfinished)
+        write(cluster, "mail", 10 * RECORD_BYTES)
+        disk.fill(leave_bytes=8 * MIB)
+
+        with user.resolving(
+            "health/disk_remedies.py:_jobs", "topic alter --config", SHORT, changes={"mail"}
+        ) as advice:
+            advice.follow()
+
+        assert admin.describe_queue("mail").waiting == 10
 
 
 def ignore(value: bytes, job):

@@ -104,8 +104,15 @@ def test_backlog_needs_workers():
     assert not finding.command
 
 
-def test_finished_jobs_do_not_need_workers():
-    assert found(queues=queue(1_000)).remedy.startswith("Finished jobs of queue web")
+def test_only_finished_jobs_count_as_freed():
+    finding = found(queues=queue(100))
+
+    assert finding.remedy.startswith("Delete the finished jobs of queue web")
+    assert "frees about 70.0 GB" in finding.remedy
+
+
+def test_finished_jobs_stay_for_a_subscriber():
+    assert not found(queues=(*queue(1_000), *queue(0, name="subscriber"))).command
 
 
 @pytest.mark.parametrize("changes", [{"keeps": "false"}, {"name": "subscriber"}])
