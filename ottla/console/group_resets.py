@@ -7,6 +7,7 @@ from typing import Final
 from starlette.responses import Response
 
 from ottla.client.admin.resets import Target, check_no_members, plan_reset
+from ottla.client.admin.session import session_of
 from ottla.console.page import Page, number_in, time_in
 from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import TopicPartition
@@ -18,7 +19,8 @@ ROWS: Final = 500
 async def ask_to_reset(page: Page) -> Response:
     """Show the preview."""
     group, admin = page.request.query_params.get("group", ""), await page.admin()
-    target, partitions = _target(page.asked("to"), page.asked("value")), None
+    now_ms = await session_of(admin).metadata.brokers_time_ms()
+    target, partitions = _target(page.asked("to"), page.asked("value"), now_ms), None
     if name := page.asked("topic"):
         (topic,) = await admin.describe_topics([name])
         partitions = [TopicPartition(name, each.partition) for each in topic.partitions]
@@ -64,14 +66,14 @@ async def reset_group(page: Page) -> Response:
     return page.go_to("groups", group, done="The offsets were reset.")
 
 
-def _target(kind: str, value: str) -> Target:
+def _target(kind: str, value: str, now_ms: int) -> Target:
     match kind:
         case "start" | "end" | "skip":
             return Target(kind)
         case "offset":
             return Target(kind, number_in("offset", value))
         case "time":
-            return Target(kind, time_in(value))
+            return Target(kind, time_in(value, now_ms))
         case "shift":
             sign = -1 if value.startswith("-") else 1
             return Target(kind, sign * number_in("shift", value.lstrip("+-")))

@@ -168,10 +168,13 @@ def number_in(name: str, given: str) -> int:
     raise InvalidRequestError(f"{name} is {given!r}; it must be a whole number")
 
 
-def time_in(given: str) -> int:
-    """Parse a time into milliseconds since 1970; raises :exc:`InvalidRequestError`."""
+def time_in(given: str, from_ms: int | None = None) -> int:
+    """Parse a time into milliseconds since 1970; raises :exc:`InvalidRequestError`.
+
+    A duration counts from ``from_ms``, by default from the local clock.
+    """
     with typed_by_user():
-        return timestamp_of(given, now_ms=now_ms())
+        return timestamp_of(given, now_ms=now_ms() if from_ms is None else from_ms)
 
 
 def places_in(text: str, topic: str) -> dict[TopicPartition, int]:

@@ -15,6 +15,7 @@ from ottla.client.admin.consequences import of_altering
 from ottla.client.admin.emptying import plan_emptying
 from ottla.client.admin.logs import records_of_topics
 from ottla.client.admin.queue_state import scheduled_count
+from ottla.client.admin.session import session_of
 from ottla.client.admin.sizes import with_sizes
 from ottla.client.admin.values import NewTopic
 from ottla.console.cluster_view import topic_row
@@ -104,7 +105,8 @@ async def enlarge_topic(page: Page) -> Response:
 async def ask_to_empty(page: Page) -> Response:
     """Count the records that would be deleted."""
     name, before, admin = page.path("topic"), page.asked("before"), await page.admin()
-    plan = await plan_emptying(admin, name, before_ms=time_in(before) if before else None)
+    now_ms = await session_of(admin).metadata.brokers_time_ms()
+    plan = await plan_emptying(admin, name, before_ms=time_in(before, now_ms) if before else None)
     if not plan.ends:
         raise InvalidRequestError(f"{name} has no records{f' before {before}' if before else ''}")
     return await page.ask(

@@ -17,7 +17,7 @@ import msgspec
 
 from ottla.celery._internal.requests import Bind
 from ottla.celery._internal.topics import Topics
-from ottla.client.producer.producer import Producer
+from ottla.client.producer.task_producer import TaskProducer
 from ottla.client.settings import ProducerSettings, connection_options
 from ottla.model.errors import RequestTimedOutError
 
@@ -36,13 +36,14 @@ class Bindings:
         """The topic id and the end offset for which ``_types`` holds."""
         self._reading = asyncio.Lock()
 
-    async def write(self, producer: Producer, binding: Bind) -> None:
+    async def write(self, producer: TaskProducer, binding: Bind) -> None:
         """Store or remove a binding."""
         topic, partition = await self._topics.shared("bindings")
         await self._topics.ensure_shared("bindings")  # the producer would create it uncompacted
         key = msgspec.json.encode([binding.exchange, binding.routing_key, binding.queue])
         async with self._in_time("stored"):
-            await producer.send_and_wait(topic, binding.exchange_type, key=key, partition=partition)
+            value, timing = binding.exchange_type, await producer.timing(None)
+            await producer.send_and_wait(topic, value, key=key, partition=partition, **timing)
 
     async def read(self, exchange: str | None) -> list[tuple[str, str, str, str]]:
         """Return the current bindings of an exchange, or of all."""
