@@ -202,6 +202,7 @@ class DeadLetterWriter:
                 builder.build(),
                 timeout_ms=DEAD_LETTER_TIMEOUT_MS,
                 topic_id=target.topic_id,
+                uses_reserve=True,
             )
         except TopicFullError:
             raise  # No smaller batch would be accepted.

@@ -156,7 +156,9 @@ class Forwarder:
     def __init__(self, world):
         self._world = world
 
-    async def append(self, topic_partition, batch, *, timeout_ms, topic_id=None):
+    async def append(
+        self, topic_partition, batch, *, timeout_ms, topic_id=None, uses_reserve=False
+    ):
         name, number = topic_partition
         result = await self._world.append(batch, name=name, number=number)
         if isinstance(result, OttlaError):
