@@ -25,10 +25,12 @@ from ottla.cluster.partitions.maintenance import PRODUCER_EXPIRY_INTERVAL_MS
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.signing import Sign
+from ottla.controller.degradation import Degradation
 from ottla.controller.raft.engine import RaftEngine
 from ottla.coordinator.shard import GroupShard
 from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.delivery.machine import DeliveryMachine
+from ottla.metrics.load import ThreadTimes, thread_times
 from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.runtime.databases import open_database
 from ottla.runtime.files import FileSystem
@@ -55,6 +57,10 @@ def _worker(name: str) -> Worker[Any]:
 
 def _threads(name: str, count: int) -> Executor:
     return ThreadPoolExecutor(count, thread_name_prefix=name)
+
+
+def _processor_times() -> ThreadTimes:
+    return thread_times()._replace(running_s=time.process_time())
 
 
 def _schema_checker() -> SchemaChecker:
@@ -88,6 +94,8 @@ class BrokerEnvironment(Struct, frozen=True, kw_only=True):
     """Logs that are synced at the same time; more than one takes threads of the machine."""
     stopwatch: Callable[[], float] = time.perf_counter
     """Counts seconds, more finely than the clock."""
+    processor_times: Callable[[], ThreadTimes] = _processor_times
+    """How long the process has run, and its event loop has waited for a processor."""
     restart_point_bytes: int = RESTART_POINT_BYTES
     producer_expiry_interval_ms: int = PRODUCER_EXPIRY_INTERVAL_MS
     compactions: Callable[[], CompactionRunner] = CompactionProcess
@@ -102,6 +110,7 @@ class BrokerEnvironment(Struct, frozen=True, kw_only=True):
     key_index_sizes: KeyIndexSizes = KeyIndexSizes()
     schema_checker: Callable[[], SchemaChecker] = _schema_checker
     key_leader: Callable[[], Callable[..., LocalKeys]] = _key_leader
+    degradation: Callable[[], Degradation] = Degradation
     engine: Callable[..., RaftEngine] = RaftEngine
     partition: type[Partition] = Partition
     catch_up: type[MetadataCatchUp] = MetadataCatchUp

@@ -26,6 +26,7 @@ from ottla.config.access_settings import ACCESS_ROWS
 from ottla.config.archive_settings import ARCHIVE_ROWS
 from ottla.config.broker_setting import BrokerSetting, Section, canonical_text
 from ottla.config.compaction_settings import COMPACTION_ROWS
+from ottla.config.demotion_settings import DEMOTION_ROWS
 from ottla.config.fill_settings import FILL_ROWS
 from ottla.config.group_settings import GROUP_ROWS
 from ottla.config.http_api_settings import HTTP_API_ROWS
@@ -566,6 +567,7 @@ SETTINGS: Final[Mapping[str, BrokerSetting]] = {
     row.key: row
     for row in (
         *_OWN_ROWS,
+        *DEMOTION_ROWS,
         *FILL_ROWS,
         *HTTP_API_ROWS,
         *REGISTRY_ROWS,

@@ -28,6 +28,7 @@ from typing import Final, NamedTuple, TypeVar
 
 from msgspec import Struct
 
+from ottla.model.delays import Delays
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage
 from ottla.model.limits import CLOCK_TOLERANCE_MS
@@ -49,6 +50,8 @@ class BrokerView(NamedTuple):
     """Whether that clock shows the time that this broker has had confirmed."""
     settings: Mapping[str, str]
     """See :func:`ottla.config.keeping.keeping_settings`."""
+    delays: Delays | None = None
+    """For :mod:`ottla.controller.degradation`; ``None`` if it measures none."""
 
 
 class Electorate(Struct, frozen=True, kw_only=True):

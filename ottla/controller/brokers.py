@@ -111,7 +111,7 @@ def set_draining(
     state: MetadataState, request: SetDraining, *, rules: ElectionRules
 ) -> Decision[None]:
     """Decide whether a broker may get new replicas."""
-    broker = _known_broker(state, request.broker_id)
+    broker = known_broker(state, request.broker_id)
     if broker.draining == request.draining:
         return decided(state, None)
     changed = records.broker_draining_changed(broker.broker_id, draining=request.draining)
@@ -123,7 +123,7 @@ def set_draining(
 
 def unregister_broker(state: MetadataState, request: UnregisterBroker) -> Decision[None]:
     """Decide that a broker which is gone for good is not part of the cluster any more."""
-    broker = _known_broker(state, request.broker_id)
+    broker = known_broker(state, request.broker_id)
     if not broker.fenced:
         raise InvalidRequestError(
             f"broker {broker.broker_id} is running, and cannot be unregistered; stop it first"
@@ -174,7 +174,8 @@ def _fencing_steps(state: MetadataState, broker: BrokerId, rules: ElectionRules)
     )
 
 
-def _known_broker(state: MetadataState, broker_id: BrokerId) -> BrokerImage:
+def known_broker(state: MetadataState, broker_id: BrokerId) -> BrokerImage:
+    """Return the broker, in any epoch; raises if it is not registered."""
     broker = state.image.brokers.get(broker_id)
     if broker is None:
         raise BrokerIdNotRegisteredError(

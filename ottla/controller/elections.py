@@ -13,10 +13,14 @@ A broker is *electable* if it is unfenced and not *stopping*, which it is in a c
 and while its disk is full. A stopping broker leads and is in sync only where the electable ones do
 not suffice, so a cluster whose disks are all full still has leaders, and commits.
 
+An electable broker is *healthy* unless it is *demoted* (:mod:`ottla.controller.demotions`). A
+demoted one is in sync only where fewer than two healthy ones are, or than the minimum.
+
 The leader is the first of these that exists
 --------------------------------------------
-1. The current leader, if it is in sync and electable. A move costs every client a round trip.
-2. The first replica, in order of preference, that is in sync and electable.
+1. The current leader, if it is in sync and healthy. A move costs every client a round trip.
+2. The first replica, in order of preference, that is in sync and healthy. Failing that, rules 1
+   and 2 are applied to the demoted brokers.
 3. The current leader, if it is in sync and merely stopping: better than none until it is gone.
 4. None, until the replicas have reported the state of their logs.
 
@@ -78,6 +82,13 @@ class Available(NamedTuple):
     """Those that are shutting down in good order."""
     reporting: frozenset[BrokerId] = NO_BROKERS
     """All that report their logs, fenced or not: not elected on trust where there is no leader."""
+    demoted: frozenset[BrokerId] = NO_BROKERS
+    """All that are demoted, fenced or not."""
+
+    @property
+    def healthy(self) -> frozenset[BrokerId]:
+        """Those that are electable and not demoted."""
+        return self.electable - self.demoted if self.demoted else self.electable
 
     @property
     def unfenced(self) -> frozenset[BrokerId]:
@@ -109,6 +120,7 @@ def available_brokers(image: ClusterImage) -> Available:
         electable=frozenset(b.broker_id for b in unfenced if not b.shutting_down),
         stopping=frozenset(b.broker_id for b in unfenced if b.shutting_down),
         reporting=frozenset(b.broker_id for b in image.brokers.values() if b.reports_logs),
+        demoted=frozenset(b.broker_id for b in image.brokers.values() if b.demotion),
     )
 
 
@@ -144,6 +156,10 @@ def settled(
         available.electable, rules.min_insync_replicas
     ):
         in_sync = tuple(r for r in in_sync if r == elected.leader or r not in available.stopping)
+    if available.demoted and replace(wanted, in_sync_replicas=in_sync).spares_demoted(
+        available.healthy, rules.min_insync_replicas
+    ):
+        in_sync = tuple(r for r in in_sync if r == elected.leader or r not in available.demoted)
     eligible: tuple[BrokerId, ...] = ()
     if elected.clean and len(in_sync) < wanted.min_insync_needed(rules.min_insync_replicas):
         eligible = tuple(r for r in wanted.replicas if r in holders and r not in elected.in_sync)
@@ -238,12 +254,12 @@ def after_unfencing(
 ) -> PartitionImage:
     """Return ``partition`` with a leader, if no electable broker leads it and one of them may.
 
-    Stopping brokers leave the in-sync set if it no longer needs them. The same object means that
-    nothing changes.
+    Stopping and demoted brokers leave the in-sync set if it no longer needs them. The same object
+    means that nothing changes.
     """
-    if partition.leader in available.electable and available.stopping.isdisjoint(
-        partition.in_sync_replicas
-    ):
+    if partition.leader in available.healthy and (
+        available.stopping | available.demoted
+    ).isdisjoint(partition.in_sync_replicas):
         return partition
     return settled(partition, partition, available=available, rules=rules)
 
@@ -270,11 +286,12 @@ def _elect(
     unclean: bool,
 ) -> _Election:
     in_sync = frozenset(wanted.in_sync_replicas)
-    if wanted.leader in in_sync and wanted.leader in available.electable:
-        return _Election(wanted.leader, in_sync)
-    for replica in wanted.replicas:
-        if replica in in_sync and replica in trusted:
-            return _Election(replica, in_sync)
+    for candidates in (in_sync & available.healthy, in_sync & available.electable):
+        if wanted.leader in candidates:
+            return _Election(wanted.leader, in_sync)
+        for replica in wanted.replicas:
+            if replica in candidates and replica in trusted:
+                return _Election(replica, in_sync)
     electable = [
         r for r in wanted.replicas if r in available.electable and r not in available.reporting
     ]

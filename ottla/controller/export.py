@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from ottla.config.demotion_settings import DEMOTION_ENABLE
 from ottla.config.topic_settings import ARCHIVE_KEYS, KEY_INDEX, MAX_TOPIC_BYTES, TOPIC_SETTINGS
 from ottla.controller.recent_responses import RecentResponses
 from ottla.controller.records import level_needed
@@ -20,6 +21,7 @@ from ottla.model.image import ClusterImage
 from ottla.model.metadata_levels import (
     ARCHIVE,
     DEAD_LETTER_AUTHORS,
+    DEMOTIONS,
     KEPT_JOBS,
     KEY_INDEXES,
     METADATA_FEATURE,
@@ -47,6 +49,8 @@ def exported_snapshot(state: MetadataState, level_max: int) -> bytes:
     used, kept = list(_features_of(image)), []
     for record in snapshot.records:
         kind = record.WhichOneof("kind")
+        if kind == "broker_demotion_changed":
+            continue  # A restored cluster has other machines.
         if kind not in _NOT_RESTORED:
             used.append((level_needed(record), f"metadata records of type {kind}"))
         if kind not in _NOT_RESTORED or level_max >= ARCHIVE:
@@ -76,6 +80,8 @@ def _features_of(image: ClusterImage) -> Iterator[tuple[int, str]]:
         MAX_TOPIC_BYTES in topic.configs for topic in image.topics.values()
     ):
         yield SIZE_LIMITS, f"the topic setting {MAX_TOPIC_BYTES}"
+    if DEMOTION_ENABLE in defaults:
+        yield DEMOTIONS, f"the setting {DEMOTION_ENABLE}"
     group_keys = {key for configs in image.group_configs.values() for key in configs}
     if KEEP_UNFINISHED in group_keys:
         yield KEPT_JOBS, KEEP_UNFINISHED

@@ -81,14 +81,14 @@ def imbalanced(state: MetadataState) -> tuple[TopicPartition, ...]:
 
     Those without a leader are not among them: an election is not what they wait for.
     """
-    electable = available_brokers(state.image).electable
+    healthy = available_brokers(state.image).healthy
     return tuple(
         TopicPartition(topic.name, number)
         for topic in state.image.topics.values()
         for number, partition in enumerate(topic.partitions)
         if partition.leader not in (partition.replicas[0], NO_BROKER)
         and partition.replicas[0] in partition.in_sync_replicas
-        and partition.replicas[0] in electable
+        and partition.replicas[0] in healthy
     )
 
 
@@ -120,7 +120,9 @@ def _elect_preferred(
     after = settled(before, replace(before, leader=preferred), available=available, rules=rules)
     if after.leader != preferred:
         reason = "is unavailable"
-        if preferred not in before.in_sync_replicas:
+        if preferred in available.demoted:
+            reason = "is demoted"
+        elif preferred not in before.in_sync_replicas:
             reason = "is not in sync"
         raise PreferredLeaderNotAvailableError(
             f"the preferred leader {preferred} of {name} {reason}; it can lead once it is "

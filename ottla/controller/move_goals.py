@@ -62,7 +62,7 @@ def accepted_goal(image: ClusterImage, goal: MoveGoal) -> MoveGoal:
             raise BrokerIdNotRegisteredError(
                 f"broker {broker_id} does not exist; the brokers are {known}"
             )
-    serving = available_brokers(image).electable
+    serving = available_brokers(image).healthy
     if goal.replication_factor:
         _check_replication_factor(image, goal, serving)
     return replace(

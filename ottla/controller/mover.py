@@ -118,7 +118,7 @@ class Mover:
         self._image, self._reached = image, ()
         self._serving_since_ms = {
             broker_id: self._serving_since_ms.get(broker_id, now_ms)
-            for broker_id in available_brokers(image).electable
+            for broker_id in available_brokers(image).healthy
         }
         self._in_progress = moves_in_progress(image)
         self._watch.observe(self._in_progress, now_ms)
@@ -347,7 +347,7 @@ def affects(move: PlannedMove | MoveProgress, goal: MoveGoal) -> bool:
 
 def _receivers(image: ClusterImage) -> dict[BrokerId, bool]:
     """Return the brokers that are not draining, and whether each is serving."""
-    serving = available_brokers(image).electable
+    serving = available_brokers(image).healthy
     return {each: each in serving for each, broker in image.brokers.items() if not broker.draining}
 
 

@@ -52,7 +52,7 @@ def plan_rebalancing(image: ClusterImage) -> tuple[Reassignment, ...]:
 
     Takes some 100 ms for 1,000 partitions of which most have to move.
     """
-    absent = image.brokers.keys() - available_brokers(image).electable
+    absent = image.brokers.keys() - available_brokers(image).healthy
     goal = MoveGoal(MoveGoalKind.REBALANCE, absent_brokers=tuple(absent))
     return tuple(
         Reassignment(
@@ -107,7 +107,7 @@ class _Plan:
         self._machines: Mapping[BrokerId, Machine] = {
             broker.broker_id: machine_of(broker) for broker in image.brokers.values()
         }
-        self._serving = available_brokers(image).electable
+        self._serving = available_brokers(image).healthy
         self._draining = {b.broker_id for b in image.brokers.values() if b.draining}
         if goal.kind is MoveGoalKind.DRAIN:
             self._draining.update(map(BrokerId, goal.brokers))

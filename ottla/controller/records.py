@@ -21,6 +21,7 @@ from google.protobuf.message import DecodeError, Message
 from msgspec import Struct
 
 from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceType
+from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.ids import (
     BrokerEpoch,
     BrokerId,
@@ -135,6 +136,30 @@ def broker_shutting_down(broker_id: BrokerId, broker_epoch: BrokerEpoch) -> pb.M
     """The broker is stopping in good order, until it is fenced or registers again."""
     return pb.MetadataRecord(
         broker_shutting_down=pb.BrokerShuttingDown(broker_id=broker_id, broker_epoch=broker_epoch)
+    )
+
+
+def broker_demotion_changed(broker_id: BrokerId, demotion: Demotion | None) -> pb.MetadataRecord:
+    """The broker is demoted, or reinstated."""
+    record = pb.BrokerDemotionChanged(broker_id=broker_id)
+    if demotion is not None:
+        record.demotion.cause = demotion.cause.value
+        record.demotion.reason = demotion.reason
+        record.demotion.since_ms = demotion.since_ms
+        record.demotion.probation_ms = demotion.probation_ms
+    return pb.MetadataRecord(broker_demotion_changed=record)
+
+
+def demotion_in(record: pb.BrokerDemotionChanged) -> Demotion | None:
+    """Return what :func:`broker_demotion_changed` was given."""
+    if not record.HasField("demotion"):
+        return None
+    demotion = record.demotion
+    return Demotion(
+        cause=DemotionCause(demotion.cause),
+        reason=demotion.reason,
+        since_ms=demotion.since_ms,
+        probation_ms=demotion.probation_ms,
     )
 
 

@@ -120,7 +120,7 @@ def register_broker(
         registry_urls=request.registry_urls,
     )
     if known is not None:
-        broker = replace(broker, draining=known.draining)
+        broker = replace(broker, draining=known.draining, demotion=known.demotion)
     if known is not None and same_incarnation:
         broker = replace(broker, fenced=known.fenced, shutting_down=known.shutting_down)
     last: list[MetadataRecord] = []

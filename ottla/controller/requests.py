@@ -18,6 +18,7 @@ from msgspec import Struct, field
 from ottla.model.acls import Acl, AclFilter
 from ottla.model.administration import ConfigChange, PlannedMove
 from ottla.model.archive import Archive
+from ottla.model.demotion import Demotion
 from ottla.model.errors import OttlaError
 from ottla.model.ids import (
     BrokerEpoch,
@@ -240,6 +241,19 @@ class UnregisterBroker(TypedRequest[None], frozen=True, kw_only=True):
     """
 
     broker_id: BrokerId
+
+
+class SetDemotion(TypedRequest[None], frozen=True, kw_only=True):
+    """A broker is demoted or, without ``demotion``, reinstated. Answer: ``None``.
+
+    Refused: ``BROKER_ID_NOT_REGISTERED``, ``UNSUPPORTED_VERSION``.
+    """
+
+    broker_id: BrokerId
+    demotion: Demotion | None
+    """The controller sets its time."""
+    is_automatic: bool = False
+    """Such a request leaves an operator's demotion as it is."""
 
 
 class SetDraining(TypedRequest[None], frozen=True, kw_only=True):
@@ -697,6 +711,7 @@ Request = (
     | SetFeatureLevel
     | BeginShutdown
     | UnregisterBroker
+    | SetDemotion
     | SetDraining
     | AlterPartitions
     | RecordDeletions

@@ -24,6 +24,7 @@ from ottla.controller.records import (
     acl_in,
     broker_in,
     credential_in,
+    demotion_in,
     move_goal_in,
     partition_in,
     quota_entity_in,
@@ -116,6 +117,7 @@ class Replay:
             "broker_registered": self._broker_registered,
             "broker_fencing_changed": self._broker_fencing_changed,
             "broker_shutting_down": self._broker_shutting_down,
+            "broker_demotion_changed": self._broker_demotion_changed,
             "broker_draining_changed": self._broker_draining_changed,
             "move_goal_changed": self._move_goal_changed,
             "broker_unregistered": self._broker_unregistered,
@@ -228,7 +230,7 @@ class Replay:
         )
         broker = broker_in(record)
         if known is not None:
-            broker = replace(broker, draining=known.draining)
+            broker = replace(broker, draining=known.draining, demotion=known.demotion)
         if known is not None and same_incarnation:
             # An amended registration (new address, same process) leaves the broker as it is.
             broker = replace(broker, fenced=known.fenced, shutting_down=known.shutting_down)
@@ -248,6 +250,11 @@ class Replay:
         broker = self._broker(record.broker_id, record.broker_epoch)
         assert not broker.fenced, (record, broker)
         self._writable_brokers()[broker.broker_id] = replace(broker, shutting_down=True)
+
+    def _broker_demotion_changed(self, whole: pb.MetadataRecord) -> None:
+        record = whole.broker_demotion_changed
+        broker = self._broker(record.broker_id)
+        self._writable_brokers()[broker.broker_id] = replace(broker, demotion=demotion_in(record))
 
     def _broker_draining_changed(self, whole: pb.MetadataRecord) -> None:
         record = whole.broker_draining_changed

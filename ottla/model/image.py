@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 
 from ottla.model.acls import Acl
 from ottla.model.archive import Archive, ClusterArchive
+from ottla.model.demotion import Demotion
 from ottla.model.ids import (
     NO_BROKER,
     NO_BROKER_EPOCH,
@@ -31,6 +32,7 @@ from ottla.model.ids import (
     TopicId,
     TopicPartition,
 )
+from ottla.model.limits import REPLICAS_IN_SYNC_FOR_FAILOVER
 from ottla.model.metadata_levels import FIRST_LEVEL
 from ottla.model.moves import MoveGoal
 from ottla.model.registry import EMPTY_REGISTRY, Registry
@@ -83,6 +85,8 @@ class BrokerImage:
     """It is stopping, or its disk is full: it leads and is in sync only where no other can be."""
     draining: bool = False
     """It gets no new replicas; survives a restart of the broker."""
+    demotion: Demotion | None = None
+    """Why it leads and is in sync only where others do not suffice; survives a restart too."""
     listeners: tuple[BrokerListener, ...] = ()
     """Of Kafka's protocol."""
     metadata_level: int = FIRST_LEVEL
@@ -175,6 +179,10 @@ class PartitionImage:
         """Return whether enough of ``brokers`` are in sync to commit records without others."""
         in_sync = brokers.intersection(self.in_sync_replicas)
         return len(in_sync) >= self.min_insync_needed(min_insync_replicas)
+
+    def spares_demoted(self, healthy: frozenset[BrokerId], min_insync_replicas: int) -> bool:
+        """Return whether enough ``healthy`` brokers are in sync to do without demoted ones."""
+        return self.commits_with(healthy, max(min_insync_replicas, REPLICAS_IN_SYNC_FOR_FAILOVER))
 
 
 class QuotaEntity(NamedTuple):

@@ -266,6 +266,7 @@ def _config(machine: Machine) -> BrokerConfig:
             ),
             "log.dir": "/data",
             "schema.registry.listen": "off",
+            "auto.broker.demotion.enable": "false",
             "log.disk.reserve.bytes": "0",
             "offsets.topic.num.partitions": "2",
             "offsets.topic.replication.factor": "3",

@@ -45,11 +45,14 @@ if TYPE_CHECKING:
 __all__ = ["BrokerDidNotStartError", "OttlaBroker", "OttlaCluster"]
 
 SETTINGS: Final = {
+    "auto.broker.demotion.enable": "false",
     "group.initial.rebalance.delay.ms": "0",
     "offsets.topic.num.partitions": "4",
     "transaction.state.log.num.partitions": "4",
 }
-"""Settings for a test that waits for nothing: groups that begin at once, few partitions to make."""
+"""Settings for a test that waits for nothing: groups that begin at once, few partitions to make,
+and paused brokers that return at once.
+"""
 
 OWN_SETTINGS: Final = frozenset(
     {

@@ -22,7 +22,7 @@ class SessionHeartbeat(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., view: _Optional[_Union[BrokerView, _Mapping]] = ...) -> None: ...
 
 class BrokerView(_message.Message):
-    __slots__ = ("broker_id", "clock_ms", "is_confirmed", "settings")
+    __slots__ = ("broker_id", "clock_ms", "is_confirmed", "settings", "delays")
     class SettingsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -30,15 +30,41 @@ class BrokerView(_message.Message):
         key: str
         value: str
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    class Delays(_message.Message):
+        __slots__ = ("number", "disk_ms", "loop_ms", "links_ms", "is_busy", "written_bytes_per_second", "clock_ahead_ms")
+        class LinksMsEntry(_message.Message):
+            __slots__ = ("key", "value")
+            KEY_FIELD_NUMBER: _ClassVar[int]
+            VALUE_FIELD_NUMBER: _ClassVar[int]
+            key: int
+            value: int
+            def __init__(self, key: _Optional[int] = ..., value: _Optional[int] = ...) -> None: ...
+        NUMBER_FIELD_NUMBER: _ClassVar[int]
+        DISK_MS_FIELD_NUMBER: _ClassVar[int]
+        LOOP_MS_FIELD_NUMBER: _ClassVar[int]
+        LINKS_MS_FIELD_NUMBER: _ClassVar[int]
+        IS_BUSY_FIELD_NUMBER: _ClassVar[int]
+        WRITTEN_BYTES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
+        CLOCK_AHEAD_MS_FIELD_NUMBER: _ClassVar[int]
+        number: int
+        disk_ms: int
+        loop_ms: int
+        links_ms: _containers.ScalarMap[int, int]
+        is_busy: bool
+        written_bytes_per_second: int
+        clock_ahead_ms: int
+        def __init__(self, number: _Optional[int] = ..., disk_ms: _Optional[int] = ..., loop_ms: _Optional[int] = ..., links_ms: _Optional[_Mapping[int, int]] = ..., is_busy: _Optional[bool] = ..., written_bytes_per_second: _Optional[int] = ..., clock_ahead_ms: _Optional[int] = ...) -> None: ...
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     CLOCK_MS_FIELD_NUMBER: _ClassVar[int]
     IS_CONFIRMED_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    DELAYS_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     clock_ms: int
     is_confirmed: bool
     settings: _containers.ScalarMap[str, str]
-    def __init__(self, broker_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., is_confirmed: _Optional[bool] = ..., settings: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    delays: BrokerView.Delays
+    def __init__(self, broker_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., is_confirmed: _Optional[bool] = ..., settings: _Optional[_Mapping[str, str]] = ..., delays: _Optional[_Union[BrokerView.Delays, _Mapping]] = ...) -> None: ...
 
 class SessionAnswer(_message.Message):
     __slots__ = ("controller_epoch", "metadata_offset", "fenced", "error", "controller_id", "positions", "monotonic_ms", "views")
@@ -72,7 +98,7 @@ class SessionAnswer(_message.Message):
     def __init__(self, controller_epoch: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., fenced: _Optional[bool] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., controller_id: _Optional[int] = ..., positions: _Optional[_Iterable[_Union[SessionAnswer.Position, _Mapping]]] = ..., monotonic_ms: _Optional[int] = ..., views: _Optional[_Iterable[_Union[BrokerView, _Mapping]]] = ...) -> None: ...
 
 class ControllerRequest(_message.Message):
-    __slots__ = ("timeout_ms", "sender_id", "create_topics", "delete_topics", "create_partitions", "alter_topic_configs", "alter_broker_configs", "register_broker", "fence_broker", "unfence_broker", "begin_shutdown", "unregister_broker", "allocate_producer_ids", "set_feature_level", "alter_partitions", "reassign", "elect_leaders", "set_draining", "readmit_voter", "establish_cluster", "alter_client_quotas", "report_logs", "list_reported_logs", "start_moves", "cancel_moves", "describe_moves", "advance_moves", "alter_group_configs", "create_acls", "delete_acls", "alter_user_credentials", "add_voter", "remove_voter", "register_schema", "delete_schema_versions", "configure_registry", "reserve_schema_ids", "catch_up", "change_archive", "advance_archive_start", "renew_archive_claim", "record_deletions")
+    __slots__ = ("timeout_ms", "sender_id", "create_topics", "delete_topics", "create_partitions", "alter_topic_configs", "alter_broker_configs", "register_broker", "fence_broker", "unfence_broker", "begin_shutdown", "unregister_broker", "allocate_producer_ids", "set_feature_level", "alter_partitions", "reassign", "elect_leaders", "set_draining", "readmit_voter", "establish_cluster", "alter_client_quotas", "report_logs", "list_reported_logs", "start_moves", "cancel_moves", "describe_moves", "advance_moves", "alter_group_configs", "create_acls", "delete_acls", "alter_user_credentials", "add_voter", "remove_voter", "register_schema", "delete_schema_versions", "configure_registry", "reserve_schema_ids", "catch_up", "change_archive", "advance_archive_start", "renew_archive_claim", "record_deletions", "set_demotion")
     class RecordDeletions(_message.Message):
         __slots__ = ("deletions",)
         class Deletion(_message.Message):
@@ -412,6 +438,15 @@ class ControllerRequest(_message.Message):
         all: bool
         leader: int
         def __init__(self, partitions: _Optional[_Iterable[_Union[ControllerRequest.ElectLeaders.Partition, _Mapping]]] = ..., unclean: _Optional[bool] = ..., all: _Optional[bool] = ..., leader: _Optional[int] = ...) -> None: ...
+    class SetDemotion(_message.Message):
+        __slots__ = ("broker_id", "demotion", "is_automatic")
+        BROKER_ID_FIELD_NUMBER: _ClassVar[int]
+        DEMOTION_FIELD_NUMBER: _ClassVar[int]
+        IS_AUTOMATIC_FIELD_NUMBER: _ClassVar[int]
+        broker_id: int
+        demotion: _metadata_record_pb2.BrokerDemotionChanged.Demotion
+        is_automatic: bool
+        def __init__(self, broker_id: _Optional[int] = ..., demotion: _Optional[_Union[_metadata_record_pb2.BrokerDemotionChanged.Demotion, _Mapping]] = ..., is_automatic: _Optional[bool] = ...) -> None: ...
     class SetDraining(_message.Message):
         __slots__ = ("broker_id", "draining")
         BROKER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -568,6 +603,7 @@ class ControllerRequest(_message.Message):
     ADVANCE_ARCHIVE_START_FIELD_NUMBER: _ClassVar[int]
     RENEW_ARCHIVE_CLAIM_FIELD_NUMBER: _ClassVar[int]
     RECORD_DELETIONS_FIELD_NUMBER: _ClassVar[int]
+    SET_DEMOTION_FIELD_NUMBER: _ClassVar[int]
     timeout_ms: int
     sender_id: int
     create_topics: ControllerRequest.CreateTopics
@@ -610,7 +646,8 @@ class ControllerRequest(_message.Message):
     advance_archive_start: ControllerRequest.AdvanceArchiveStart
     renew_archive_claim: ControllerRequest.RenewArchiveClaim
     record_deletions: ControllerRequest.RecordDeletions
-    def __init__(self, timeout_ms: _Optional[int] = ..., sender_id: _Optional[int] = ..., create_topics: _Optional[_Union[ControllerRequest.CreateTopics, _Mapping]] = ..., delete_topics: _Optional[_Union[ControllerRequest.DeleteTopics, _Mapping]] = ..., create_partitions: _Optional[_Union[ControllerRequest.CreatePartitions, _Mapping]] = ..., alter_topic_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., alter_broker_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., register_broker: _Optional[_Union[ControllerRequest.RegisterBroker, _Mapping]] = ..., fence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unfence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., begin_shutdown: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unregister_broker: _Optional[_Union[ControllerRequest.UnregisterBroker, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., set_feature_level: _Optional[_Union[ControllerRequest.SetFeatureLevel, _Mapping]] = ..., alter_partitions: _Optional[_Union[ControllerRequest.AlterPartitions, _Mapping]] = ..., reassign: _Optional[_Union[ControllerRequest.Reassign, _Mapping]] = ..., elect_leaders: _Optional[_Union[ControllerRequest.ElectLeaders, _Mapping]] = ..., set_draining: _Optional[_Union[ControllerRequest.SetDraining, _Mapping]] = ..., readmit_voter: _Optional[_Union[ControllerRequest.ReadmitVoter, _Mapping]] = ..., establish_cluster: _Optional[_Union[ControllerRequest.EstablishCluster, _Mapping]] = ..., alter_client_quotas: _Optional[_Union[ControllerRequest.AlterClientQuotas, _Mapping]] = ..., report_logs: _Optional[_Union[ControllerRequest.ReportLogs, _Mapping]] = ..., list_reported_logs: _Optional[_Union[ControllerRequest.ListReportedLogs, _Mapping]] = ..., start_moves: _Optional[_Union[_cluster_pb2.StartMovesRequest, _Mapping]] = ..., cancel_moves: _Optional[_Union[_cluster_pb2.CancelMovesRequest, _Mapping]] = ..., describe_moves: _Optional[_Union[_cluster_pb2.DescribeMovesRequest, _Mapping]] = ..., advance_moves: _Optional[_Union[ControllerRequest.AdvanceMoves, _Mapping]] = ..., alter_group_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., create_acls: _Optional[_Union[ControllerRequest.CreateAcls, _Mapping]] = ..., delete_acls: _Optional[_Union[ControllerRequest.DeleteAcls, _Mapping]] = ..., alter_user_credentials: _Optional[_Union[ControllerRequest.AlterUserCredentials, _Mapping]] = ..., add_voter: _Optional[_Union[ControllerRequest.ChangeVoter, _Mapping]] = ..., remove_voter: _Optional[_Union[ControllerRequest.ChangeVoter, _Mapping]] = ..., register_schema: _Optional[_Union[ControllerRequest.RegisterSchema, _Mapping]] = ..., delete_schema_versions: _Optional[_Union[ControllerRequest.DeleteSchemaVersions, _Mapping]] = ..., configure_registry: _Optional[_Union[ControllerRequest.ConfigureRegistry, _Mapping]] = ..., reserve_schema_ids: _Optional[_Union[ControllerRequest.ReserveSchemaIds, _Mapping]] = ..., catch_up: _Optional[_Union[ControllerRequest.CatchUp, _Mapping]] = ..., change_archive: _Optional[_Union[ControllerRequest.ChangeArchive, _Mapping]] = ..., advance_archive_start: _Optional[_Union[ControllerRequest.AdvanceArchiveStart, _Mapping]] = ..., renew_archive_claim: _Optional[_Union[ControllerRequest.RenewArchiveClaim, _Mapping]] = ..., record_deletions: _Optional[_Union[ControllerRequest.RecordDeletions, _Mapping]] = ...) -> None: ...
+    set_demotion: ControllerRequest.SetDemotion
+    def __init__(self, timeout_ms: _Optional[int] = ..., sender_id: _Optional[int] = ..., create_topics: _Optional[_Union[ControllerRequest.CreateTopics, _Mapping]] = ..., delete_topics: _Optional[_Union[ControllerRequest.DeleteTopics, _Mapping]] = ..., create_partitions: _Optional[_Union[ControllerRequest.CreatePartitions, _Mapping]] = ..., alter_topic_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., alter_broker_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., register_broker: _Optional[_Union[ControllerRequest.RegisterBroker, _Mapping]] = ..., fence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unfence_broker: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., begin_shutdown: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., unregister_broker: _Optional[_Union[ControllerRequest.UnregisterBroker, _Mapping]] = ..., allocate_producer_ids: _Optional[_Union[ControllerRequest.BrokerLife, _Mapping]] = ..., set_feature_level: _Optional[_Union[ControllerRequest.SetFeatureLevel, _Mapping]] = ..., alter_partitions: _Optional[_Union[ControllerRequest.AlterPartitions, _Mapping]] = ..., reassign: _Optional[_Union[ControllerRequest.Reassign, _Mapping]] = ..., elect_leaders: _Optional[_Union[ControllerRequest.ElectLeaders, _Mapping]] = ..., set_draining: _Optional[_Union[ControllerRequest.SetDraining, _Mapping]] = ..., readmit_voter: _Optional[_Union[ControllerRequest.ReadmitVoter, _Mapping]] = ..., establish_cluster: _Optional[_Union[ControllerRequest.EstablishCluster, _Mapping]] = ..., alter_client_quotas: _Optional[_Union[ControllerRequest.AlterClientQuotas, _Mapping]] = ..., report_logs: _Optional[_Union[ControllerRequest.ReportLogs, _Mapping]] = ..., list_reported_logs: _Optional[_Union[ControllerRequest.ListReportedLogs, _Mapping]] = ..., start_moves: _Optional[_Union[_cluster_pb2.StartMovesRequest, _Mapping]] = ..., cancel_moves: _Optional[_Union[_cluster_pb2.CancelMovesRequest, _Mapping]] = ..., describe_moves: _Optional[_Union[_cluster_pb2.DescribeMovesRequest, _Mapping]] = ..., advance_moves: _Optional[_Union[ControllerRequest.AdvanceMoves, _Mapping]] = ..., alter_group_configs: _Optional[_Union[ControllerRequest.AlterConfigs, _Mapping]] = ..., create_acls: _Optional[_Union[ControllerRequest.CreateAcls, _Mapping]] = ..., delete_acls: _Optional[_Union[ControllerRequest.DeleteAcls, _Mapping]] = ..., alter_user_credentials: _Optional[_Union[ControllerRequest.AlterUserCredentials, _Mapping]] = ..., add_voter: _Optional[_Union[ControllerRequest.ChangeVoter, _Mapping]] = ..., remove_voter: _Optional[_Union[ControllerRequest.ChangeVoter, _Mapping]] = ..., register_schema: _Optional[_Union[ControllerRequest.RegisterSchema, _Mapping]] = ..., delete_schema_versions: _Optional[_Union[ControllerRequest.DeleteSchemaVersions, _Mapping]] = ..., configure_registry: _Optional[_Union[ControllerRequest.ConfigureRegistry, _Mapping]] = ..., reserve_schema_ids: _Optional[_Union[ControllerRequest.ReserveSchemaIds, _Mapping]] = ..., catch_up: _Optional[_Union[ControllerRequest.CatchUp, _Mapping]] = ..., change_archive: _Optional[_Union[ControllerRequest.ChangeArchive, _Mapping]] = ..., advance_archive_start: _Optional[_Union[ControllerRequest.AdvanceArchiveStart, _Mapping]] = ..., renew_archive_claim: _Optional[_Union[ControllerRequest.RenewArchiveClaim, _Mapping]] = ..., record_deletions: _Optional[_Union[ControllerRequest.RecordDeletions, _Mapping]] = ..., set_demotion: _Optional[_Union[ControllerRequest.SetDemotion, _Mapping]] = ...) -> None: ...
 
 class QuotaEntity(_message.Message):
     __slots__ = ("user", "client_id", "ip", "topic_prefix")

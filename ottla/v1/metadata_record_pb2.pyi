@@ -43,7 +43,7 @@ class MetadataAnswer(_message.Message):
     def __init__(self, outcome: _Optional[_Union[MetadataAnswer.Outcome, str]] = ..., version: _Optional[int] = ..., metadata_offset: _Optional[int] = ...) -> None: ...
 
 class MetadataRecord(_message.Message):
-    __slots__ = ("controller_elected", "broker_registered", "broker_fencing_changed", "topic_created", "partition_changed", "topic_deleted", "topic_config_changed", "producer_ids_allocated", "feature_level", "cluster_created", "voter_admitted", "broker_shutting_down", "broker_draining_changed", "broker_unregistered", "broker_config_changed", "client_quota_changed", "move_goal_changed", "group_config_changed", "acl_changed", "scram_credential_changed", "schema_added", "schema_retired", "schema_version_changed", "schema_settings_changed", "schema_ids_changed", "voters_changed", "archive_changed", "cluster_archive_changed")
+    __slots__ = ("controller_elected", "broker_registered", "broker_fencing_changed", "topic_created", "partition_changed", "topic_deleted", "topic_config_changed", "producer_ids_allocated", "feature_level", "cluster_created", "voter_admitted", "broker_shutting_down", "broker_draining_changed", "broker_unregistered", "broker_config_changed", "client_quota_changed", "move_goal_changed", "broker_demotion_changed", "group_config_changed", "acl_changed", "scram_credential_changed", "schema_added", "schema_retired", "schema_version_changed", "schema_settings_changed", "schema_ids_changed", "voters_changed", "archive_changed", "cluster_archive_changed")
     CONTROLLER_ELECTED_FIELD_NUMBER: _ClassVar[int]
     BROKER_REGISTERED_FIELD_NUMBER: _ClassVar[int]
     BROKER_FENCING_CHANGED_FIELD_NUMBER: _ClassVar[int]
@@ -61,6 +61,7 @@ class MetadataRecord(_message.Message):
     BROKER_CONFIG_CHANGED_FIELD_NUMBER: _ClassVar[int]
     CLIENT_QUOTA_CHANGED_FIELD_NUMBER: _ClassVar[int]
     MOVE_GOAL_CHANGED_FIELD_NUMBER: _ClassVar[int]
+    BROKER_DEMOTION_CHANGED_FIELD_NUMBER: _ClassVar[int]
     GROUP_CONFIG_CHANGED_FIELD_NUMBER: _ClassVar[int]
     ACL_CHANGED_FIELD_NUMBER: _ClassVar[int]
     SCRAM_CREDENTIAL_CHANGED_FIELD_NUMBER: _ClassVar[int]
@@ -89,6 +90,7 @@ class MetadataRecord(_message.Message):
     broker_config_changed: BrokerConfigChanged
     client_quota_changed: ClientQuotaChanged
     move_goal_changed: MoveGoalChanged
+    broker_demotion_changed: BrokerDemotionChanged
     group_config_changed: GroupConfigChanged
     acl_changed: AclChanged
     scram_credential_changed: ScramCredentialChanged
@@ -100,7 +102,7 @@ class MetadataRecord(_message.Message):
     voters_changed: VotersChanged
     archive_changed: ArchiveChanged
     cluster_archive_changed: ClusterArchiveChanged
-    def __init__(self, controller_elected: _Optional[_Union[ControllerElected, _Mapping]] = ..., broker_registered: _Optional[_Union[BrokerRegistered, _Mapping]] = ..., broker_fencing_changed: _Optional[_Union[BrokerFencingChanged, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., topic_config_changed: _Optional[_Union[TopicConfigChanged, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., feature_level: _Optional[_Union[FeatureLevel, _Mapping]] = ..., cluster_created: _Optional[_Union[ClusterCreated, _Mapping]] = ..., voter_admitted: _Optional[_Union[VoterAdmitted, _Mapping]] = ..., broker_shutting_down: _Optional[_Union[BrokerShuttingDown, _Mapping]] = ..., broker_draining_changed: _Optional[_Union[BrokerDrainingChanged, _Mapping]] = ..., broker_unregistered: _Optional[_Union[BrokerUnregistered, _Mapping]] = ..., broker_config_changed: _Optional[_Union[BrokerConfigChanged, _Mapping]] = ..., client_quota_changed: _Optional[_Union[ClientQuotaChanged, _Mapping]] = ..., move_goal_changed: _Optional[_Union[MoveGoalChanged, _Mapping]] = ..., group_config_changed: _Optional[_Union[GroupConfigChanged, _Mapping]] = ..., acl_changed: _Optional[_Union[AclChanged, _Mapping]] = ..., scram_credential_changed: _Optional[_Union[ScramCredentialChanged, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_retired: _Optional[_Union[SchemaRetired, _Mapping]] = ..., schema_version_changed: _Optional[_Union[SchemaVersionChanged, _Mapping]] = ..., schema_settings_changed: _Optional[_Union[SchemaSettingsChanged, _Mapping]] = ..., schema_ids_changed: _Optional[_Union[SchemaIdsChanged, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., archive_changed: _Optional[_Union[ArchiveChanged, _Mapping]] = ..., cluster_archive_changed: _Optional[_Union[ClusterArchiveChanged, _Mapping]] = ...) -> None: ...
+    def __init__(self, controller_elected: _Optional[_Union[ControllerElected, _Mapping]] = ..., broker_registered: _Optional[_Union[BrokerRegistered, _Mapping]] = ..., broker_fencing_changed: _Optional[_Union[BrokerFencingChanged, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., topic_config_changed: _Optional[_Union[TopicConfigChanged, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., feature_level: _Optional[_Union[FeatureLevel, _Mapping]] = ..., cluster_created: _Optional[_Union[ClusterCreated, _Mapping]] = ..., voter_admitted: _Optional[_Union[VoterAdmitted, _Mapping]] = ..., broker_shutting_down: _Optional[_Union[BrokerShuttingDown, _Mapping]] = ..., broker_draining_changed: _Optional[_Union[BrokerDrainingChanged, _Mapping]] = ..., broker_unregistered: _Optional[_Union[BrokerUnregistered, _Mapping]] = ..., broker_config_changed: _Optional[_Union[BrokerConfigChanged, _Mapping]] = ..., client_quota_changed: _Optional[_Union[ClientQuotaChanged, _Mapping]] = ..., move_goal_changed: _Optional[_Union[MoveGoalChanged, _Mapping]] = ..., broker_demotion_changed: _Optional[_Union[BrokerDemotionChanged, _Mapping]] = ..., group_config_changed: _Optional[_Union[GroupConfigChanged, _Mapping]] = ..., acl_changed: _Optional[_Union[AclChanged, _Mapping]] = ..., scram_credential_changed: _Optional[_Union[ScramCredentialChanged, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_retired: _Optional[_Union[SchemaRetired, _Mapping]] = ..., schema_version_changed: _Optional[_Union[SchemaVersionChanged, _Mapping]] = ..., schema_settings_changed: _Optional[_Union[SchemaSettingsChanged, _Mapping]] = ..., schema_ids_changed: _Optional[_Union[SchemaIdsChanged, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., archive_changed: _Optional[_Union[ArchiveChanged, _Mapping]] = ..., cluster_archive_changed: _Optional[_Union[ClusterArchiveChanged, _Mapping]] = ...) -> None: ...
 
 class ControllerElected(_message.Message):
     __slots__ = ("broker_id", "controller_epoch")
@@ -278,6 +280,25 @@ class BrokerShuttingDown(_message.Message):
     broker_id: int
     broker_epoch: int
     def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ...) -> None: ...
+
+class BrokerDemotionChanged(_message.Message):
+    __slots__ = ("broker_id", "demotion")
+    class Demotion(_message.Message):
+        __slots__ = ("cause", "reason", "since_ms", "probation_ms")
+        CAUSE_FIELD_NUMBER: _ClassVar[int]
+        REASON_FIELD_NUMBER: _ClassVar[int]
+        SINCE_MS_FIELD_NUMBER: _ClassVar[int]
+        PROBATION_MS_FIELD_NUMBER: _ClassVar[int]
+        cause: int
+        reason: str
+        since_ms: int
+        probation_ms: int
+        def __init__(self, cause: _Optional[int] = ..., reason: _Optional[str] = ..., since_ms: _Optional[int] = ..., probation_ms: _Optional[int] = ...) -> None: ...
+    BROKER_ID_FIELD_NUMBER: _ClassVar[int]
+    DEMOTION_FIELD_NUMBER: _ClassVar[int]
+    broker_id: int
+    demotion: BrokerDemotionChanged.Demotion
+    def __init__(self, broker_id: _Optional[int] = ..., demotion: _Optional[_Union[BrokerDemotionChanged.Demotion, _Mapping]] = ...) -> None: ...
 
 class BrokerDrainingChanged(_message.Message):
     __slots__ = ("broker_id", "draining")

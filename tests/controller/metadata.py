@@ -32,6 +32,7 @@ from ottla.controller.requests import (
     Reassign,
     Reassignment,
     RegisterBroker,
+    SetDemotion,
     SetDraining,
     TopicResult,
     TypedRequest,
@@ -41,6 +42,7 @@ from ottla.controller.state_machine import MetadataStateMachine
 from ottla.controller.topics import TopicDefaults
 from ottla.controller.voters import QuorumFacts
 from ottla.model.administration import ConfigChange
+from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.ids import (
     BrokerEpoch,
     BrokerId,
@@ -189,6 +191,18 @@ class Metadata:
 
     def drain(self, broker: int, *, draining: bool = True) -> None:
         self.submit(SetDraining(broker_id=BrokerId(broker), draining=draining))
+
+    def demote(self, broker: int, cause: DemotionCause = DemotionCause.DISK) -> None:
+        is_automatic = cause is not DemotionCause.OPERATOR
+        demotion = Demotion(cause=cause, reason="slow", probation_ms=5)
+        self.submit(
+            SetDemotion(broker_id=BrokerId(broker), demotion=demotion, is_automatic=is_automatic)
+        )
+
+    def reinstate(self, broker: int, *, is_automatic: bool = False) -> None:
+        self.submit(
+            SetDemotion(broker_id=BrokerId(broker), demotion=None, is_automatic=is_automatic)
+        )
 
     def epoch_of(self, broker: int) -> BrokerEpoch:
         return self.broker(broker).broker_epoch

@@ -71,6 +71,7 @@ def busy() -> Metadata:
     metadata.register(9)
     metadata.submit(UnregisterBroker(broker_id=BrokerId(9)))
     metadata.drain(8)
+    metadata.demote(8)
     metadata.begin_shutdown(2)
     metadata.submit(
         AlterBrokerConfigs(

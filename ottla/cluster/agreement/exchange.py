@@ -21,6 +21,7 @@ from ottla.cluster.controller.broker_sessions import SessionAnswer
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.controller.agreement import BrokerView, Electorate
 from ottla.model.confirmation import Confirmation
+from ottla.model.delays import Delays
 from ottla.model.ids import BrokerId
 
 ROUND_TRIP_MAX_MS: Final = 2_000
@@ -69,11 +70,11 @@ class ViewExchange:
         """Forget the controller's clock, because the next session may be with another."""
         self._controller_ahead_ms = None
 
-    def view(self) -> BrokerView:
+    def view(self, delays: Delays | None) -> BrokerView:
         """Return the view for the next heartbeat."""
         ahead_ms, clock = self._controller_ahead_ms, self._clock
         clock_ms = None if ahead_ms is None else clock.machine_offset_ms - ahead_ms
-        return BrokerView(self._broker_id, clock_ms, clock.is_right, self._settings.own)
+        return BrokerView(self._broker_id, clock_ms, clock.is_right, self._settings.own, delays)
 
     def answered(self, answer: SessionAnswer, *, controller: BrokerId, sent_ms: int) -> None:
         """Count the views in the response to a heartbeat that was sent at ``sent_ms``."""

@@ -55,6 +55,7 @@ from ottla.controller.requests import (
     ReportLogs,
     Request,
     ReserveSchemaIds,
+    SetDemotion,
     SetDraining,
     SetFeatureLevel,
     StartMoves,
@@ -84,6 +85,7 @@ REPEATABLE: Final[frozenset[type]] = frozenset(
         BeginShutdown,
         AllocateProducerIds,  # a block whose answer was lost is never used
         ElectLeaders,
+        SetDemotion,
         SetDraining,
         StartMoves,
         CancelMoves,

@@ -18,6 +18,7 @@ from typing import Final
 
 from ottla.cluster.controller.driver import ControllerDriver
 from ottla.cluster.metadata_cache import MetadataCache
+from ottla.controller.elections import available_brokers
 from ottla.controller.requests import ElectLeaders
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId, ControllerEpoch, TopicPartition
@@ -113,8 +114,7 @@ class LeaderBalance:
 
 def _serving(image: ClusterImage) -> frozenset[BrokerId]:
     """Return the brokers that may lead; one with a full disk counts as shutting down."""
-    brokers = image.brokers.values()
-    return frozenset(each.broker_id for each in brokers if not (each.fenced or each.shutting_down))
+    return available_brokers(image).healthy
 
 
 def _all_in_sync(image: ClusterImage) -> bool:

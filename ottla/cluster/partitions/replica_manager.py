@@ -47,9 +47,9 @@ from ottla.cluster.partitions.image_change import (
     Assigned,
     ImageComparison,
     continues_archive,
+    may_join,
     same_partitions,
     serving_brokers,
-    standby_brokers,
 )
 from ottla.cluster.partitions.partition import Partition, PartitionContext
 from ottla.cluster.partitions.settings import PartitionSettings, SettingsOf, TopicSettingsCache
@@ -642,8 +642,7 @@ class ReplicaManager:
         else:
             self._leaderless.discard(partition.topic_partition)
         if me is not None and part.leader == self._broker_id:
-            if not part.commits_with(serving, partition.settings.min_insync_replicas):
-                serving |= standby_brokers(image)
+            serving = may_join(part, image, serving, partition.settings.min_insync_replicas)
             if partition.is_leader and partition.leader.leader_epoch == part.leader_epoch:
                 partition.lead_on(part, serving=serving)
                 return

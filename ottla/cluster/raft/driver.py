@@ -231,6 +231,10 @@ class RaftDriver:
             lambda engine, answered: engine.barrier(answered), timeout_ms=timeout_ms
         )
 
+    def resign(self) -> None:
+        """Stop leading soon, if this node leads."""
+        self._put(lambda engine: engine.resign())
+
     # --- The event loop's side: links ---
 
     def connected(self, peer: BrokerId, link: int) -> None:

@@ -108,6 +108,9 @@ class Consensus(Protocol):
     def barrier(self, answered: Answered) -> None:
         """Answer ``APPLIED`` once everything committed before the call is applied here."""
 
+    def resign(self) -> None:
+        """Stop leading, if this node leads, and let the other voters campaign first."""
+
     def tick(self) -> None:
         """Let time pass: elections, appends, commits. Call every 40 ms; see :meth:`idle_ms`."""
 

@@ -74,6 +74,7 @@ from ottla.controller.requests import (
     ReportLogs,
     Request,
     ReserveSchemaIds,
+    SetDemotion,
     SetDraining,
     SetFeatureLevel,
     StartMoves,
@@ -84,6 +85,7 @@ from ottla.controller.requests import (
 from ottla.model.acls import Acl, AclFilter, Operation, PatternType, Permission, ResourceType
 from ottla.model.administration import ConfigChange, ConfigOperation, PlannedMove
 from ottla.model.archive import Archive, ArchivedEpoch, ArchiveEntry
+from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.errors import (
     ERRORS_BY_CODE,
     InvalidRequestError,
@@ -235,6 +237,13 @@ REQUESTS: dict[type, st.SearchStrategy[object]] = {
     BeginShutdown: life(BeginShutdown),
     AllocateProducerIds: life(AllocateProducerIds),
     UnregisterBroker: st.builds(UnregisterBroker, broker_id=INT32),
+    SetDemotion: st.builds(
+        SetDemotion,
+        broker_id=INT32,
+        demotion=st.none()
+        | st.builds(Demotion, cause=st.sampled_from(DemotionCause), since_ms=INT32),
+        is_automatic=FLAG,
+    ),
     SetDraining: st.builds(SetDraining, broker_id=INT32, draining=FLAG),
     AlterPartitions: st.builds(
         AlterPartitions,
@@ -385,6 +394,7 @@ ANSWERS: dict[type, st.SearchStrategy[object]] = {
         ProducerIdBlock, first=st.integers(0, 2**63 - 1), count=st.integers(0, 2**31 - 1)
     ),
     UnregisterBroker: st.none(),
+    SetDemotion: st.none(),
     SetDraining: st.none(),
     AlterPartitions: OF_PARTITIONS,
     ReportLogs: st.none(),

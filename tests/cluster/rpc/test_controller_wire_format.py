@@ -65,6 +65,7 @@ from ottla.controller.requests import (
     ReportLogs,
     Request,
     ReserveSchemaIds,
+    SetDemotion,
     SetDraining,
     SetFeatureLevel,
     StartMoves,
@@ -75,6 +76,7 @@ from ottla.controller.requests import (
 from ottla.model.acls import Acl, AclFilter, Operation, PatternType, Permission, ResourceType
 from ottla.model.administration import ConfigChange, ConfigOperation
 from ottla.model.archive import Archive, ArchivedEpoch
+from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import (
     BrokerEpoch,
@@ -228,6 +230,10 @@ REQUESTS: Final[list[tuple[Any, str]]] = [
     (BeginShutdown(broker_id=BrokerId(1), broker_epoch=BrokerEpoch(5)), "0807520408011005a00102"),
     (AllocateProducerIds(broker_id=BrokerId(0), broker_epoch=BrokerEpoch(0)), "08076200a00102"),
     (UnregisterBroker(broker_id=BrokerId(0)), "08075a00a00102"),
+    (
+        SetDemotion(broker_id=BrokerId(1), demotion=Demotion(cause=DemotionCause.DISK)),
+        "0807a00102820606080112020802",
+    ),
     (SetDraining(broker_id=BrokerId(1), draining=True), "08078a010408011001a00102"),
     (
         AlterPartitions(

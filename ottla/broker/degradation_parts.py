@@ -1,0 +1,63 @@
+"""Wires the measurement of delays, and the demotion of degraded brokers."""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+
+from ottla.broker.control_wiring import ControlParts
+from ottla.broker.wiring import address_of
+from ottla.cluster.degradation.demoter import Demoter
+from ottla.cluster.degradation.prober import Prober
+from ottla.cluster.partitions.data_directory import DataDirectory
+from ottla.cluster.rpc.probes import probe_link
+from ottla.config.broker_config import BrokerConfig
+from ottla.config.demotion_settings import demotes_automatically
+from ottla.storage.directory.disk_probe import probe_disk
+
+
+class DegradationParts:
+    """Of one broker."""
+
+    def __init__(
+        self,
+        config: BrokerConfig,
+        control: ControlParts,
+        directory: DataDirectory,
+    ) -> None:
+        surroundings, applied = control.surroundings, control.applied
+        self._thread = surroundings.threads("ottla-disk-probe", 1)
+        write = partial(probe_disk, directory.path, file_system=surroundings.file_system)
+        self.prober = Prober(
+            broker_id=control.broker_id,
+            applied=applied,
+            clock=surroundings.clock,
+            # On the quorum's connections no records are ahead of a probe. And if a link loses its
+            # large packets, the controller loses its votes instead of fencing healthy brokers.
+            probe_link=lambda peer: probe_link(control.quorum_channels, address_of(config, peer)),
+            probe_disk=lambda: asyncio.get_running_loop().run_in_executor(self._thread, write),
+            written_bytes=lambda: directory.written_bytes,
+            processor_times=surroundings.processor_times,
+        )
+        self.demoter = Demoter(
+            surroundings.degradation(),
+            self.prober,
+            broker_id=control.broker_id,
+            controller=control.driver,
+            applied=applied,
+            clock=surroundings.clock,
+            is_enabled=lambda: demotes_automatically(
+                applied.image.settings_of_broker(control.broker_id, config.values)
+            ),
+            linked_voters=lambda: control.links.voters & control.links.present,
+            resign=control.raft.resign,
+        )
+
+    async def run(self) -> None:
+        """Measure and demote, until cancelled."""
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                tasks.create_task(self.prober.run())
+                tasks.create_task(self.demoter.run())
+        finally:
+            self._thread.shutdown(wait=False)

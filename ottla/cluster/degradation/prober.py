@@ -1,0 +1,188 @@
+"""Measures this broker's event loop, its disk and its links, for its heartbeats.
+
+Probes do not depend on the workload, so they compare brokers that lead, follow or are demoted, and
+cost the write path nothing. They run only while delays would matter: while records are written, a
+broker reports a delay or is demoted, or a link's usual round trip is not known yet.
+
+A link is compared with its own past, so a broker that has been far away from the start is not slow.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from msgspec import Struct, field
+
+from ottla.cluster.agreement.clock import ClusterClock
+from ottla.cluster.degradation.meter import DelayMeter
+from ottla.cluster.metadata_cache import MetadataCache
+from ottla.metrics.load import ThreadTimes
+from ottla.model.delays import Delays
+from ottla.model.ids import BrokerId
+from ottla.model.image import BrokerImage
+
+PROBE_INTERVAL_MS: Final = 250
+LINKS_PER_INTERVAL: Final = 2
+"""In a large cluster, the links take turns."""
+
+ACTIVE_MS: Final = 10_000
+"""How long probes continue after the last reason for them."""
+
+FIRST_PROBES: Final = 4
+"""Of a link, before its shortest round trip is believed. The first also makes the connection."""
+
+REPORTED_MIN_MS: Final = 5
+
+BUSY_SHARE: Final = 0.5
+"""A busy broker runs, or waits for a processor, for at least this share of the time."""
+
+RUNNING_SHARE: Final = 0.1
+"""One that runs for less than this is starved, not busy."""
+
+
+class _Link(Struct):
+    host: str
+    meter: DelayMeter = field(default_factory=DelayMeter)
+    is_probing: bool = False
+    probes: int = 0
+    shortest_ms: int = 0
+
+
+class _Totals(Struct, frozen=True):
+    at_ms: int
+    times: ThreadTimes
+    written_bytes: int
+
+
+class Prober:
+    """Used on one event loop."""
+
+    def __init__(
+        self,
+        *,
+        broker_id: BrokerId,
+        applied: MetadataCache,
+        clock: ClusterClock,
+        probe_link: Callable[[BrokerImage], Awaitable[bool]],
+        probe_disk: Callable[[], Awaitable[object]],
+        written_bytes: Callable[[], int],
+        processor_times: Callable[[], ThreadTimes],
+    ) -> None:
+        """``probe_link`` returns, within a bounded time, whether the peer has responded."""
+        self._broker_id = broker_id
+        self._applied = applied
+        self._clock = clock
+        self._probe_link = probe_link
+        self._probe_disk = probe_disk
+        self._written_bytes = written_bytes
+        self._processor_times = processor_times
+        self._loop, self._disk = DelayMeter(), DelayMeter()
+        self._links: dict[BrokerId, _Link] = {}
+        self._turns: deque[BrokerId] = deque()
+        self._totals = self._read_totals()
+        self._active_until_ms = 0
+        self._woken = asyncio.Event()
+        self.latest = Delays()
+        """The last report."""
+
+    def report(self) -> Delays:
+        """Return the delays since the previous report."""
+        before, now = self._totals, self._read_totals()
+        self._totals = now
+        self._follow_brokers()
+        links = self._serving_links().values()
+        if now.written_bytes != before.written_bytes or any(
+            each.probes < FIRST_PROBES for each in links
+        ):
+            self.keep_probing()
+        elapsed_s = max(1, now.at_ms - before.at_ms) / 1000
+        running = (now.times.running_s - before.times.running_s) / elapsed_s
+        waiting = (now.times.waiting_s - before.times.waiting_s) / elapsed_s
+        self.latest = Delays(
+            number=self.latest.number + 1,
+            disk_ms=self._disk.take(now.at_ms),
+            loop_ms=self._loop.take(now.at_ms),
+            links_ms=self._take_links(now.at_ms),
+            is_busy=running >= RUNNING_SHARE and running + waiting >= BUSY_SHARE,
+            written_bytes_per_second=int((now.written_bytes - before.written_bytes) / elapsed_s),
+            clock_ahead_ms=self._clock.ahead_ms or 0,
+        )
+        return self.latest
+
+    def keep_probing(self) -> None:
+        """Probe for some more seconds."""
+        self._active_until_ms = self._clock.now_ms() + ACTIVE_MS
+        self._woken.set()
+
+    async def run(self) -> None:
+        """Probe whenever that is wanted, until cancelled."""
+        async with asyncio.TaskGroup() as probes:
+            while True:
+                if self._clock.now_ms() >= self._active_until_ms:
+                    self._woken.clear()
+                    await self._woken.wait()
+                self._begin_probes(probes)
+                self._loop.begin(self._clock.now_ms() + PROBE_INTERVAL_MS)
+                await asyncio.sleep(PROBE_INTERVAL_MS / 1000)
+                self._loop.end(self._clock.now_ms())
+
+    def _read_totals(self) -> _Totals:
+        return _Totals(self._clock.now_ms(), self._processor_times(), self._written_bytes())
+
+    def _follow_brokers(self) -> None:
+        """Keep each link's past for as long as its peer has the same host."""
+        brokers = self._applied.image.brokers
+        self._links = {
+            key: link
+            for key, link in self._links.items()
+            if key in brokers and brokers[key].host == link.host
+        }
+        for key in sorted(brokers.keys() - self._links.keys() - {self._broker_id}):
+            self._links[key] = _Link(brokers[key].host)
+
+    def _serving_links(self) -> dict[BrokerId, _Link]:
+        brokers = self._applied.image.brokers
+        return {
+            k: link for k, link in self._links.items() if k in brokers and not brokers[k].fenced
+        }
+
+    def _take_links(self, now_ms: int) -> dict[int, int]:
+        serving, delays_ms = self._serving_links(), {}
+        for key, link in self._links.items():
+            if key not in serving and not link.is_probing:
+                link.meter = DelayMeter()  # Its absence is no delay once it is back.
+            delay_ms = link.meter.take(now_ms) - 2 * link.shortest_ms
+            if key in serving and delay_ms >= REPORTED_MIN_MS:
+                delays_ms[int(key)] = delay_ms
+        return delays_ms
+
+    def _begin_probes(self, probes: asyncio.TaskGroup) -> None:
+        if not self._disk.is_waiting:
+            self._disk.begin(self._clock.now_ms())
+            probes.create_task(self._measure_disk())
+        serving = self._serving_links()
+        for _ in range(min(LINKS_PER_INTERVAL, len(serving))):
+            if not self._turns:
+                self._turns.extend(serving)
+            peer = self._turns.popleft()
+            if peer in serving and not serving[peer].is_probing:
+                serving[peer].is_probing = True
+                probes.create_task(self._measure(serving[peer], self._applied.image.brokers[peer]))
+
+    async def _measure_disk(self) -> None:
+        await self._probe_disk()
+        self._disk.end(self._clock.now_ms())
+
+    async def _measure(self, link: _Link, peer: BrokerImage) -> None:
+        """Probe a link once. After a failure its delay keeps growing, until a probe succeeds."""
+        link.meter.begin(self._clock.now_ms())
+        if await self._probe_link(peer):
+            round_trip_ms = link.meter.end(self._clock.now_ms())
+            link.shortest_ms = (
+                min(link.shortest_ms, round_trip_ms) if link.probes else round_trip_ms
+            )
+            link.probes += 1
+        link.is_probing = False

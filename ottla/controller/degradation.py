@@ -1,0 +1,222 @@
+"""Decides when a broker is demoted, and when it returns, from the delays that brokers report.
+
+Every broker gets all reports with the responses to its heartbeats, and keeps one of these machines,
+so that a new controller continues where the old one stopped. Only the controller acts on it.
+
+A broker is demoted
+
+* if it is a suspect (:mod:`ottla.controller.suspects`), or its clock is wrong, in most of its
+  recent reports. A single pause spoils few reports, because a paused broker makes none;
+* if it *stalls*, for a second or until it is fenced, and did so before within a minute.
+
+It returns when it has been healthy for its probation, which doubles with each relapse. At most one
+rack is demoted or, without racks, a minority of the brokers.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Collection, Mapping
+from functools import partial
+from typing import Final
+
+from msgspec import Struct, field
+
+from ottla.controller.requests import SetDemotion
+from ottla.controller.suspects import Symptom, stand_out, suspects, symptoms_of
+from ottla.model.delays import Delays
+from ottla.model.demotion import Demotion, DemotionCause
+from ottla.model.ids import BrokerEpoch, BrokerId
+from ottla.model.image import BrokerImage, ClusterImage
+from ottla.model.wording import duration
+
+REPORTS_KEPT: Final = 10
+BAD_REPORTS_MIN: Final = 6
+"""Of those that are kept. By default that takes three seconds, as long as fencing does."""
+
+STALL_MS: Final = 1_000
+STALLS_WITHIN_MS: Final = 60_000
+REPORTS_BETWEEN_STALLS: Final = 4
+"""Delays with fewer reports between them are one stall, which peers reported at different times."""
+
+WRONG_CLOCK_MS: Final = 60_000
+
+PROBATION_FIRST_MS: Final = 10_000
+PROBATION_MAX_MS: Final = 1_800_000
+RELAPSE_WITHIN_MS: Final = 1_800_000
+
+STILL_SLOWER_BY: Final = 2
+"""A demoted broker must be closer to the others than it took to demote it."""
+
+BAD_REPORTS_ON_PROBATION: Final = 2
+"""Of those that are kept; one may be chance."""
+
+
+class _History(Struct):
+    """What is known of one run of a broker."""
+
+    broker_epoch: BrokerEpoch
+    healthy_since_ms: int
+    last: Delays = field(default_factory=Delays)
+    is_bad: deque[bool] = field(default_factory=partial(deque, maxlen=REPORTS_KEPT))
+    cause: DemotionCause = DemotionCause.LINK
+    """Of its last symptom that was a stall."""
+    has_served: bool = False
+    stalled_at_ms: int | None = None
+    reports_since_stall: int = 0
+    stalls_again: bool = False
+
+
+class Degradation:
+    """One broker's judgement of all brokers."""
+
+    def __init__(self, *, probation_ms: int = PROBATION_FIRST_MS) -> None:
+        self._first_probation_ms = probation_ms
+        self._histories: dict[BrokerId, _History] = {}
+        self._demoted: dict[BrokerId, tuple[int, int]] = {}
+        """When each broker was last seen demoted, and its probation then."""
+
+    def step(
+        self, image: ClusterImage, reports: Mapping[BrokerId, Delays], *, now_ms: int
+    ) -> SetDemotion | None:
+        """Take the latest report of each broker that is heard; return a change that is due."""
+        brokers = image.brokers
+        judged = {key for key, each in brokers.items() if not (each.fenced or each.demotion)}
+        found = suspects(symptoms_of(reports, judged), partial(_may_demote, image))
+        self._histories = {key: self._history(each, now_ms) for key, each in brokers.items()}
+        due: list[SetDemotion] = []
+        for broker_id, broker in sorted(brokers.items()):
+            if broker.demotion is not None:
+                symptoms = symptoms_of(reports, judged | {broker_id})
+                found |= stand_out([broker_id], symptoms, by=STILL_SLOWER_BY)
+            symptom = found.get(broker_id) or _wrong_clock(broker_id, reports)
+            _note(self._histories[broker_id], broker, reports.get(broker_id), symptom, now_ms)
+            if change := self._change(image, broker, symptom, reports, now_ms):
+                due.append(change)
+        return max(due, key=partial(self._urgency, image), default=None)
+
+    def _history(self, broker: BrokerImage, now_ms: int) -> _History:
+        known = self._histories.get(broker.broker_id)
+        if known is not None and known.broker_epoch == broker.broker_epoch:
+            return known
+        return _History(broker.broker_epoch, healthy_since_ms=now_ms)
+
+    def _change(
+        self,
+        image: ClusterImage,
+        broker: BrokerImage,
+        symptom: Symptom | None,
+        reports: Mapping[BrokerId, Delays],
+        now_ms: int,
+    ) -> SetDemotion | None:
+        broker_id, history = broker.broker_id, self._histories[broker.broker_id]
+        if (demotion := broker.demotion) is not None:
+            if demotion.cause is DemotionCause.OPERATOR:
+                return None
+            self._demoted[broker_id] = now_ms, demotion.probation_ms
+            if now_ms - history.healthy_since_ms < demotion.probation_ms:
+                return None
+            return SetDemotion(broker_id=broker_id, demotion=None, is_automatic=True)
+        history.healthy_since_ms = now_ms
+        if symptom is not None and sum(history.is_bad) >= BAD_REPORTS_MIN:
+            cause, reason = symptom.cause, _reason(broker_id, symptom, reports)
+        elif history.stalls_again:
+            within = duration(STALLS_WITHIN_MS)
+            cause, reason = history.cause, f"broker {broker_id} stalled twice within {within}"
+        else:
+            return None
+        if not _may_demote(image, [broker_id]):
+            return None
+        demotion = Demotion(
+            cause=cause, reason=reason, probation_ms=self._probation_ms(broker_id, now_ms)
+        )
+        return SetDemotion(broker_id=broker_id, demotion=demotion, is_automatic=True)
+
+    def _probation_ms(self, broker_id: BrokerId, now_ms: int) -> int:
+        if broker_id in self._demoted:
+            returned_ms, probation_ms = self._demoted[broker_id]
+            if now_ms - returned_ms < RELAPSE_WITHIN_MS:
+                return min(2 * probation_ms, PROBATION_MAX_MS)
+        return self._first_probation_ms
+
+    def _urgency(self, image: ClusterImage, change: SetDemotion) -> tuple[int, bool, int]:
+        """Of the two ends of a link, prefer the one with more evidence, then not the controller."""
+        broker_id = change.broker_id
+        return sum(self._histories[broker_id].is_bad), broker_id != image.controller_id, broker_id
+
+
+def _note(
+    history: _History,
+    broker: BrokerImage,
+    report: Delays | None,
+    symptom: Symptom | None,
+    now_ms: int,
+) -> None:
+    history.has_served |= not broker.fenced
+    if report is not None and report.number != history.last.number:
+        history.last = report
+        history.is_bad.append(symptom is not None)
+        history.reports_since_stall += 1
+    is_slow = symptom is not None and symptom.delay_ms >= STALL_MS
+    if report is not None and report.loop_ms >= STALL_MS:
+        history.cause = DemotionCause.PROCESSOR  # which a fenced broker can report too
+    elif symptom is not None and symptom.cause is DemotionCause.DISK:
+        history.cause = DemotionCause.DISK
+    if is_slow or (broker.fenced and history.has_served):
+        _note_stall(history, now_ms)
+    else:
+        history.stalls_again = False
+    is_unwell = symptom is not None and sum(history.is_bad) >= BAD_REPORTS_ON_PROBATION
+    if is_unwell or is_slow or broker.fenced:
+        history.healthy_since_ms = now_ms
+
+
+def _note_stall(history: _History, now_ms: int) -> None:
+    if history.last.is_busy:
+        return
+    if history.stalled_at_ms is not None and history.reports_since_stall >= REPORTS_BETWEEN_STALLS:
+        history.stalls_again = now_ms - history.stalled_at_ms <= STALLS_WITHIN_MS
+    history.stalled_at_ms, history.reports_since_stall = now_ms, 0
+
+
+def _wrong_clock(broker_id: BrokerId, reports: Mapping[BrokerId, Delays]) -> Symptom | None:
+    report = reports.get(broker_id)
+    if report is None or abs(report.clock_ahead_ms) < WRONG_CLOCK_MS:
+        return None
+    return Symptom((broker_id,), DemotionCause.CLOCK, 0)
+
+
+def _may_demote(image: ClusterImage, more: Collection[BrokerId]) -> bool:
+    brokers = image.brokers
+    demoted = {*more, *(key for key, each in brokers.items() if each.demotion)}
+    if len({each.rack for each in brokers.values()} - {""}) > 1:
+        return len({brokers[each].rack for each in demoted}) == 1
+    return 2 * len(demoted) < len(brokers)
+
+
+def _reason(broker_id: BrokerId, symptom: Symptom, reports: Mapping[BrokerId, Delays]) -> str:
+    name = f"broker {broker_id}"
+    others = [each for key, each in reports.items() if key != broker_id]
+    match symptom.cause:
+        case DemotionCause.DISK:
+            usual = _time(max((each.disk_ms for each in others), default=0))
+            own = _time(reports[broker_id].disk_ms)
+            return f"{name}'s disk takes {own} per sync, the others' {usual}"
+        case DemotionCause.PROCESSOR:
+            usual = _time(max((each.loop_ms for each in others), default=0))
+            own = _time(symptom.delay_ms)
+            return f"{name} is paused or waits for a processor for {own}, the others for {usual}"
+        case DemotionCause.CLOCK:
+            ahead_ms = reports[broker_id].clock_ahead_ms
+            way = "ahead of" if ahead_ms > 0 else "behind"
+            return f"{name}'s clock is {duration(abs(ahead_ms))} {way} the others'"
+        case _:
+            (peer,) = set(symptom.brokers) - {broker_id}
+            return (
+                f"{name}'s link to broker {peer} is slow or broken: a round trip takes at least "
+                f"{_time(symptom.delay_ms)} longer than it did"
+            )
+
+
+def _time(duration_ms: int) -> str:
+    return duration(max(1, duration_ms))

@@ -1,0 +1,265 @@
+"""The broker that explains a lasting delay is demoted, and returns when it has been healthy."""
+
+from __future__ import annotations
+
+import pytest
+
+from ottla.controller.degradation import (
+    BAD_REPORTS_MIN,
+    PROBATION_FIRST_MS,
+    RELAPSE_WITHIN_MS,
+    STALLS_WITHIN_MS,
+    Degradation,
+)
+from ottla.model.delays import Delays
+from ottla.model.demotion import DemotionCause
+from ottla.model.limits import MIB
+from ottla.model.replacing import replace
+from tests.controller.metadata import Metadata
+
+BEAT_MS = 500
+STEADY_MS = BAD_REPORTS_MIN * BEAT_MS
+SILENT = None
+
+
+class Cluster:
+    """Brokers 0 to ``size - 1``, and a judge whose decisions are carried out."""
+
+    def __init__(self, size=3, racks=""):
+        self.metadata, self.size = Metadata(), size
+        for broker in range(size):
+            self.metadata.start(broker, incarnation=broker + 1, rack=racks[broker : broker + 1])
+        self.judge, self.now_ms = Degradation(), 0
+        self.changes = []
+        self.reports({}, 5_000)
+
+    def reports(self, delays, for_ms=STEADY_MS):
+        """Let brokers report these ``delays``, and the others none; return who is demoted."""
+        for _ in range(for_ms // BEAT_MS):
+            self.now_ms += BEAT_MS
+            reported = {each: delays.get(each, {}) for each in range(self.size)}
+            reports = {
+                each: replace(Delays(number=self.now_ms, disk_ms=2, loop_ms=1), **fields)
+                for each, fields in reported.items()
+                if fields is not SILENT
+            }
+            if change := self.judge.step(self.image, reports, now_ms=self.now_ms):
+                self.changes.append(change)
+                self.metadata.submit(change)
+        return self.demoted
+
+    @property
+    def image(self):
+        return self.metadata.machine.image
+
+    @property
+    def demoted(self):
+        return {key for key, each in self.image.brokers.items() if each.demotion}
+
+    def demotion(self, broker):
+        return self.metadata.broker(broker).demotion
+
+
+def links(delay_ms, *pairs, **fields):
+    """Return the reports of both ends of slow links."""
+    delays = {}
+    for one, other in pairs:
+        for broker, peer in ((one, other), (other, one)):
+            delays.setdefault(broker, {"links_ms": {}, **fields})["links_ms"][peer] = delay_ms
+    return delays
+
+
+SLOW_DISK = {2: {"disk_ms": 210}}
+PAUSED = {0: {"links_ms": {2: 1_500}}, 1: {"links_ms": {2: 1_500}}, 2: SILENT}
+RESUMED = {2: {"loop_ms": 2_000, "disk_ms": 2_000, "links_ms": {0: 2_000, 1: 2_000}}}
+
+
+@pytest.mark.parametrize(
+    ("delays", "cause", "reason"),
+    [
+        (SLOW_DISK, DemotionCause.DISK, "broker 2's disk takes 210 ms per sync, the others' 2 ms"),
+        (links(200, (0, 2), (1, 2)), DemotionCause.LINK, "broker 2's link to broker"),
+        (
+            links(400, (0, 2), (1, 2)) | {2: {"loop_ms": 300, "disk_ms": 400}},
+            DemotionCause.PROCESSOR,
+            "waits for a processor for 300 ms",
+        ),
+        ({2: {"clock_ahead_ms": -3_600_000}}, DemotionCause.CLOCK, "clock is 1 h behind"),
+    ],
+)
+def test_a_degraded_broker_is_demoted_with_its_cause(delays, cause, reason):
+    cluster = Cluster()
+    assert cluster.reports(delays) == {2}
+    assert cluster.demotion(2).cause is cause
+    assert reason in cluster.demotion(2).reason
+
+
+def test_nobody_is_demoted_before_the_delay_is_steady():
+    assert Cluster().reports(SLOW_DISK, STEADY_MS - BEAT_MS) == set()
+
+
+def test_a_report_that_is_passed_on_again_counts_once():
+    assert Cluster().reports({2: {"disk_ms": 210, "number": 7}}, 2 * STEADY_MS) == set()
+
+
+def test_one_end_of_a_broken_link_is_demoted_and_not_the_controller():
+    cluster = Cluster()
+    controller = cluster.image.controller_id
+    other = (controller - 1) % 3
+    assert cluster.reports(links(3_000, (controller, other)), 60_000) == {other}
+
+
+def test_the_broker_that_loses_packets_is_demoted_although_its_links_fail_in_turns():
+    cluster = Cluster()
+    for turn in range(BAD_REPORTS_MIN):
+        cluster.reports(links(200, (0, 1 + turn % 2)), BEAT_MS)
+    assert cluster.demoted == {0}
+
+
+def test_a_slow_disk_is_demoted_while_another_broker_is_down():
+    cluster = Cluster()
+    cluster.metadata.fence(0)
+    assert cluster.reports(SLOW_DISK | {0: SILENT}) == {2}
+
+
+@pytest.mark.parametrize(
+    "delays",
+    [
+        {2: {"disk_ms": 30}},
+        {each: {"disk_ms": 200} for each in range(3)},
+        {0: {"disk_ms": 200}, 1: {"disk_ms": 200}},
+        {1: {"disk_ms": 60}, 2: {"disk_ms": 200}},
+        links(200, (0, 1), (0, 2), (1, 2)),
+        links(500, (0, 2), (1, 2)) | {2: {"loop_ms": 100, "disk_ms": 150, "is_busy": True}},
+        {0: {"loop_ms": 200, "is_busy": True}, 2: {"loop_ms": 100}},
+        {2: {"disk_ms": 200, "written_bytes_per_second": 50 * MIB}},
+        {2: {"clock_ahead_ms": 10_000}},
+    ],
+    ids=[
+        "below the floor",
+        "all disks",
+        "most disks",
+        "not much slower",
+        "all links",
+        "busy",
+        "beside a busy one",
+        "writes much more",
+        "a clock that is near",
+    ],
+)
+def test_load_and_a_slow_cluster_demote_nobody(delays):
+    assert Cluster().reports(delays, 60_000) == set()
+
+
+def test_a_slow_disk_is_demoted_under_a_load_that_all_share():
+    load = {"is_busy": True, "loop_ms": 5, "written_bytes_per_second": 50 * MIB}
+    assert Cluster().reports({0: load, 1: load, 2: load | {"disk_ms": 210}}) == {2}
+
+
+def pause(cluster, *, is_fenced):
+    cluster.reports(PAUSED, 2_500)
+    if is_fenced:
+        cluster.metadata.fence(2)
+        cluster.reports({2: SILENT}, 2_000)
+    cluster.reports({}, BEAT_MS)
+    cluster.reports(RESUMED, BEAT_MS)
+    cluster.metadata.unfence(2)
+
+
+@pytest.mark.parametrize("is_fenced", [False, True])
+def test_a_single_pause_demotes_nobody(is_fenced):
+    cluster = Cluster()
+    pause(cluster, is_fenced=is_fenced)
+    cluster.reports({}, 60_000)
+    assert cluster.changes == []
+
+
+@pytest.mark.parametrize("is_fenced", [False, True])
+def test_a_second_pause_demotes_at_once(is_fenced):
+    cluster = Cluster()
+    pause(cluster, is_fenced=is_fenced)
+    cluster.reports({}, 7_000)
+    assert cluster.reports(PAUSED, BEAT_MS) == {2}
+    assert cluster.demotion(2).cause is DemotionCause.PROCESSOR
+
+
+def test_pauses_that_are_far_apart_demote_nobody():
+    cluster = Cluster()
+    pause(cluster, is_fenced=True)
+    cluster.reports({}, STALLS_WITHIN_MS + BEAT_MS)
+    assert cluster.reports(PAUSED, BEAT_MS) == set()
+
+
+def test_a_busy_broker_that_is_fenced_twice_is_not_demoted():
+    cluster = Cluster()
+    for _ in range(2):
+        cluster.reports({2: {"is_busy": True}})
+        cluster.metadata.fence(2)
+        cluster.reports({2: SILENT})
+        cluster.metadata.unfence(2)
+    assert cluster.changes == []
+
+
+def test_restarts_are_no_stalls():
+    cluster = Cluster()
+    for incarnation in (7, 8, 9):
+        cluster.metadata.fence(2)
+        cluster.reports({2: SILENT})
+        cluster.metadata.register(2, incarnation=incarnation)
+        cluster.reports({})
+        cluster.metadata.unfence(2)
+        cluster.reports({})
+    assert cluster.changes == []
+
+
+def test_two_of_five_brokers_are_demoted_together():
+    assert Cluster(5).reports({1: {"disk_ms": 200}, 3: {"disk_ms": 300}}, 10_000) == {1, 3}
+
+
+def test_no_more_than_a_minority_is_demoted():
+    cluster = Cluster()
+    cluster.reports(SLOW_DISK)
+    assert cluster.reports({2: {"disk_ms": 2_000}, 1: {"disk_ms": 200}}, 10_000) == {2}
+
+
+def test_the_brokers_of_one_rack_are_demoted_but_none_of_a_second():
+    cluster = Cluster(6, racks="aabbcc")
+    rack = links(800, *((one, other) for one in (4, 5) for other in range(4)))
+    cluster.reports(rack, 10_000)
+    assert cluster.reports(rack | {0: {"disk_ms": 200}}, 10_000) == {4, 5}
+
+
+def test_a_broker_returns_after_its_probation():
+    cluster = Cluster()
+    cluster.reports(SLOW_DISK, 60_000)
+    assert cluster.reports({}, PROBATION_FIRST_MS - BEAT_MS) == {2}
+    assert cluster.reports({}, BEAT_MS) == set()
+
+
+def test_a_broker_that_is_still_twice_as_slow_stays_demoted():
+    cluster = Cluster()
+    cluster.reports(SLOW_DISK)
+    assert cluster.reports({0: {"disk_ms": 20}, 2: {"disk_ms": 60}}, 60_000) == {2}
+
+
+def test_a_fenced_broker_does_not_return():
+    cluster = Cluster()
+    cluster.reports(SLOW_DISK)
+    cluster.metadata.fence(2)
+    assert cluster.reports({2: SILENT}, 60_000) == {2}
+
+
+@pytest.mark.parametrize(("healthy_ms", "factor"), [(60_000, 2), (RELAPSE_WITHIN_MS + 60_000, 1)])
+def test_the_probation_doubles_after_a_relapse(healthy_ms, factor):
+    cluster = Cluster()
+    cluster.reports(SLOW_DISK)
+    cluster.reports({}, healthy_ms)
+    cluster.reports(SLOW_DISK)
+    assert cluster.demotion(2).probation_ms == factor * PROBATION_FIRST_MS
+
+
+def test_an_operators_demotion_does_not_end_by_itself():
+    cluster = Cluster()
+    cluster.metadata.demote(2, DemotionCause.OPERATOR)
+    cluster.reports({}, 60_000)
+    assert cluster.changes == []
