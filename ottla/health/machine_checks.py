@@ -7,6 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import Final
 
+from ottla.health.confirmation_checks import wrong_clocks
 from ottla.health.facts import NO_RESPONSE, Endpoint, Facts
 from ottla.health.finding import Finding, Severity
 from ottla.model.wording import as_size, duration, named
@@ -55,7 +56,10 @@ def check_clocks(facts: Facts) -> Iterator[Finding]:
             remedy=remedy,
         )
         return
+    outvoted = wrong_clocks(facts)  # which have a finding of their own
     for broker_id, difference_ms in sorted(ahead.items()):
+        if broker_id in outvoted:
+            continue
         yield Finding(
             severity=Severity.WARNING,
             check="clocks",

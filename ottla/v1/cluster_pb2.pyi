@@ -96,7 +96,7 @@ class DescribeBrokerRequest(_message.Message):
     def __init__(self, without_partitions: _Optional[bool] = ..., with_history: _Optional[bool] = ...) -> None: ...
 
 class DescribeBrokerResponse(_message.Message):
-    __slots__ = ("id", "version", "started_at_ms", "log_directories", "produced_bytes", "fetched_bytes", "machine", "kafka_listeners", "accepts_unauthenticated_brokers", "history", "load", "archive_description_error")
+    __slots__ = ("id", "version", "started_at_ms", "log_directories", "produced_bytes", "fetched_bytes", "machine", "kafka_listeners", "accepts_unauthenticated_brokers", "history", "load", "archive_description_error", "confirmation")
     class History(_message.Message):
         __slots__ = ("age_ms", "produced_bytes", "fetched_bytes")
         AGE_MS_FIELD_NUMBER: _ClassVar[int]
@@ -118,6 +118,7 @@ class DescribeBrokerResponse(_message.Message):
     HISTORY_FIELD_NUMBER: _ClassVar[int]
     LOAD_FIELD_NUMBER: _ClassVar[int]
     ARCHIVE_DESCRIPTION_ERROR_FIELD_NUMBER: _ClassVar[int]
+    CONFIRMATION_FIELD_NUMBER: _ClassVar[int]
     id: int
     version: str
     started_at_ms: int
@@ -130,7 +131,29 @@ class DescribeBrokerResponse(_message.Message):
     history: DescribeBrokerResponse.History
     load: BrokerLoad
     archive_description_error: str
-    def __init__(self, id: _Optional[int] = ..., version: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., log_directories: _Optional[_Iterable[_Union[LogDirectory, _Mapping]]] = ..., produced_bytes: _Optional[int] = ..., fetched_bytes: _Optional[int] = ..., machine: _Optional[_Union[Machine, _Mapping]] = ..., kafka_listeners: _Optional[_Iterable[_Union[KafkaListener, _Mapping]]] = ..., accepts_unauthenticated_brokers: _Optional[bool] = ..., history: _Optional[_Union[DescribeBrokerResponse.History, _Mapping]] = ..., load: _Optional[_Union[BrokerLoad, _Mapping]] = ..., archive_description_error: _Optional[str] = ...) -> None: ...
+    confirmation: Confirmation
+    def __init__(self, id: _Optional[int] = ..., version: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., log_directories: _Optional[_Iterable[_Union[LogDirectory, _Mapping]]] = ..., produced_bytes: _Optional[int] = ..., fetched_bytes: _Optional[int] = ..., machine: _Optional[_Union[Machine, _Mapping]] = ..., kafka_listeners: _Optional[_Iterable[_Union[KafkaListener, _Mapping]]] = ..., accepts_unauthenticated_brokers: _Optional[bool] = ..., history: _Optional[_Union[DescribeBrokerResponse.History, _Mapping]] = ..., load: _Optional[_Union[BrokerLoad, _Mapping]] = ..., archive_description_error: _Optional[str] = ..., confirmation: _Optional[_Union[Confirmation, _Mapping]] = ...) -> None: ...
+
+class Confirmation(_message.Message):
+    __slots__ = ("is_confirmed", "clock_ahead_ms", "jumped_by_ms", "postponed_ms", "replaced_settings")
+    class ReplacedSettingsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    IS_CONFIRMED_FIELD_NUMBER: _ClassVar[int]
+    CLOCK_AHEAD_MS_FIELD_NUMBER: _ClassVar[int]
+    JUMPED_BY_MS_FIELD_NUMBER: _ClassVar[int]
+    POSTPONED_MS_FIELD_NUMBER: _ClassVar[int]
+    REPLACED_SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    is_confirmed: bool
+    clock_ahead_ms: int
+    jumped_by_ms: int
+    postponed_ms: int
+    replaced_settings: _containers.ScalarMap[str, str]
+    def __init__(self, is_confirmed: _Optional[bool] = ..., clock_ahead_ms: _Optional[int] = ..., jumped_by_ms: _Optional[int] = ..., postponed_ms: _Optional[int] = ..., replaced_settings: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class BrokerLoad(_message.Message):
     __slots__ = ("busy_share", "cpu_wait_share", "bulk_share", "live_wait_ms", "clients")
