@@ -1,0 +1,160 @@
+"""A broker reports the delays of its disk and links, and probes only while they would matter."""
+
+from __future__ import annotations
+
+import asyncio
+
+from ottla.cluster.agreement.clock import ClusterClock
+from ottla.cluster.degradation.meter import DelayMeter
+from ottla.cluster.degradation.prober import ACTIVE_MS, Prober
+from ottla.cluster.metadata_cache import MetadataCache
+from ottla.controller.agreement import AgreedTime
+from ottla.metrics.load import ThreadTimes
+from ottla.simulation.loop import let_pass, run_in_virtual_time
+from tests.cluster.controller.controllers import VirtualClock
+from tests.controller.metadata import Metadata
+
+BEAT_MS = 500
+
+
+class Machine:
+    """That of broker 1, with links to brokers 2 and 3."""
+
+    def __init__(self):
+        self.metadata = Metadata(brokers=3)
+        self.applied = MetadataCache(self.metadata.machine.image)
+        self.clock = VirtualClock()
+        self.sync_ms, self.round_trips_ms = 2, {2: 1, 3: 1}
+        """A round trip of ``None`` fails."""
+        self.probes = self.written_bytes = 0
+        self.times = ThreadTimes(0, 0)
+        self.prober = Prober(
+            broker_id=1,
+            applied=self.applied,
+            clock=ClusterClock(self.clock, AgreedTime(settle_ms=0, jump_delay_ms=0)),
+            probe_link=self._probe_link,
+            probe_disk=lambda: let_pass(self.sync_ms),
+            written_bytes=lambda: self.written_bytes,
+            processor_times=lambda: self.times,
+        )
+
+    async def _probe_link(self, peer):
+        self.probes += 1
+        round_trip_ms = self.round_trips_ms[peer.broker_id]
+        await let_pass(round_trip_ms or 1)
+        return round_trip_ms is not None
+
+    async def report_after(self, duration_ms, *, writes=True):
+        for _ in range(duration_ms // BEAT_MS):
+            self.written_bytes += 1_000 * writes
+            await let_pass(BEAT_MS)
+            report = self.prober.report()
+        return report
+
+    def change(self, how, broker):
+        getattr(self.metadata, how)(broker)
+        self.applied.publish(self.metadata.machine.image)
+
+
+def on_machine(scenario, **attributes):
+    async def run():
+        machine = Machine()
+        vars(machine).update(attributes)
+        task = asyncio.create_task(machine.prober.run())
+        await machine.report_after(3_000)
+        try:
+            return await scenario(machine)
+        finally:
+            task.cancel()
+
+    return run_in_virtual_time(run())
+
+
+def test_long_probes_weigh_more_than_short_ones():
+    meter = DelayMeter()
+    for began_ms, ended_ms in ((0, 10), (10, 100)):
+        meter.begin(began_ms)
+        meter.end(ended_ms)
+    assert (meter.take(100), meter.take(200)) == (82, 0)
+
+
+def test_a_healthy_machine_reports_its_sync_and_no_link():
+    report = on_machine(lambda machine: machine.report_after(BEAT_MS))
+    assert (report.disk_ms, report.loop_ms, report.links_ms) == (2, 0, {})
+
+
+def test_a_sync_that_hangs_counts_with_its_age():
+    async def scenario(machine):
+        machine.sync_ms = 60_000
+        return await machine.report_after(5_000)
+
+    assert 4_500 <= on_machine(scenario).disk_ms <= 5_000
+
+
+def test_a_link_is_compared_with_its_own_past():
+    async def scenario(machine):
+        machine.round_trips_ms[2] = 200
+        return await machine.report_after(2_000)
+
+    assert on_machine(scenario, round_trips_ms={2: 10, 3: 200}).links_ms == {2: 180}
+
+
+def test_the_delay_of_a_broken_link_grows_although_each_probe_fails_at_once():
+    async def scenario(machine):
+        machine.round_trips_ms[3] = None
+        return await machine.report_after(5_000)
+
+    assert on_machine(scenario).links_ms[3] >= 4_500
+
+
+def test_the_time_that_a_peer_was_fenced_is_no_delay_of_its_link():
+    async def scenario(machine):
+        machine.round_trips_ms[3] = None
+        await machine.report_after(BEAT_MS)
+        machine.change("fence", 3)
+        away = await machine.report_after(5_000)
+        machine.round_trips_ms[3] = 1
+        machine.change("unfence", 3)
+        return away.links_ms, (await machine.report_after(BEAT_MS)).links_ms
+
+    assert on_machine(scenario) == ({}, {})
+
+
+def test_a_pause_of_the_process_is_reported_before_its_timer_rings():
+    async def scenario(machine):
+        machine.clock.ahead_ms += 2_000
+        return machine.prober.report()
+
+    assert on_machine(scenario).loop_ms >= 1_750
+
+
+def test_an_idle_broker_stops_probing_and_resumes_with_the_next_write():
+    async def scenario(machine):
+        await machine.report_after(ACTIVE_MS + BEAT_MS, writes=False)
+        machine.probes = 0
+        await machine.report_after(60_000, writes=False)
+        idle = machine.probes
+        await machine.report_after(2 * BEAT_MS)
+        return idle, machine.probes > 0
+
+    assert on_machine(scenario) == (0, True)
+
+
+def is_busy(*, running, waiting):
+    async def scenario(machine):
+        machine.times = ThreadTimes(running * BEAT_MS / 1000, waiting * BEAT_MS / 1000)
+        return await machine.report_after(BEAT_MS)
+
+    return on_machine(scenario).is_busy
+
+
+def test_a_broker_that_works_whenever_it_gets_a_processor_is_busy():
+    assert is_busy(running=0.3, waiting=0.6)
+
+
+def test_a_broker_that_hardly_gets_a_processor_is_not_busy():
+    assert not is_busy(running=0.05, waiting=0.9)
+
+
+def test_a_broker_that_is_stopped_most_of_the_time_is_not_busy():
+    assert not is_busy(running=0.2, waiting=0)
