@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from uuid import uuid4
 
 from ottla.broker.control_wiring import ControlParts
+from ottla.cluster.agreement.settings import ConfirmedSettings
 from ottla.cluster.api.services import TopicsService
 from ottla.cluster.api.share_state import ShareStateStore
 from ottla.cluster.controller.lease import Lease
@@ -47,6 +48,7 @@ def wire_groups(
     partitions: ReplicaManager,
     log_context: GroupLogContext,
     lease: Lease,
+    confirmed: ConfirmedSettings,
     machine: type[GroupShard] = GroupShard,
 ) -> GroupShards:
     """Make what coordinates groups while it runs."""
@@ -58,7 +60,13 @@ def wire_groups(
         log_context=log_context,
         shard_context=ShardContext(
             new_machine=partial(
-                machine, settings, new_member_id=new_member_id, growth=TopicGrowth()
+                machine,
+                settings,
+                new_member_id=new_member_id,
+                growth=TopicGrowth(),
+                confirmed_retention_ms=lambda: (
+                    60_000 * confirmed.number("offsets.retention.minutes")
+                ),
             ),
             waiting=WaitingRequests(),
             clock=log_context.clock,
