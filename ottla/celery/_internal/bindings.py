@@ -19,7 +19,7 @@ from ottla.celery._internal.requests import Bind
 from ottla.celery._internal.topics import Topics
 from ottla.client.producer.task_producer import TaskProducer
 from ottla.client.settings import ProducerSettings, connection_options
-from ottla.model.errors import RequestTimedOutError
+from ottla.model.errors import OttlaError, RequestTimedOutError
 
 _POLL_MS: Final = 100
 _KEY: Final = msgspec.json.Decoder(tuple[str, str, str])
@@ -36,14 +36,19 @@ class Bindings:
         """The topic id and the end offset for which ``_types`` holds."""
         self._reading = asyncio.Lock()
 
-    async def write(self, producer: TaskProducer, binding: Bind) -> None:
-        """Store or remove a binding."""
+    async def write(self, producer: TaskProducer, binding: Bind) -> OttlaError | None:
+        """Store or remove a binding; return why a full disk rejects an optional one."""
         topic, partition = await self._topics.shared("bindings")
         await self._topics.ensure_shared("bindings")  # the producer would create it uncompacted
         key = msgspec.json.encode([binding.exchange, binding.routing_key, binding.queue])
         async with self._in_time("stored"):
             value, timing = binding.exchange_type, await producer.timing(None)
-            await producer.send_and_wait(topic, value, key=key, partition=partition, **timing)
+            handle = await producer.send(topic, value, key=key, partition=partition, **timing)
+            producer.send_soon(handle)
+            if binding.is_optional:
+                return await producer.wait_unless_disk_is_full(handle)
+            await handle
+        return None
 
     async def read(self, exchange: str | None) -> list[tuple[str, str, str, str]]:
         """Return the current bindings of an exchange, or of all."""

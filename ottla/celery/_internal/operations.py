@@ -92,15 +92,16 @@ class Operations:
             return None
         await self._producer.start()
         with self._outages.request() as handles:
-            if isinstance(request, requests.Publish):
-                await self._publish(request.messages, handles)
-                return None
-            return await self._administer(request)
+            if not isinstance(request, requests.Publish):
+                return await self._administer(request)
+            publish = self._publish_optional if request.is_optional else self._publish
+            await publish(request.messages, handles)
+            return None
 
     async def _administer(self, request: requests.AdminRequest) -> object:  # noqa: PLR0911
         match request:
             case requests.Bind():
-                await self._bindings.write(self._producer, request)
+                return await self._bindings.write(self._producer, request)
             case requests.ListBindings(exchange):
                 return await self._bindings.read(exchange)
             case requests.Exists(queue, creates):
@@ -121,7 +122,6 @@ class Operations:
                 return await self.topics.end_of(stream)
             case _:
                 assert_never(request)
-        return None
 
     def _whole_admin(self) -> Admin:
         from ottla.client.admin.admin import Admin  # noqa: PLC0415 -- senders do not need it
@@ -156,6 +156,14 @@ class Operations:
                 await self._store(checked, handles)
         else:
             await self._store(records, handles)
+
+    async def _publish_optional(
+        self, messages: list[requests.Outgoing], handles: list[RecordHandle]
+    ) -> None:
+        for message in messages:
+            handles.append(await _send(self._producer, await self._topic(message), message))
+            self._producer.send_soon(handles[-1])
+            await self._producer.wait_unless_disk_is_full(handles[-1])
 
     async def _store(
         self, records: list[tuple[str, requests.Outgoing]], handles: list[RecordHandle]

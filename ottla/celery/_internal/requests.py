@@ -42,6 +42,8 @@ class Publish(_Request, frozen=True):
     """Return when all messages are replicated."""
 
     messages: list[Outgoing]
+    is_optional: bool = False
+    """Whether to return earlier if a full disk rejects them, so that a worker can start."""
 
 
 class Post(_Request, frozen=True):
@@ -57,6 +59,8 @@ class Bind(_Request, frozen=True):
     routing_key: str
     queue: str
     exchange_type: str | None
+    is_optional: bool = False
+    """Whether to return the error of a full disk, so that a worker can start."""
 
 
 class ListBindings(_Request, frozen=True):

@@ -30,6 +30,7 @@ from ottla.celery._internal.topics import DENIED
 from ottla.celery.publisher import Publisher
 from ottla.client.admin.topic_creation import MissingTopicError
 from ottla.model.errors import InvalidRequestError
+from ottla.model.replacing import replace
 
 _KNOWN_NAMES_MAX: Final = 10_000
 """Of generated queue names. A worker sees one for each thread that sends it ``rpc://`` tasks."""
@@ -245,16 +246,21 @@ class RoutingChannel(virtual.Channel):
         return [dict(zip(fields, binding, strict=True)) for binding in self.list_bindings()]
 
     def _store(self, binding: requests.Bind) -> None:
+        """A worker goes on if the disk is full, because it may be what frees the disk."""
         try:
-            self.publisher.perform(binding)
-        except _FORBIDDEN as error:
-            self.connection.lacks_stored_bindings = True
-            if not binding.exchange == binding.routing_key == binding.queue:  # Celery's default
-                warn_once(
-                    f"the bindings of exchange {binding.exchange} apply only to this connection "
-                    f"({error}); grant create, read and write on topic "
-                    f"{self.publisher.layout.shared_topic('bindings')}"
-                )
+            error = self.publisher.perform(replace(binding, is_optional=worker_hooks.is_worker()))
+            if error is None:
+                return
+            remedy = "if they are new, restart this worker when the disk has space"
+        except _FORBIDDEN as denial:
+            topic = self.publisher.layout.shared_topic("bindings")
+            error, remedy = denial, f"grant create, read and write on topic {topic}"
+        self.connection.lacks_stored_bindings = True
+        if not binding.exchange == binding.routing_key == binding.queue:  # Celery's default
+            warn_once(
+                f"the bindings of exchange {binding.exchange} apply only to this connection "
+                f"({error}); {remedy}"
+            )
 
     def _bindings(self, exchange: str | None) -> list[tuple[str, str, str, str]]:
         """Return exchange, routing key, queue and type. Without permission, only our own."""
@@ -365,7 +371,7 @@ class RoutingChannel(virtual.Channel):
                 self.publisher.perform(requests.Post(transient))  # the worker's loop must not wait
             case [requests.ToStream("control") as command] if is_hello:
                 with self.optional_for_workers("control"):
-                    self.publisher.perform(requests.Publish([command]))
+                    self.publisher.perform(requests.Publish([command], is_optional=True))
             case [_, *_] as messages:
                 self.publisher.perform(requests.Publish(messages))
 

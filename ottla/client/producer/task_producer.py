@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from contextlib import nullcontext
-from typing import Any
+from contextlib import nullcontext, suppress
+from typing import Any, Final
 
 from ottla.client.admin.session import AdminSession
 from ottla.client.admin.share_groups import ShareGroupAdmin
-from ottla.client.producer.delivery import RecordHandle
+from ottla.client.producer.delivery import RecordHandle, wait_for_outcome
 from ottla.client.producer.producer import Producer
-from ottla.model.errors import OttlaError
+from ottla.model.errors import OttlaError, StorageError
 from ottla.runtime.futures import may_go_unretrieved, shield
+
+DISK_PATIENCE_MS: Final = 2_000
+"""How long an optional record waits for a full disk. A single full broker hands over sooner."""
 
 
 class TaskProducer(Producer):
@@ -67,6 +70,22 @@ class TaskProducer(Producer):
         """Fail a record and the others of its batch now, if they have never left the process."""
         if self._session is not None and not handle.done() and not handle.batch.was_sent:
             self._session.accumulator.fail_batch(handle.batch, error)
+
+    async def wait_unless_disk_is_full(self, handle: RecordHandle) -> OttlaError | None:
+        """Wait for a record as ``await handle`` does, or return why its leader's disk rejects it.
+
+        The record may still be stored later.
+        """
+        while True:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(DISK_PATIENCE_MS / 1000):
+                    await wait_for_outcome(handle)
+            if handle.done():
+                handle.result()
+                return None
+            hindrance = self._usable().accumulator.hindrance_of(handle.batch)
+            if isinstance(hindrance, StorageError):
+                return hindrance
 
     async def _start(self) -> None:
         await super().start()
