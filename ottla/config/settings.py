@@ -476,9 +476,9 @@ _OWN_ROWS: Final = (
         section=Section.STORAGE,
         kind=Number(minimum=0, maximum=INT64_MAX, unit="bytes"),
         default="268435456",
-        documentation="Disk space that is not used for records, capped at a tenth of the disk. "
-        "Retention, checkpoints and the metadata log can use it, so the broker recovers from a "
-        "full disk without a restart.",
+        documentation="Disk space that producers cannot use, capped at a tenth of the disk. "
+        "Groups, transactions, retention and the metadata log can use it, so the broker recovers "
+        "from a full disk without a restart.",
     ),
     BrokerSetting(
         key="log.disk.timeout.ms",

@@ -1,11 +1,12 @@
 """A whole broker whose disk is full rejects producers, and nothing else."""
 
+import asyncio
 from datetime import timedelta
 from pathlib import Path
 
 import pytest
 
-from ottla.client import Admin, Consumer, Producer, TopicPartition, Worker
+from ottla.client import Admin, Consumer, NewTopic, Producer, TopicPartition, Worker
 from ottla.model.limits import MIB
 from ottla.v1.types_pb2 import Error
 from tests.batches import batch
@@ -114,3 +115,16 @@ async def test_scheduled_records_are_cancelled_and_delivered(broker):
             return (await broker.log_ends())["jobs-0"] == 1
 
         await until(is_delivered)
+
+
+async def test_new_partitions_do_not_exhaust_the_reserve(broker):
+    await broker.fill()
+
+    async with Admin(**broker.address) as admin:
+        await asyncio.gather(
+            admin.create_topics([NewTopic("wide", partitions=500)]), return_exceptions=True
+        )
+
+    assert sum(name.startswith("wide") for name in await broker.log_ends()) < 500
+    async with Consumer("web", group_id="billing", **broker.address) as consumer:
+        await until(consumer.assignment)

@@ -43,6 +43,7 @@ from itertools import islice
 from typing import Final, TypeVar
 
 from ottla.cluster.metadata_cache import MetadataCache
+from ottla.cluster.partitions.data_directory import Use
 from ottla.cluster.partitions.image_change import (
     Assigned,
     ImageComparison,
@@ -64,7 +65,9 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import NO_BROKER, BrokerId, Offset, TopicId, TopicPartition
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
+from ottla.model.limits import KIB
 from ottla.model.log_condition import StoppedLog
+from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.replication.leader import IsrMember
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.scheduler import SLICE_S, Work, paced
@@ -81,6 +84,9 @@ NOT_FORGOTTEN = Event("replica.damaged_not_removed", Severity.WARNING)
 LOSS_ACCEPTED = Event("replica.loss_accepted", Severity.ERROR)
 RESTARTED = Event("replica.restarted_at_archive_end", Severity.WARNING)
 PARTITION_STRAY = Event("replica.partition_stray", Severity.WARNING)
+
+EMPTY_LOG_BYTES: Final = 12 * KIB
+"""The disk space of a new log: a block each for its directory and two small files."""
 
 LOGS_MADE_AT_ONCE_MAX: Final = 64
 """Logs created in one job on the log thread, before they get their roles."""
@@ -507,9 +513,12 @@ class ReplicaManager:
 
     async def _make(self, new: Sequence[Assigned], image: ClusterImage) -> None:
         requests = [(assigned, self._settings.of(assigned.topic, image)) for assigned in new]
-        failure = None
+        missing = [
+            each.topic_partition for each in new if self._logs.get(each.topic_partition) is None
+        ]
+        failure = shortage = self._take_space_for(missing)
         try:
-            if any(self._logs.get(assigned.topic_partition) is None for assigned in new):
+            if missing:
                 await self._context.flusher.before_creation()
         except StorageError as error:
             failure = error
@@ -518,7 +527,10 @@ class ReplicaManager:
             topic_partition = assigned.topic_partition
             if isinstance(log, StorageError):
                 self._offline[topic_partition] = log
-                self._postpone([topic_partition], log)
+                if log is shortage:
+                    self._postponed.add(topic_partition)
+                else:
+                    self._postpone([topic_partition], log)
                 emit(PARTITION_OFFLINE, partition=topic_partition, reason=str(log))
                 continue
             if log.config != settings.log:
@@ -541,6 +553,18 @@ class ReplicaManager:
             if self._logs.kept.keeps_damaged(topic_partition):
                 self._rebuilding.add(topic_partition)
         await self._give_roles(image, [assigned.topic_partition for assigned in new])
+
+    def _take_space_for(self, new: Sequence[TopicPartition]) -> StorageError | None:
+        """Return why the reserve of a full disk cannot hold these new logs, if it cannot."""
+        directory = self._context.directory
+        if new and directory.is_full:
+            is_internal = any(name.topic in INTERNAL_TOPICS for name in new)
+            use = Use.COORDINATION if is_internal else Use.COPIES
+            try:
+                directory.check_writable(len(new) * EMPTY_LOG_BYTES, use)
+            except StorageError as error:
+                return error
+        return None
 
     def _make_logs(
         self, requests: Sequence[tuple[Assigned, PartitionSettings]], failure: StorageError | None
