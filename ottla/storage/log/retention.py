@@ -19,6 +19,8 @@ A record's age comes from its timestamp (KIP-32), not from the file's modificati
 restored log keeps its age, and records that are imported late expire early. The modification time
 is used only for a segment whose records have no timestamps. If that time is unknown too, the
 segment takes the age of the next segment that has one.
+
+Where space is wanted soon, :mod:`ottla.storage.log.exact_retention` goes further.
 """
 
 from __future__ import annotations
