@@ -5,13 +5,14 @@ from __future__ import annotations
 from functools import partial
 
 from ottla.broker.access_parts import authorizer_of
-from ottla.broker.wiring import BrokerParts
+from ottla.broker.wiring import BrokerParts, address_of
 from ottla.cluster.access.dead_letters import copy_refusal
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.delivery.context import DeliveryContext
 from ottla.cluster.delivery.retention import QueueRetention
 from ottla.cluster.delivery.service import BrokerDeliveryService
 from ottla.cluster.delivery.windows import WindowCache
+from ottla.cluster.rpc.disks import measure_disk
 from ottla.cluster.services.offsets import BrokerOffsetsService
 from ottla.cluster.services.reading import ConsumerReader
 from ottla.config.broker_config import BrokerConfig
@@ -51,5 +52,8 @@ def wire_delivery(parts: BrokerParts, config: BrokerConfig, gate: Gate) -> Broke
     service = BrokerDeliveryService(context, gate)
     parts.maintenance.retention_guard = QueueRetention(
         service, parts.coordinators.shares.ask_unread
+    )
+    parts.maintenance.reclaimer.measure_peer = lambda broker, partitions: measure_disk(
+        control.channels, address_of(config, broker), partitions, caller=control.broker_id
     )
     return service

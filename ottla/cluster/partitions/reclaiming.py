@@ -2,9 +2,9 @@
 
 That takes a copy of the kept records (:mod:`ottla.storage.log.splitting`), so it needs a reason:
 
-* Space is *urgent* on a nearly full disk, near the topic's size limit, and for a while after its
-  retention was lowered. A leader then also applies retention exactly
-  (:mod:`ottla.storage.log.exact_retention`).
+* A partition is *short of space* on a nearly full disk, if another replica's disk is full, and near
+  its topic's size limit. Space is *urgent* then, and after its retention was lowered. Both last for
+  a while. A leader then also applies retention exactly (:mod:`ottla.storage.log.exact_retention`).
 * Records were deleted on request, or the partition was opened recently and may have missed an
   urgent time. Then the copy may be at most twice as large as what it frees.
 
@@ -29,8 +29,10 @@ from msgspec import Struct
 from ottla.cluster.partitions.data_directory import DataDirectory, Use
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.controller.disk_usage import DiskUsage
 from ottla.model.errors import StorageError, TransientStorageError
 from ottla.model.ids import TopicPartition
+from ottla.model.image import BrokerImage
 from ottla.model.limits import KIB, MIB
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
@@ -40,8 +42,8 @@ from ottla.storage.log_config import LogConfig
 from ottla.storage.segment.damage import DamagedLogError
 
 URGENT_MS: Final = 600_000
-"""How long space stays urgent after retention was lowered. That covers the upload of a segment to
-the archive, and the splits of many partitions."""
+"""How long space stays urgent after its cause. That covers the upload of a segment to the archive,
+the splits of many partitions, and the rest of a backlog whose first part has ended the shortage."""
 
 LOOK_INTERVAL_MS: Final = 5_000
 """Between two searches for segments to split, unless retention has just deleted records."""
@@ -66,6 +68,9 @@ _FREE_BYTES_PER_PIECE_BYTE: Final = 3
 SEGMENT_SPLIT: Final = Event("retention.segment_split")
 SPLIT_POSTPONED: Final = Event("retention.split_postponed", Severity.WARNING)
 
+MeasurePeer = Callable[[BrokerImage, Sequence[TopicPartition]], Awaitable[DiskUsage | None]]
+"""Returns another broker's disk with its replicas among these; ``None`` without a response."""
+
 
 class _Watched(Struct):
     """What was last seen of a partition."""
@@ -76,7 +81,8 @@ class _Watched(Struct):
     """The settings in the image that ``config`` came from."""
     log_start_offset: int
     opened_ms: int
-    urgent_until_ms: int = -1
+    short_until_ms: int = -1
+    lowered_until_ms: int = -1
 
 
 class Reclaimer:
@@ -103,6 +109,9 @@ class Reclaimer:
         self._waiting: deque[tuple[Partition, FirstSegment]] = deque()
         self._current: tuple[Partition, Split] | None = None
         self._look_at_ms = 0
+        self._on_full_peers: set[TopicPartition] = set()
+        self.measure_peer: MeasurePeer | None = None
+        """Without it, only this broker's disk counts."""
         self.is_disk_short = False
         """Whether the disk was full or nearly full at the last :meth:`watch`."""
         self.urgent: list[Partition] = []
@@ -122,16 +131,23 @@ class Reclaimer:
                 # A limit also falls when peers confirm this broker's defaults, at every start.
                 configs = self._configs(name)
                 if configs != watched.configs and _keeps_less(log.config, watched.config):
-                    watched.urgent_until_ms, is_lowered = now_ms + URGENT_MS, True
+                    watched.lowered_until_ms, is_lowered = now_ms + URGENT_MS, True
                 watched.config, watched.configs = log.config, configs
             self._watched[name] = watched
-            if now_ms < watched.urgent_until_ms or self.is_short_of_space(partition):
+            if (
+                self.is_disk_short
+                or name in self._on_full_peers
+                or self._replicas.size_limits.is_short_of_space(partition)
+            ):
+                watched.short_until_ms = now_ms + URGENT_MS
+            if now_ms < max(watched.short_until_ms, watched.lowered_until_ms):
                 self.urgent.append(partition)
         return is_lowered
 
     def is_short_of_space(self, partition: Partition) -> bool:
-        """Whether the disk or the topic's size limit is about to reject producers, or does."""
-        return self.is_disk_short or self._replicas.size_limits.is_short_of_space(partition)
+        """Whether a disk or the topic's size limit has lately been close to rejecting producers."""
+        watched = self._watched.get(partition.topic_partition)
+        return watched is not None and self._clock.now_ms() < watched.short_until_ms
 
     def look_soon(self) -> None:
         """Search in the next round, because log start offsets are about to advance."""
@@ -142,6 +158,7 @@ class Reclaimer:
         now_ms = self._clock.now_ms()
         if self._current is None and not self._waiting and now_ms >= self._look_at_ms:
             self._look_at_ms = now_ms + LOOK_INTERVAL_MS
+            await self._find_full_peers()
             await self._look()
         until_ms = self._clock.now_ms() + WORK_PER_ROUND_MS
         while self._clock.now_ms() < until_ms:
@@ -157,6 +174,20 @@ class Reclaimer:
     def _configs(self, name: TopicPartition) -> object:
         image = self._replicas.image
         return (topic := image.topics.get(name.topic)) and topic.configs, image.broker_configs
+
+    async def _find_full_peers(self) -> None:
+        """A full broker hands over leadership, and then frees only what its leaders delete."""
+        image, measure = self._replicas.image, self.measure_peer
+        # It makes the same announcement as one that stops, or whose disk has failed.
+        leaving = [each for each in image.brokers.values() if each.shutting_down]
+        self._on_full_peers = set()
+        if measure is None or not leaving:
+            return
+        led = [name for name, each in self._replicas.partitions.items() if each.is_leader]
+        if led:
+            for disk in await asyncio.gather(*(measure(broker, led) for broker in leaving)):
+                if disk is not None and disk.is_exhausted:
+                    self._on_full_peers.update(disk.replicas)
 
     async def _look(self) -> None:
         urgent = set(self.urgent)

@@ -3,6 +3,7 @@
 import pytest
 
 from ottla.cluster.coordinator.unread import Unread
+from ottla.cluster.partitions.reclaiming import URGENT_MS
 from ottla.model.queues import COPY_RECORD, KEEP_UNFINISHED
 from ottla.model.share_delivery import AcknowledgeType
 from ottla.model.topic_names import CONSUMER_OFFSETS
@@ -38,6 +39,15 @@ async def queue():
 
 async def test_finished_jobs_leave_a_short_disk(queue):
     assert await queue.start_after_finishing_three_of_five() == 3
+
+
+@pytest.mark.parametrize(("passed_ms", "start"), [(0, 3), (URGENT_MS, 0)])
+async def test_rest_of_a_backlog_is_freed_for_a_while_after_the_shortage(queue, passed_ms, start):
+    await queue.maintain()
+    queue.free_bytes *= 100
+    await queue.maintain(passed_ms)
+
+    assert await queue.start_after_finishing_three_of_five() == start
 
 
 async def test_finished_jobs_stay_while_there_is_space(queue):

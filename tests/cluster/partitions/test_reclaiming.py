@@ -6,13 +6,14 @@ import pytest
 
 from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.cluster.partitions.reclaiming import LOOK_INTERVAL_MS, URGENT_MS
+from ottla.controller.disk_usage import DiskUsage, ReplicaSize
 from ottla.model.ids import Offset
 from ottla.model.limits import MIB
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, with_header
 from ottla.replication.follower import LinkOpened
 from tests.batches import batch
-from tests.cluster.world import DIRECTORY, ME, OTHER, World, receive, until
+from tests.cluster.world import DIRECTORY, ME, OTHER, World, broker, receive, until
 
 BATCH = batch(bytes(50_000))
 RESERVE_BYTES = MIB
@@ -120,6 +121,23 @@ async def test_short_disk_applies_the_limit_exactly_and_removes_files_at_once(wo
     await world.maintain()
 
     assert world.batches_on_disk() == 30
+
+
+@pytest.mark.parametrize(("usable_bytes", "start"), [(0, 10), (100 * MIB, 0)])
+async def test_leader_with_space_applies_the_limit_for_a_full_follower(world, usable_bytes, start):
+    async def measure(_broker, partitions):
+        replicas = dict.fromkeys(partitions, ReplicaSize(0, 0))
+        return DiskUsage(usable_bytes=usable_bytes, total_bytes=1000 * MIB, replicas=replicas)
+
+    await append(world, 40)
+    world.maintenance.reclaimer.measure_peer = measure
+    leaving = replace(broker(OTHER), shutting_down=True)
+    await world.publish(brokers={**world.image.brokers, OTHER: leaving})
+
+    await world.maintain()
+    await world.maintain()
+
+    assert world.partition().log.log_start_offset == start
 
 
 async def test_records_are_copied_only_once_while_the_disk_stays_short(world):
