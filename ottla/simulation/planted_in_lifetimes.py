@@ -13,7 +13,7 @@ from ottla.cluster.partitions.data_directory import DataDirectory, Use
 from ottla.cluster.partitions.maintenance import Maintenance
 from ottla.cluster.partitions.spare_space import SpareSpace
 from ottla.controller.agreement import Electorate
-from ottla.model.ids import BrokerId
+from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.replacing import replace
 from ottla.simulation.clock_nemesis import ClockNemesis
 from ottla.simulation.lifetime_workload import LifetimeWorkload
@@ -74,8 +74,8 @@ class _KeepsTheReserveUnused(DataDirectory):
 
 
 class _RetainsNothingWhileFull(Maintenance):
-    async def _delete_old_segments(self) -> bool:
-        return not self._directory.is_full and await super()._delete_old_segments()
+    async def _delete_old_segments(self, exact: Mapping[TopicPartition, int]) -> bool:
+        return not self._directory.is_full and await super()._delete_old_segments(exact)
 
 
 def _in_clock(kind: type[ClusterClock]) -> Callable[[BrokerParts], None]:
