@@ -29,7 +29,7 @@ from ottla.simulation.applications import Application, CoroutineClient
 from ottla.simulation.checker import committed_values, read_whole_log
 from ottla.simulation.clients import APPEND_TIMEOUT_MS
 from ottla.simulation.conversation import Produce
-from ottla.simulation.invariants import MIN_INSYNC_KEY, UNCLEAN_KEY
+from ottla.simulation.invariants import CLEANUP_POLICY_KEY, MIN_INSYNC_KEY, UNCLEAN_KEY
 from ottla.simulation.jobs import JobId, Jobs, Moment
 from ottla.simulation.network import Network
 from ottla.simulation.recovery import logs_of
@@ -125,7 +125,7 @@ class BacklogWorkload:
             retention = {"retention.bytes": "1"}
         self._expires_by_time = "retention.ms" in retention
         topic = plan.new_topic(QUEUE, {**retention, UNCLEAN_KEY: "true"})
-        configs = {**topic.configs, MIN_INSYNC_KEY: "1"}
+        configs = {**topic.configs, MIN_INSYNC_KEY: "1", CLEANUP_POLICY_KEY: "delete"}
         letters = queues.DEAD_LETTER_PREFIX + QUEUE
         self.topics = [
             replace(topic, partitions=1, replication_factor=world.between(2, 3), configs=configs),

@@ -52,7 +52,11 @@ POSTPONERS: Final = "postponers"
 
 _COMPACTED: Final = {CLEANUP_POLICY_KEY: "compact", "max.compaction.lag.ms": "1500"}
 _SHORT_LIVED: Final[Mapping[str, Mapping[str, str]]] = {
-    FLEETING.topic: {"retention.ms": "2000", "message.timestamp.before.max.ms": "120000"},
+    FLEETING.topic: {
+        CLEANUP_POLICY_KEY: "delete",  # or a broker with another default would keep the records
+        "retention.ms": "2000",
+        "message.timestamp.before.max.ms": "120000",
+    },
     SCRATCH.topic: {**_COMPACTED, "delete.retention.ms": "300"},
 }
 _LONG_LIVED: Final[Mapping[str, Mapping[str, str]]] = {
