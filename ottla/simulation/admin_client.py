@@ -19,6 +19,7 @@ from ottla.grpc_api.backups import BackupsServicer
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.cluster import ClusterServicer
 from ottla.grpc_api.configs import ConfigsServicer
+from ottla.grpc_api.groups import GroupsServicer
 from ottla.grpc_api.keys import KeysServicer
 from ottla.grpc_api.log import LogServicer
 from ottla.grpc_api.share_groups import ShareGroupsServicer
@@ -30,6 +31,7 @@ from ottla.simulation.process import Process
 from ottla.simulation.rpc import PORT, SimulatedChannel, address_of
 from ottla.v1.cluster_pb2_grpc import add_ClusterServicer_to_server
 from ottla.v1.configs_pb2_grpc import add_ConfigsServicer_to_server
+from ottla.v1.groups_pb2_grpc import add_GroupsServicer_to_server
 from ottla.v1.log_pb2_grpc import add_LogServicer_to_server
 from ottla.v1.share_groups_pb2_grpc import add_ShareGroupsServicer_to_server
 from ottla.v1.topics_pb2_grpc import add_TopicsServicer_to_server
@@ -49,6 +51,7 @@ def for_admin_clients(
         lambda server: add_TopicsServicer_to_server(TopicsServicer(services, calls), server),
         lambda server: add_ConfigsServicer_to_server(ConfigsServicer(services, calls), server),
         partial(add_ClusterServicer_to_server, ClusterServicer(services, clock, calls)),
+        lambda server: add_GroupsServicer_to_server(GroupsServicer(services, clock, calls), server),
         KeysServicer(services.keys, calls).add_to,
         BackupsServicer(services.backups, calls).add_to,
         lambda server: add_ShareGroupsServicer_to_server(

@@ -1,7 +1,8 @@
 """One topic fills all disks together, and one of the manual's remedies frees them.
 
 The disks fill while the nemesis works. When it has ended and the producer is stuck, another
-program's file takes a part of the reserve, and all brokers may lose power.
+program's file takes a part of the reserve, and all brokers may lose power; also while the remedy
+takes effect.
 
 =======================  =========================================================================
 ``FullClusterServes``    all partitions have leaders, a new group joins and commits, jobs are
@@ -15,6 +16,7 @@ program's file takes a part of the reserve, and all brokers may lose power.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Final, TypeVar
 
@@ -29,11 +31,11 @@ from ottla.controller.requests import (
     Request,
 )
 from ottla.model import queues
-from ottla.model.errors import GroupIdNotFoundError, RetriableError
+from ottla.model.errors import RetriableError
 from ottla.model.ids import NO_BROKER, Offset, TopicPartition
-from ottla.model.jobs import JobAction
 from ottla.model.limits import KIB, MIB
 from ottla.record.builder import BatchBuilder
+from ottla.simulation.admin_client import SimulatedAdmin
 from ottla.simulation.applications import CoroutineClient
 from ottla.simulation.conversation import Ask, Fetch
 from ottla.simulation.history import History
@@ -84,6 +86,7 @@ INTRUSION_BYTES: Final = (256 * KIB, MIB)
 STUCK_MS: Final = 1_500
 BACKGROUND_MS: Final = 6_000
 """Enough for compaction or a move to begin."""
+REMEDY_BEGUN_MS: Final = (1, 4_000)
 LOCK_MS: Final = 1_500
 ATTEMPTS_MAX: Final = 4
 
@@ -160,10 +163,21 @@ class _Command(SiteClient):
         async def send() -> object | None:
             self.ask_metadata()
             leader = self.leader_of(FILLER)
-            answer = None if leader is None else await self.ask(leader, self._request)
-            return None if isinstance(answer, GroupIdNotFoundError) else answer
+            return None if leader is None else await self.ask(leader, self._request)
 
         await self.insist(send)
+
+
+class _Purger(SiteClient):
+    """Purges the filler with the production client, until that succeeds."""
+
+    async def live(self) -> None:
+        admin = SimulatedAdmin(self._network, self, self._brokers)
+        while True:
+            with suppress(RetriableError):
+                await admin.purge_queue(FILLER.topic)
+                return
+            await self.wait(100, 400)
 
 
 class ShortageWorkload:
@@ -293,10 +307,7 @@ class ShortageWorkload:
         for machine in machines:
             machine.disk.foreign_bytes += intrusion_bytes
         if world.chance(1 / 2):
-            world.counts["kills"] += 1
-            world.note("nemesis", "cuts the power of all")
-            for machine in filter(lambda each: each.process, machines):
-                machine.kill(power=True)
+            self._cut_power()
         world.run_until(world.now_ms + world.between(*DOWN_LONG_MS))
         self._await("FullClusterServes", SERVING_MAX_MS, self._what_has_no_leader)
         self._start_background_writer()
@@ -304,9 +315,20 @@ class ShortageWorkload:
         self._await("FullClusterServes", min(SERVING_MAX_MS, self._patience_ms), *probes)
         self._filler.die()
         self._apply_remedy()
+        if world.chance(1 / 3):
+            world.run_until(world.now_ms + world.between(*REMEDY_BEGUN_MS))
+            self._cut_power()
         self._await_space()
         for machine in machines:
             machine.disk.foreign_bytes = 0
+
+    def _cut_power(self) -> None:
+        """The nemesis, which has ended, starts all brokers again."""
+        self._world.counts["kills"] += 1
+        self._world.note("nemesis", "cuts the power of all")
+        for machine in self._plan.machines:
+            if machine.process is not None:
+                machine.kill(power=True)
 
     def _what_has_no_leader(self) -> str | None:
         image = self._plan.invariants.image
@@ -394,7 +416,7 @@ class ShortageWorkload:
                 for _ in range(2):
                     self._start_worker(FILLER.topic, FILLER)
             case "purge":
-                self._run(_Command(self._site, Ask(_purge)))
+                self._run(_Purger(self._site))
             case "retention.bytes" | "retention.ms":
                 limit = {str(remedy): FILLER_BYTES // 8 if remedy == "retention.bytes" else 1_000}
                 self._submit(AlterTopicConfigs(topics=config_changes(FILLER.topic, limit)))
@@ -437,11 +459,6 @@ class ShortageWorkload:
     def close(self) -> None:
         for client in self._clients:
             client.die()
-
-
-async def _purge(services: Services) -> int:
-    assert services.jobs is not None
-    return await services.jobs.change_jobs(FILLER.topic, FILLER, JobAction.PURGE, ())
 
 
 async def _delete_before(offset: Offset, services: Services) -> object:
