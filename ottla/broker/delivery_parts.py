@@ -8,6 +8,7 @@ from ottla.broker.access_parts import authorizer_of
 from ottla.broker.wiring import BrokerParts, address_of
 from ottla.cluster.access.dead_letters import copy_refusal
 from ottla.cluster.api.gate import Gate
+from ottla.cluster.delivery.backlogs import QueueBacklogs
 from ottla.cluster.delivery.context import DeliveryContext
 from ottla.cluster.delivery.retention import QueueRetention
 from ottla.cluster.delivery.service import BrokerDeliveryService
@@ -56,4 +57,5 @@ def wire_delivery(parts: BrokerParts, config: BrokerConfig, gate: Gate) -> Broke
     parts.maintenance.reclaimer.measure_peer = lambda broker, partitions: measure_disk(
         control.channels, address_of(config, broker), partitions, caller=control.broker_id
     )
+    parts.replicas.size_limits.backlogs = QueueBacklogs(service)
     return service

@@ -17,6 +17,7 @@ from ottla.health import (
     load_checks,
     machine_checks,
     settings_checks,
+    size_limit_checks,
 )
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding
@@ -32,6 +33,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     cluster_checks.check_placement,
     cluster_checks.check_kept_records,
     key_index_checks.check_failures,
+    size_limit_checks.check_size_limits,
     archive_checks.check_reads,
     archive_checks.check_uploads,
     archive_checks.check_deletions,

@@ -60,3 +60,12 @@ def test_scheduled_record_that_its_topic_rejects_is_reported(job, admin, produce
         producer.send_and_wait("shrinking", bytes(5_000), delay=2)
         limit = ConfigChange("max.message.bytes", "1000")
         admin.alter_configs({ConfigResource.topic("shrinking"): [limit]})
+
+
+def test_queue_is_reported_near_its_size_limit_and_at_it(job, admin, producer):
+    admin.create_queue("small", partitions=1, configs={"max.topic.bytes": "10000"})
+
+    with job.causing("OttlaTopicNearlyFull", 'topic="small"'):
+        producer.send_and_wait("small", bytes(8_500))
+    with job.causing("OttlaTopicFull", 'topic="small"'):
+        producer.send_and_wait("small", bytes(2_000))

@@ -58,6 +58,7 @@ def clients(cluster, job):
         Worker("jobs", lambda _: None, bootstrap_servers=cluster.bootstrap, **tls) as worker,
     ):
         archived = {"remote.storage.enable": "true", "local.retention.ms": "100"}
+        archived["max.topic.bytes"] = "1000000"
         admin.create_topics([NewTopic("archived", 1, configs=archived)])
         producer.send_and_wait("archived", b"x")
         producer.send_and_wait("web", b"x")

@@ -21,6 +21,7 @@ from ottla.model.administration import (
     KeptTruncation,
     LogDirectory,
     Machine,
+    SizeLimitStatus,
 )
 from ottla.model.errors import StorageError
 from ottla.model.ids import NO_BROKER, NO_OFFSET, MetadataOffset, TopicPartition
@@ -63,7 +64,7 @@ class ReplicaDescription:
         partition = self._replicas.partitions.get(topic_partition)
         if partition is None or not partition.is_leader:
             return None
-        return _described(partition, self._directory.compaction, self._archive_of(partition))
+        return self._describe(partition)
 
     def why_offline(self, topic_partition: TopicPartition) -> StorageError | None:
         """Return why a partition that should be here is not; ``None`` if there is no reason."""
@@ -101,10 +102,7 @@ class ReplicaDescription:
         partitions, contents = [], None
         if with_partitions:
             contents = await self._contents()
-            progress = self._directory.compaction
-            partitions = [
-                _described(p, progress, self._archive_of(p)) async for p in self._hosted()
-            ]
+            partitions = [self._describe(each) async for each in self._hosted()]
         usable_bytes, total_bytes = self._space()
         return (
             LogDirectory(
@@ -142,7 +140,10 @@ class ReplicaDescription:
             metadata_offset=MetadataOffset(image.metadata_offset),
             offline_partitions=len(self._replicas.offline),
             kept_truncations=len(self._kept_truncations()),
-            partitions=[_sampled(p, self._archive_of(p)) async for p in self._hosted()],
+            partitions=[
+                _sampled(p, self._archive_of(p), self._replicas.size_limits.status(p))
+                async for p in self._hosted()
+            ],
             directories=[
                 DirectorySample(
                     path=str(self._directory.path),
@@ -154,6 +155,11 @@ class ReplicaDescription:
                 )
             ],
         )
+
+    def _describe(self, partition: Partition) -> HostedPartition:
+        size_limit = self._replicas.size_limits.status(partition)
+        archive = self._archive_of(partition)
+        return _described(partition, self._directory.compaction, archive, size_limit)
 
     async def _hosted(self) -> AsyncIterator[Partition]:
         """Yield the partitions by name and in turns, except those that are removed meanwhile."""
@@ -197,6 +203,7 @@ def _described(
     partition: Partition,
     progress: Mapping[TopicPartition, CompactionProgress],
     archive: ArchiveStatus | None,
+    size_limit: SizeLimitStatus | None,
 ) -> HostedPartition:
     partition.apply_journaled()
     log, name = partition.log, partition.topic_partition
@@ -211,10 +218,13 @@ def _described(
         compaction=None if log.config.compaction is None else progress.get(name),
         key_index=partition.key_index,
         archive=archive,
+        size_limit=size_limit,
     )
 
 
-def _sampled(partition: Partition, archive: ArchiveStatus | None) -> PartitionSample:
+def _sampled(
+    partition: Partition, archive: ArchiveStatus | None, size_limit: SizeLimitStatus | None
+) -> PartitionSample:
     partition.apply_journaled()
     log = partition.log
     return PartitionSample(
@@ -231,6 +241,7 @@ def _sampled(partition: Partition, archive: ArchiveStatus | None) -> PartitionSa
         is_under_min_insync=partition.is_leader and partition.leader.is_under_min_insync,
         key_index=partition.key_index,
         archive=archive,
+        size_limit=size_limit,
     )
 
 
