@@ -158,5 +158,6 @@ RELEASES: Final = (
     Release("0.2.0", "158446f0d852f3f18b99a701d8e9324ca525e844", 2),
     Release("0.3.0", "f327bea088b64833823f0735e63517a6b9527332", 3),
     Release("0.4.0", "fe8199876c9d8e904693b904a55a693c78d1576a", 4),
+    Release("0.5.0", "23a2dabb2e432fbfbcf6c6b0ffe884e25f125a8f", 5),
 )
 """Oldest first. The working tree must work with each."""
