@@ -26,6 +26,7 @@ from tests.cluster.world import ME, OTHER, START_MS, until
 from tests.kafka.data.server import DataServer, context
 
 NONE, CORRUPT, UNKNOWN_TOPIC, NOT_LEADER, TIMED_OUT, TOO_LARGE = 0, 2, 3, 6, 7, 10
+POLICY_VIOLATION = 44
 INVALID_ACKS, INVALID_TIMESTAMP, INVALID_REQUEST, OUT_OF_ORDER = 21, 32, 42, 45
 INVALID_EPOCH, INVALID_TXN_STATE, STORAGE, UNSUPPORTED_COMPRESSION, INVALID_RECORD = (
     47, 48, 56, 76, 87,
@@ -310,6 +311,15 @@ async def test_real_gap_is_reported_when_the_rejected_batch_is_retried(kafka_ser
     codes = [(await kafka_server.produced(numbered(n), on=on)).error_code for n in (6, 5, 6)]
 
     assert codes == [NOT_LEADER, OUT_OF_ORDER, OUT_OF_ORDER]
+
+
+async def test_full_topic_is_reported_only_when_the_rejected_batch_is_retried(kafka_server):
+    on = await after_rejecting(kafka_server, 1)
+    await kafka_server.world.alter_topic("web", max_topic_bytes="1")
+
+    codes = [(await kafka_server.produced(numbered(n), on=on)).error_code for n in (2, 1, 2)]
+
+    assert codes == [NOT_LEADER, POLICY_VIOLATION, POLICY_VIOLATION]
 
 
 async def test_gap_in_a_later_epoch_is_not_masked(kafka_server):
