@@ -532,3 +532,20 @@ async def test_leader_with_another_history_than_the_archive_keeps_its_later_reco
 
     (kept,) = events("replica.records_kept")
     assert (kept["first_offset"], kept["end_offset"], world.log_end()) == (2, end_offset, 2)
+
+
+async def test_lower_local_retention_frees_the_active_segment_once_it_is_archived(world):
+    large, log = batch(bytes(50_000), timestamp_ms=START_MS), world.partition().log
+    for _ in range(10):
+        await world.appended(large)
+    await world.maintenance.run_due()
+    await world.configure(local_retention_bytes=str(2 * len(large)))
+    await world.maintenance.run_due()
+    assert log.log_start_offset == 0
+
+    await world.round()
+    await world.round()
+    world.clock.passed_ms += 10_000
+    await world.maintenance.run_due()
+
+    assert (world.archived, log.size_bytes) == (range(10), 2 * len(large))
