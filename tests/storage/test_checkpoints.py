@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 from pathlib import Path
 from uuid import UUID
 
@@ -15,8 +16,10 @@ from ottla.simulation.disk import SimulatedDisk
 from ottla.storage.directory.checkpoints import (
     CleanShutdownMarker,
     DamagedCheckpointError,
+    DirectoryCheckpoints,
     MetaProperties,
     OffsetCheckpoint,
+    PartitionOffsets,
     read_meta_properties,
 )
 from ottla.storage.directory.partition_metadata import (
@@ -275,3 +278,28 @@ def test_damaged_partition_metadata_is_refused(content: bytes, complaint: str) -
 def test_uuid_is_read_from_its_22_characters(value: UUID) -> None:
     assert len(uuid_to_text(value)) == 22
     assert uuid_from_text(uuid_to_text(value)) == value
+
+
+def write_checkpoints(disk):
+    checkpoints = DirectoryCheckpoints(DATA, file_system=disk)
+    assert checkpoints.read() == []
+    checkpoints.write({TopicPartition("web", 1): PartitionOffsets(23, 5, 20)}, kept=())
+
+
+@pytest.mark.parametrize("unwritten", ["log-start", "replication"])
+def test_crash_during_the_first_checkpoint_is_not_reported_as_damage(disk, unwritten):
+    disk.fail("rename", errno.EIO, name_suffix=f"{unwritten}-offset-checkpoint.tmp")
+    with pytest.raises(OSError, match="Input/output"):
+        write_checkpoints(disk)
+
+    write_checkpoints(disk)
+
+    assert DirectoryCheckpoints(DATA, file_system=disk).read() == []
+
+
+@pytest.mark.parametrize("lost", ["recovery-point", "log-start", "replication"])
+def test_checkpoint_that_is_lost_later_is_reported(disk, lost):
+    write_checkpoints(disk)
+    disk.remove(path := DATA / f"{lost}-offset-checkpoint")
+
+    assert [each.path for each in DirectoryCheckpoints(DATA, file_system=disk).read()] == [path]

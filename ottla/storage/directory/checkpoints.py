@@ -407,8 +407,9 @@ class DirectoryCheckpoints:
         self._found.clear()
         self.starts_are_durable = False
         present = [file.exists() for file in self._files]
+        self._is_blank = not any(present) or self._is_half_created()
         for file, field in zip(self._files, PartitionOffsets._fields, strict=True):
-            if any(present) and not file.exists():
+            if not self._is_blank and not file.exists():
                 damaged.append(DamagedCheckpointError(file.path, "it is missing", "restore it"))
                 continue
             try:
@@ -422,10 +423,26 @@ class DirectoryCheckpoints:
                 self._found[partition] = self.found(partition)._replace(**{field: offset})
             if file is self._files[0]:
                 self._durable = frozenset(offsets)
-        self._is_blank = not any(present)
         self.whole = all(present) and not damaged
         self.lost = any(error.path == self._files[0].path for error in damaged)
         return damaged
+
+    def _is_half_created(self) -> bool:
+        """Whether a crash interrupted :meth:`_create`."""
+        recovery_points, log_starts, high_watermarks = self._files
+        if high_watermarks.exists() or not recovery_points.exists():
+            return False
+        try:
+            return not (recovery_points.read() or log_starts.read())
+        except DamagedCheckpointError:
+            return False
+
+    def _create(self) -> None:
+        """Write all files empty before any gets an entry, or the others could look lost."""
+        if self._is_blank:
+            for file in self._files:
+                file.write({})
+            self._is_blank = False
 
     def has_recovery_point(self, topic_partition: TopicPartition) -> bool:
         """Whether it was written down up to where this log was durable."""
@@ -485,8 +502,8 @@ class DirectoryCheckpoints:
         """
         offsets = {partition: self.found(partition) for partition in kept} | dict(present)
         recovery_points, _, high_watermarks = self._files
+        self._create()
         recovery_points.write({p: each.recovery_point for p, each in offsets.items()})
-        self._is_blank = False
         self.write_log_starts({p: each.log_start_offset for p, each in present.items()}, kept=kept)
         high_watermarks.write({p: each.high_watermark for p, each in offsets.items()})
 
@@ -499,11 +516,7 @@ class DirectoryCheckpoints:
         """
         starts = {partition: self.found(partition).log_start_offset for partition in kept}
         starts |= present
-        recovery_points, file, high_watermarks = self._files
-        if self._is_blank:
-            # Beside this file alone, the next start would take the other two for lost.
-            recovery_points.write({})
-            high_watermarks.write({})
-            self._is_blank = False
+        _, file, _ = self._files
+        self._create()
         known = {partition: start for partition, start in starts.items() if start}
         file.write({_WRITTEN_BEFORE_REMOVALS: _ZERO, **known})
