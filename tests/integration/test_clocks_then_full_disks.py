@@ -99,7 +99,7 @@ async def work_off(cluster, jobs):
 
     try:
         await wait_for(has_run_all, lambda: f"{len(jobs.places)} of {len(jobs.accepted)} jobs ran")
-        await wait_for(lambda: min(free_bytes()) > FREE_BYTES // 4, free_bytes)
+        await wait_for(lambda: min(free_bytes()) > FREE_BYTES * 3 // 4, free_bytes)
         async with asyncio.timeout(RECOVERY_TIMEOUT_S):
             while await jobs.send(50):
                 pass

@@ -11,6 +11,7 @@ from ottla.client import EARLIEST, LATEST, Admin, NewTopic, Producer, TopicParti
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.testing.forked_brokers import launch
 from ottla.testing.workload import Workload
+from tests.chaos.cluster import wait_healed
 from tests.integration.cluster_load import account_is_clean, acknowledging
 from tests.integration.cluster_requests import have_lead
 from tests.integration.kept_records import FREQUENT_CHECKS, KeptRecords, let_checks_run
@@ -21,18 +22,21 @@ pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(1
 
 WITH_SECRET = {"authorizer.enable": "true", "super.users": "User:ANONYMOUS"}
 """Brokers then sign their calls with the secret that the cluster's fixture creates."""
+NO_DEMOTION = {"auto.broker.demotion.enable": "false"}
+"""A broker with a wrong clock then keeps leading, as it does while another one is demoted."""
 MAIL = TopicPartition("mail", 0)
 
 
 @pytest.fixture
-def security():
+def settings():
     return {}
 
 
 @pytest.fixture
-def cluster(tmp_path, clocks, security):
-    settings = FREQUENT_CHECKS | security
-    with ClusterProcesses(data_directory=tmp_path, settings=settings, launcher=clocks) as cluster:
+def cluster(tmp_path, clocks, settings):
+    with ClusterProcesses(
+        data_directory=tmp_path, settings=FREQUENT_CHECKS | settings, launcher=clocks
+    ) as cluster:
         yield cluster
 
 
@@ -47,7 +51,7 @@ async def wait_for_offset(admin, partition, which, offset):
     await until(is_reached, f"{partition} has not reached offset {offset}", interval_s=0.1)
 
 
-@pytest.mark.parametrize("security", [{}, WITH_SECRET], ids=["open", "secret"])
+@pytest.mark.parametrize("settings", [NO_DEMOTION, WITH_SECRET], ids=["undemoted", "secret"])
 async def test_leader_whose_clock_jumps_rejects_no_correct_record(cluster, clocks):
     configs = {"message.timestamp.before.max.ms": str(HOUR_S * 1000)}
     workload = Workload(
@@ -62,6 +66,7 @@ async def test_leader_whose_clock_jumps_rejects_no_correct_record(cluster, clock
         await account_is_clean(workload)
 
 
+@pytest.mark.parametrize("settings", [NO_DEMOTION], ids=["undemoted"])
 async def test_broker_that_starts_with_a_wrong_clock_serves_and_deletes_nothing(cluster, clocks):
     records = KeptRecords(cluster)
     await records.create()
@@ -71,6 +76,7 @@ async def test_broker_that_starts_with_a_wrong_clock_serves_and_deletes_nothing(
             await asyncio.to_thread(cluster.brokers[1].stop)
             clocks.set(1, ahead_s=ahead_s)
             await asyncio.to_thread(cluster.brokers[1].start)
+            await wait_healed(cluster.bootstrap, "orders")
             await have_lead(admin, "orders", 1)
             await records.write()
             await let_checks_run()
@@ -78,7 +84,7 @@ async def test_broker_that_starts_with_a_wrong_clock_serves_and_deletes_nothing(
     await records.check_every_replica()
 
 
-@pytest.mark.parametrize("security", [WITH_SECRET], ids=["secret"])
+@pytest.mark.parametrize("settings", [WITH_SECRET], ids=["secret"])
 async def test_broker_that_its_clock_locks_out_deletes_nothing_and_rejoins(cluster, clocks):
     """Its peers reject the time in its signatures, so it can confirm nothing."""
     records, broker = KeptRecords(cluster), cluster.brokers[1]
