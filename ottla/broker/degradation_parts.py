@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from functools import partial
 
 from ottla.broker.control_wiring import ControlParts
 from ottla.broker.wiring import address_of
@@ -13,7 +12,7 @@ from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.cluster.rpc.probes import probe_link
 from ottla.config.broker_config import BrokerConfig
 from ottla.config.demotion_settings import demotes_automatically
-from ottla.storage.directory.disk_probe import probe_disk
+from ottla.storage.directory.disk_probe import DiskProbe
 
 
 class DegradationParts:
@@ -27,7 +26,7 @@ class DegradationParts:
     ) -> None:
         surroundings, applied = control.surroundings, control.applied
         self._thread = surroundings.threads("ottla-disk-probe", 1)
-        write = partial(probe_disk, directory.path, file_system=surroundings.file_system)
+        write = DiskProbe(directory.path, file_system=surroundings.file_system).write
         self.prober = Prober(
             broker_id=control.broker_id,
             applied=applied,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import closing, suppress
+from contextlib import closing
 from pathlib import Path
 from typing import Final
 
@@ -14,9 +14,23 @@ PROBE_FILE: Final = ".disk-probe"
 _CONTENT: Final = bytes(512)
 
 
-def probe_disk(directory: Path, *, file_system: FileSystem) -> None:
-    """Write and sync a sector. A disk that is full or has failed is reported by other writers."""
-    with suppress(OSError), closing(file_system.open(directory / PROBE_FILE, create=True)) as file:
-        if file.size < len(_CONTENT):
-            file.append([_CONTENT])
-        file.overwrite(0, [_CONTENT])
+class DiskProbe:
+    """Used by one thread."""
+
+    def __init__(self, directory: Path, *, file_system: FileSystem) -> None:
+        self._path = directory / PROBE_FILE
+        self._file_system = file_system
+        self._exists = False
+
+    def write(self) -> None:
+        """Write and sync a sector. Other writers report a disk that is full or has failed."""
+        try:
+            if self._exists:
+                with closing(self._file_system.open(self._path)) as file:
+                    file.overwrite(0, [_CONTENT])
+            else:
+                self._file_system.replace(self._path, _CONTENT)
+        except OSError:
+            self._exists = False
+        else:
+            self._exists = True
