@@ -4,7 +4,7 @@ The broker rewrites each request (:mod:`ottla.record.schedule_headers`) before i
 
     key      target topic, "/", schedule id
     value    version (1 byte), due time (8 bytes), then as a MessagePack array:
-             topic id, partition or nil, key, value, headers, delay or nil
+             topic id, partition or nil, key, value, headers, and the delay if there is one
 
 The key includes the target, so a request can only replace or cancel records for a topic that its
 sender may write to. A tombstone means cancelled or delivered.
@@ -33,7 +33,7 @@ _VERSION: Final = 0
 _PREFIX: Final = struct.Struct(">BQ")
 
 
-class Payload(Struct, frozen=True, array_like=True):
+class Payload(Struct, frozen=True, array_like=True, omit_defaults=True):
     """What is delivered, and where."""
 
     topic_id: bytes
@@ -42,7 +42,7 @@ class Payload(Struct, frozen=True, array_like=True):
     value: bytes | None
     headers: Sequence[tuple[str, bytes | None]]
     delay_ms: int | None = None
-    """The requested delay, if no due time was specified. Brokers before 0.6.0 skip this field."""
+    """The requested delay, if no due time was specified; from the level ``STORED_DELAYS`` on."""
 
     def delivered_headers(self, stored_key: bytes) -> Headers:
         """Return the headers with the schedule's id, by which consumers recognise a duplicate."""

@@ -4,6 +4,8 @@ import random
 import tracemalloc
 from uuid import UUID
 
+import msgspec
+
 from ottla.coordinator.scheduling.entries import DueQueue, EntryIndex, make_entry
 from ottla.coordinator.scheduling.records import (
     Payload,
@@ -305,3 +307,8 @@ def test_a_deadline_delivers_a_record_before_its_due_time_but_not_its_replacemen
     assert leader.timetable.wait_ms(wall_ms=0, now_ms=0) == 50
     assert leader.deliveries(49) == []
     assert values(leader.deliveries(50)) == [b"a"]
+
+
+def test_a_record_without_a_delay_is_stored_as_earlier_versions_store_it():
+    stored = stored_value(1, Payload(b"t", None, None, b"v", ()))
+    assert msgspec.msgpack.decode(stored[9:]) == [b"t", None, None, b"v", []]
