@@ -29,6 +29,7 @@ IN_THE_BACKGROUND = {
     "broker sessions": "brokers that are not heard from are fenced",
     "compaction": "a compacted topic does not grow for ever",
     "controller": "it decides when this broker is elected",
+    "degradation": "a slow broker is demoted",
     "disk full handoff": "others lead while its disk is full, once there are other voters",
     "disk watch": "a stalled disk is noticed",
     "flusher": "what is acknowledged is on the disk",

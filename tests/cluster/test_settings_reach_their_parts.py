@@ -14,6 +14,7 @@ from typing import NamedTuple
 import pytest
 from msgspec.structs import astuple
 
+from ottla.broker.degradation_parts import DegradationParts
 from ottla.broker.delivery_parts import wire_delivery
 from ottla.broker.lifecycle import Broker
 from ottla.broker.wiring import BrokerParts, services
@@ -21,6 +22,7 @@ from ottla.config.broker_config import BadConfigurationError, BrokerConfig, brok
 from ottla.config.broker_setting import Section
 from ottla.config.settings import SETTINGS
 from ottla.config.sources import environment_variable
+from ottla.controller.agreement import Electorate
 from ottla.model.ids import BrokerEpoch
 from ottla.model.metadata_levels import ARCHIVE
 from ottla.model.replacing import replace
@@ -148,6 +150,9 @@ async def put_together(**settings: str) -> dict[str, object]:
         server = await broker._bind_kafka()
         server.serve(broker._kafka_apis(parts, served), served.quotas)
         parts.control.membership._broker_epoch = BrokerEpoch(1)  # as if it had registered
+        confirmed = parts.control.settings
+        confirmed.count({}, Electorate.of_all((), me=config.node.node_id))
+        demoter = DegradationParts(config, parts.control, broker._directory).demoter
         archiving = replace(parts.control.metadata.image, metadata_level=ARCHIVE)
         asked_later = (
             parts.settings_of({}, archiving),
@@ -158,12 +163,13 @@ async def put_together(**settings: str) -> dict[str, object]:
             parts.compactor._config(),
             parts.fetcher._catch_up_rate(),
             parts.streams._wanted_rate(),
-            parts.control.session(config),
+            parts.control.session(config, demoter),
+            demoter._is_enabled(),
             server.registered,
         )
         own_disk = Broker(config)._file_system
         # A component that keeps a part of the configuration has not used it yet.
-        kept = [config, *astuple(config), disk]
+        kept = [config, *astuple(config), disk, confirmed, confirmed.for_controller]
         return leaves((parts, served, server, asked_later, own_disk), without=kept)
 
 
