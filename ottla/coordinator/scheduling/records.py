@@ -33,7 +33,7 @@ _VERSION: Final = 0
 _PREFIX: Final = struct.Struct(">BQ")
 
 
-class Payload(Struct, frozen=True, array_like=True, omit_defaults=True):
+class Payload(Struct, frozen=True, array_like=True):
     """What is delivered, and where."""
 
     topic_id: bytes
@@ -99,7 +99,8 @@ def stored_key(topic: str, schedule_id: bytes) -> bytes:
 
 def stored_value(due_ms: int, payload: Payload) -> bytes:
     """Return the value of a scheduled record."""
-    return _PREFIX.pack(_VERSION, due_ms) + msgspec.msgpack.encode(payload)
+    fields = payload if payload.delay_ms is not None else msgspec.structs.astuple(payload)[:-1]
+    return _PREFIX.pack(_VERSION, due_ms) + msgspec.msgpack.encode(fields)
 
 
 def due_ms_of(value: bytes | None) -> int | None:
