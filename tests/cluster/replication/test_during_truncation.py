@@ -12,7 +12,7 @@ from ottla.storage.log.log import PartitionLog
 from tests.cluster.compactions import compactor_of
 from tests.cluster.replication.copying import Pair
 from tests.cluster.replication.following import turns
-from tests.cluster.world import DIRECTORY, OTHER, START_MS, until
+from tests.cluster.world import DIRECTORY, ME, OTHER, START_MS, until
 from tests.storage.compacting import keyed, records_in
 
 
@@ -54,8 +54,7 @@ async def finish_truncation(pair: Pair) -> None:
     await until(lambda: not pair.one.partition("orders").is_truncating)
 
 
-async def test_retention_waits_for_the_end_of_a_truncation(pair: Pair) -> None:
-    """Retention deletes no segment of a log that another thread is truncating."""
+async def test_retention_waits_until_a_truncated_replica_leads_again(pair: Pair) -> None:
     log = await begin_truncation(pair, retention_ms="1000")
 
     pair.one.clock.passed_ms += 2_000
@@ -63,6 +62,7 @@ async def test_retention_waits_for_the_end_of_a_truncation(pair: Pair) -> None:
     assert log.log_start_offset == 0
 
     await finish_truncation(pair)
+    await pair.change(leader=ME)
     pair.one.clock.passed_ms += 2_000
     await pair.one.maintenance.run_due()
     assert log.log_start_offset >= 2
