@@ -22,9 +22,18 @@ from ottla.controller.topic_rules import ElectionRules, TopicRules
 from ottla.model.demotion import DemotionCause
 from ottla.model.errors import UnsupportedVersionError
 from ottla.model.ids import NO_BROKER
-from ottla.model.image import PartitionImage
+from ottla.model.image import ClusterImage, PartitionImage
 from ottla.model.metadata_levels import DEMOTIONS
 from ottla.model.replacing import replace
+
+
+def check_level(image: ClusterImage) -> None:
+    """Raise :exc:`UnsupportedVersionError` if the cluster cannot store demotions yet."""
+    if image.metadata_level < DEMOTIONS:
+        raise UnsupportedVersionError(
+            f"brokers cannot be demoted at metadata level {image.metadata_level}; finish the "
+            "upgrade first"
+        )
 
 
 def set_demotion(
@@ -38,11 +47,7 @@ def set_demotion(
         return decided(state, None)
     if demotion is None:
         return decided(state, None, (records.broker_demotion_changed(broker.broker_id, None),))
-    if state.image.metadata_level < DEMOTIONS:
-        raise UnsupportedVersionError(
-            f"brokers cannot be demoted at metadata level {state.image.metadata_level}; finish the "
-            "upgrade first"
-        )
+    check_level(state.image)
     available = available_brokers(state.image)
     available = available._replace(demoted=available.demoted | {broker.broker_id})
 
@@ -52,6 +57,7 @@ def set_demotion(
         return settled(partition, partition, available=available, rules=rules)
 
     # The record comes first, so that no leader takes the broker back between two entries.
-    demotion = replace(demotion, since_ms=wall_ms if before is None else before.since_ms)
+    since_ms = before.since_ms if before and before.cause is demotion.cause else wall_ms
+    demotion = replace(demotion, since_ms=since_ms)
     changed = records.broker_demotion_changed(broker.broker_id, demotion)
     return decided(state, None, (changed,), *partition_steps(state, rules, change))

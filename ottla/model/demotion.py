@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from enum import Enum
 
 
@@ -18,6 +19,11 @@ class DemotionCause(Enum):
     """Its process is paused, or waits for a processor."""
     CLOCK = 5
 
+    @property
+    def label(self) -> str:
+        """The cause as commands and metrics name it."""
+        return self.name.lower()
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Demotion:
@@ -30,3 +36,11 @@ class Demotion:
     """Milliseconds since 1970."""
     probation_ms: int = 0
     """How long the broker must be healthy before it returns by itself."""
+
+    def describe(self, broker_id: int) -> str:
+        """Return a sentence with the reason and the time, without its full stop."""
+        since = f"{datetime.fromtimestamp(self.since_ms / 1000, UTC):%H:%M UTC on %Y-%m-%d}"
+        if self.cause is DemotionCause.OPERATOR:
+            return f"Broker {broker_id} was demoted by an operator at {since}"
+        reason = self.reason[:1].upper() + self.reason[1:] or f"Broker {broker_id} is degraded"
+        return f"{reason}; it was demoted at {since} (cause: {self.cause.label})"

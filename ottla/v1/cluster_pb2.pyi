@@ -10,7 +10,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Broker(_message.Message):
-    __slots__ = ("id", "host", "port", "rack", "fenced", "shutting_down", "draining", "version", "certificate_ends_at_ms", "schema_registry_url")
+    __slots__ = ("id", "host", "port", "rack", "fenced", "shutting_down", "draining", "version", "certificate_ends_at_ms", "schema_registry_url", "demotion")
     ID_FIELD_NUMBER: _ClassVar[int]
     HOST_FIELD_NUMBER: _ClassVar[int]
     PORT_FIELD_NUMBER: _ClassVar[int]
@@ -21,6 +21,7 @@ class Broker(_message.Message):
     VERSION_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATE_ENDS_AT_MS_FIELD_NUMBER: _ClassVar[int]
     SCHEMA_REGISTRY_URL_FIELD_NUMBER: _ClassVar[int]
+    DEMOTION_FIELD_NUMBER: _ClassVar[int]
     id: int
     host: str
     port: int
@@ -31,7 +32,34 @@ class Broker(_message.Message):
     version: str
     certificate_ends_at_ms: int
     schema_registry_url: str
-    def __init__(self, id: _Optional[int] = ..., host: _Optional[str] = ..., port: _Optional[int] = ..., rack: _Optional[str] = ..., fenced: _Optional[bool] = ..., shutting_down: _Optional[bool] = ..., draining: _Optional[bool] = ..., version: _Optional[str] = ..., certificate_ends_at_ms: _Optional[int] = ..., schema_registry_url: _Optional[str] = ...) -> None: ...
+    demotion: Demotion
+    def __init__(self, id: _Optional[int] = ..., host: _Optional[str] = ..., port: _Optional[int] = ..., rack: _Optional[str] = ..., fenced: _Optional[bool] = ..., shutting_down: _Optional[bool] = ..., draining: _Optional[bool] = ..., version: _Optional[str] = ..., certificate_ends_at_ms: _Optional[int] = ..., schema_registry_url: _Optional[str] = ..., demotion: _Optional[_Union[Demotion, _Mapping]] = ...) -> None: ...
+
+class Demotion(_message.Message):
+    __slots__ = ("cause", "reason", "since_ms", "probation_ms")
+    class Cause(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        UNSPECIFIED: _ClassVar[Demotion.Cause]
+        OPERATOR: _ClassVar[Demotion.Cause]
+        DISK: _ClassVar[Demotion.Cause]
+        LINK: _ClassVar[Demotion.Cause]
+        PROCESSOR: _ClassVar[Demotion.Cause]
+        CLOCK: _ClassVar[Demotion.Cause]
+    UNSPECIFIED: Demotion.Cause
+    OPERATOR: Demotion.Cause
+    DISK: Demotion.Cause
+    LINK: Demotion.Cause
+    PROCESSOR: Demotion.Cause
+    CLOCK: Demotion.Cause
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    SINCE_MS_FIELD_NUMBER: _ClassVar[int]
+    PROBATION_MS_FIELD_NUMBER: _ClassVar[int]
+    cause: Demotion.Cause
+    reason: str
+    since_ms: int
+    probation_ms: int
+    def __init__(self, cause: _Optional[_Union[Demotion.Cause, str]] = ..., reason: _Optional[str] = ..., since_ms: _Optional[int] = ..., probation_ms: _Optional[int] = ...) -> None: ...
 
 class GetMetadataRequest(_message.Message):
     __slots__ = ("topics", "allow_auto_creation")
@@ -96,7 +124,7 @@ class DescribeBrokerRequest(_message.Message):
     def __init__(self, without_partitions: _Optional[bool] = ..., with_history: _Optional[bool] = ...) -> None: ...
 
 class DescribeBrokerResponse(_message.Message):
-    __slots__ = ("id", "version", "started_at_ms", "log_directories", "produced_bytes", "fetched_bytes", "machine", "kafka_listeners", "accepts_unauthenticated_brokers", "history", "load", "archive_description_error", "confirmation")
+    __slots__ = ("id", "version", "started_at_ms", "log_directories", "produced_bytes", "fetched_bytes", "machine", "kafka_listeners", "accepts_unauthenticated_brokers", "history", "load", "archive_description_error", "confirmation", "delays")
     class History(_message.Message):
         __slots__ = ("age_ms", "produced_bytes", "fetched_bytes")
         AGE_MS_FIELD_NUMBER: _ClassVar[int]
@@ -119,6 +147,7 @@ class DescribeBrokerResponse(_message.Message):
     LOAD_FIELD_NUMBER: _ClassVar[int]
     ARCHIVE_DESCRIPTION_ERROR_FIELD_NUMBER: _ClassVar[int]
     CONFIRMATION_FIELD_NUMBER: _ClassVar[int]
+    DELAYS_FIELD_NUMBER: _ClassVar[int]
     id: int
     version: str
     started_at_ms: int
@@ -132,7 +161,33 @@ class DescribeBrokerResponse(_message.Message):
     load: BrokerLoad
     archive_description_error: str
     confirmation: Confirmation
-    def __init__(self, id: _Optional[int] = ..., version: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., log_directories: _Optional[_Iterable[_Union[LogDirectory, _Mapping]]] = ..., produced_bytes: _Optional[int] = ..., fetched_bytes: _Optional[int] = ..., machine: _Optional[_Union[Machine, _Mapping]] = ..., kafka_listeners: _Optional[_Iterable[_Union[KafkaListener, _Mapping]]] = ..., accepts_unauthenticated_brokers: _Optional[bool] = ..., history: _Optional[_Union[DescribeBrokerResponse.History, _Mapping]] = ..., load: _Optional[_Union[BrokerLoad, _Mapping]] = ..., archive_description_error: _Optional[str] = ..., confirmation: _Optional[_Union[Confirmation, _Mapping]] = ...) -> None: ...
+    delays: Delays
+    def __init__(self, id: _Optional[int] = ..., version: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., log_directories: _Optional[_Iterable[_Union[LogDirectory, _Mapping]]] = ..., produced_bytes: _Optional[int] = ..., fetched_bytes: _Optional[int] = ..., machine: _Optional[_Union[Machine, _Mapping]] = ..., kafka_listeners: _Optional[_Iterable[_Union[KafkaListener, _Mapping]]] = ..., accepts_unauthenticated_brokers: _Optional[bool] = ..., history: _Optional[_Union[DescribeBrokerResponse.History, _Mapping]] = ..., load: _Optional[_Union[BrokerLoad, _Mapping]] = ..., archive_description_error: _Optional[str] = ..., confirmation: _Optional[_Union[Confirmation, _Mapping]] = ..., delays: _Optional[_Union[Delays, _Mapping]] = ...) -> None: ...
+
+class Delays(_message.Message):
+    __slots__ = ("number", "disk_ms", "loop_ms", "links_ms", "is_busy", "written_bytes_per_second", "clock_ahead_ms")
+    class LinksMsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: int
+        value: int
+        def __init__(self, key: _Optional[int] = ..., value: _Optional[int] = ...) -> None: ...
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    DISK_MS_FIELD_NUMBER: _ClassVar[int]
+    LOOP_MS_FIELD_NUMBER: _ClassVar[int]
+    LINKS_MS_FIELD_NUMBER: _ClassVar[int]
+    IS_BUSY_FIELD_NUMBER: _ClassVar[int]
+    WRITTEN_BYTES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
+    CLOCK_AHEAD_MS_FIELD_NUMBER: _ClassVar[int]
+    number: int
+    disk_ms: int
+    loop_ms: int
+    links_ms: _containers.ScalarMap[int, int]
+    is_busy: bool
+    written_bytes_per_second: int
+    clock_ahead_ms: int
+    def __init__(self, number: _Optional[int] = ..., disk_ms: _Optional[int] = ..., loop_ms: _Optional[int] = ..., links_ms: _Optional[_Mapping[int, int]] = ..., is_busy: _Optional[bool] = ..., written_bytes_per_second: _Optional[int] = ..., clock_ahead_ms: _Optional[int] = ...) -> None: ...
 
 class Confirmation(_message.Message):
     __slots__ = ("is_confirmed", "clock_ahead_ms", "jumped_by_ms", "postponed_ms", "replaced_settings")
@@ -359,6 +414,8 @@ class ListRecentChangesResponse(_message.Message):
         REPLICAS_RESTORED: _ClassVar[ListRecentChangesResponse.Kind]
         TOPIC_CONFIG: _ClassVar[ListRecentChangesResponse.Kind]
         BROKER_CONFIG: _ClassVar[ListRecentChangesResponse.Kind]
+        BROKER_DEMOTED: _ClassVar[ListRecentChangesResponse.Kind]
+        BROKER_REINSTATED: _ClassVar[ListRecentChangesResponse.Kind]
     UNSPECIFIED: ListRecentChangesResponse.Kind
     CONTROLLER_ELECTED: ListRecentChangesResponse.Kind
     BROKER_CAME: ListRecentChangesResponse.Kind
@@ -372,6 +429,8 @@ class ListRecentChangesResponse(_message.Message):
     REPLICAS_RESTORED: ListRecentChangesResponse.Kind
     TOPIC_CONFIG: ListRecentChangesResponse.Kind
     BROKER_CONFIG: ListRecentChangesResponse.Kind
+    BROKER_DEMOTED: ListRecentChangesResponse.Kind
+    BROKER_REINSTATED: ListRecentChangesResponse.Kind
     class Topic(_message.Message):
         __slots__ = ("name", "partitions")
         NAME_FIELD_NUMBER: _ClassVar[int]
@@ -380,7 +439,7 @@ class ListRecentChangesResponse(_message.Message):
         partitions: int
         def __init__(self, name: _Optional[str] = ..., partitions: _Optional[int] = ...) -> None: ...
     class Change(_message.Message):
-        __slots__ = ("at_ms", "kind", "broker_id", "topics", "more_topics", "key", "value")
+        __slots__ = ("at_ms", "kind", "broker_id", "topics", "more_topics", "key", "value", "demotion")
         AT_MS_FIELD_NUMBER: _ClassVar[int]
         KIND_FIELD_NUMBER: _ClassVar[int]
         BROKER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -388,6 +447,7 @@ class ListRecentChangesResponse(_message.Message):
         MORE_TOPICS_FIELD_NUMBER: _ClassVar[int]
         KEY_FIELD_NUMBER: _ClassVar[int]
         VALUE_FIELD_NUMBER: _ClassVar[int]
+        DEMOTION_FIELD_NUMBER: _ClassVar[int]
         at_ms: int
         kind: ListRecentChangesResponse.Kind
         broker_id: int
@@ -395,7 +455,8 @@ class ListRecentChangesResponse(_message.Message):
         more_topics: int
         key: str
         value: str
-        def __init__(self, at_ms: _Optional[int] = ..., kind: _Optional[_Union[ListRecentChangesResponse.Kind, str]] = ..., broker_id: _Optional[int] = ..., topics: _Optional[_Iterable[_Union[ListRecentChangesResponse.Topic, _Mapping]]] = ..., more_topics: _Optional[int] = ..., key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+        demotion: Demotion
+        def __init__(self, at_ms: _Optional[int] = ..., kind: _Optional[_Union[ListRecentChangesResponse.Kind, str]] = ..., broker_id: _Optional[int] = ..., topics: _Optional[_Iterable[_Union[ListRecentChangesResponse.Topic, _Mapping]]] = ..., more_topics: _Optional[int] = ..., key: _Optional[str] = ..., value: _Optional[str] = ..., demotion: _Optional[_Union[Demotion, _Mapping]] = ...) -> None: ...
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     changes: _containers.RepeatedCompositeFieldContainer[ListRecentChangesResponse.Change]
     def __init__(self, changes: _Optional[_Iterable[_Union[ListRecentChangesResponse.Change, _Mapping]]] = ...) -> None: ...
@@ -652,6 +713,18 @@ class SetDrainingRequest(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ..., draining: _Optional[bool] = ...) -> None: ...
 
 class SetDrainingResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class SetDemotedRequest(_message.Message):
+    __slots__ = ("broker_id", "demoted")
+    BROKER_ID_FIELD_NUMBER: _ClassVar[int]
+    DEMOTED_FIELD_NUMBER: _ClassVar[int]
+    broker_id: int
+    demoted: bool
+    def __init__(self, broker_id: _Optional[int] = ..., demoted: _Optional[bool] = ...) -> None: ...
+
+class SetDemotedResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 

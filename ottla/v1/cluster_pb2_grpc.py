@@ -90,6 +90,11 @@ class ClusterStub:
                 request_serializer=ottla_dot_v1_dot_cluster__pb2.SetDrainingRequest.SerializeToString,
                 response_deserializer=ottla_dot_v1_dot_cluster__pb2.SetDrainingResponse.FromString,
                 _registered_method=True)
+        self.SetDemoted = channel.unary_unary(
+                '/ottla.v1.Cluster/SetDemoted',
+                request_serializer=ottla_dot_v1_dot_cluster__pb2.SetDemotedRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_cluster__pb2.SetDemotedResponse.FromString,
+                _registered_method=True)
         self.UnregisterBroker = channel.unary_unary(
                 '/ottla.v1.Cluster/UnregisterBroker',
                 request_serializer=ottla_dot_v1_dot_cluster__pb2.UnregisterBrokerRequest.SerializeToString,
@@ -228,6 +233,13 @@ class ClusterServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def SetDemoted(self, request, context):
+        """Demote a broker for maintenance, or end its demotion, whatever the cause. Needs metadata level 6.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def UnregisterBroker(self, request, context):
         """Unregister a broker that is permanently gone. It must be fenced and have no replicas.
         """
@@ -342,6 +354,11 @@ def add_ClusterServicer_to_server(servicer, server):
                     servicer.SetDraining,
                     request_deserializer=ottla_dot_v1_dot_cluster__pb2.SetDrainingRequest.FromString,
                     response_serializer=ottla_dot_v1_dot_cluster__pb2.SetDrainingResponse.SerializeToString,
+            ),
+            'SetDemoted': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetDemoted,
+                    request_deserializer=ottla_dot_v1_dot_cluster__pb2.SetDemotedRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_cluster__pb2.SetDemotedResponse.SerializeToString,
             ),
             'UnregisterBroker': grpc.unary_unary_rpc_method_handler(
                     servicer.UnregisterBroker,
@@ -774,6 +791,33 @@ class Cluster:
             '/ottla.v1.Cluster/SetDraining',
             ottla_dot_v1_dot_cluster__pb2.SetDrainingRequest.SerializeToString,
             ottla_dot_v1_dot_cluster__pb2.SetDrainingResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SetDemoted(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.Cluster/SetDemoted',
+            ottla_dot_v1_dot_cluster__pb2.SetDemotedRequest.SerializeToString,
+            ottla_dot_v1_dot_cluster__pb2.SetDemotedResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -67,6 +67,8 @@ class ClusterStub:
     """The log state of the replicas of leaderless partitions: what an unclean election would keep."""
     SetDraining: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.SetDrainingRequest, _cluster_pb2.SetDrainingResponse]
     """Set whether a broker is draining, which means that it gets no new replicas."""
+    SetDemoted: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.SetDemotedRequest, _cluster_pb2.SetDemotedResponse]
+    """Demote a broker for maintenance, or end its demotion, whatever the cause. Needs metadata level 6."""
     UnregisterBroker: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.UnregisterBrokerRequest, _cluster_pb2.UnregisterBrokerResponse]
     """Unregister a broker that is permanently gone. It must be fenced and have no replicas."""
     ReadmitVoter: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.ReadmitVoterRequest, _cluster_pb2.ReadmitVoterResponse]
@@ -121,6 +123,8 @@ class ClusterAsyncStub(ClusterStub):
     """The log state of the replicas of leaderless partitions: what an unclean election would keep."""
     SetDraining: _aio.UnaryUnaryMultiCallable[_cluster_pb2.SetDrainingRequest, _cluster_pb2.SetDrainingResponse]  # type: ignore[assignment]
     """Set whether a broker is draining, which means that it gets no new replicas."""
+    SetDemoted: _aio.UnaryUnaryMultiCallable[_cluster_pb2.SetDemotedRequest, _cluster_pb2.SetDemotedResponse]  # type: ignore[assignment]
+    """Demote a broker for maintenance, or end its demotion, whatever the cause. Needs metadata level 6."""
     UnregisterBroker: _aio.UnaryUnaryMultiCallable[_cluster_pb2.UnregisterBrokerRequest, _cluster_pb2.UnregisterBrokerResponse]  # type: ignore[assignment]
     """Unregister a broker that is permanently gone. It must be fenced and have no replicas."""
     ReadmitVoter: _aio.UnaryUnaryMultiCallable[_cluster_pb2.ReadmitVoterRequest, _cluster_pb2.ReadmitVoterResponse]  # type: ignore[assignment]
@@ -262,6 +266,14 @@ class ClusterServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_cluster_pb2.SetDrainingResponse, _abc.Awaitable[_cluster_pb2.SetDrainingResponse]]:
         """Set whether a broker is draining, which means that it gets no new replicas."""
+
+    @_abc_1.abstractmethod
+    def SetDemoted(
+        self,
+        request: _cluster_pb2.SetDemotedRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_cluster_pb2.SetDemotedResponse, _abc.Awaitable[_cluster_pb2.SetDemotedResponse]]:
+        """Demote a broker for maintenance, or end its demotion, whatever the cause. Needs metadata level 6."""
 
     @_abc_1.abstractmethod
     def UnregisterBroker(

@@ -9,7 +9,7 @@ from ottla.cluster.access.administration import AuthorizedAdministrationService
 from ottla.cluster.services.administration import BrokerAdministrationService
 from ottla.controller.requests import Request
 from ottla.model.errors import ClusterAuthorizationError, UnsupportedVersionError
-from ottla.model.metadata_levels import FIRST_LEVEL, LATEST_LEVEL, MOVE_GOALS
+from ottla.model.metadata_levels import DEMOTIONS, FIRST_LEVEL, LATEST_LEVEL, MOVE_GOALS
 from tests.access.checked_services import Cluster, Service
 from tests.cluster.services.test_authorized_produce import ann  # noqa: F401
 
@@ -20,6 +20,7 @@ CHANGING = {
     "StartMoves",
     "CancelMoves",
     "SetDraining",
+    "SetDemotion",
     "UnregisterBroker",
     "ReadmitVoter",
     "SetFeatureLevel",
@@ -59,7 +60,13 @@ async def test_permissions_decide_which_requests_reach_the_service(inner, rights
 
 @pytest.mark.parametrize(
     ("level", "unsupported"),
-    [(FIRST_LEVEL, MOVES), (MOVE_GOALS - 1, MOVES), (MOVE_GOALS, set()), (LATEST_LEVEL, set())],
+    [
+        (FIRST_LEVEL, {*MOVES, "SetDemotion"}),
+        (MOVE_GOALS - 1, {*MOVES, "SetDemotion"}),
+        (MOVE_GOALS, {"SetDemotion"}),
+        (DEMOTIONS - 1, {"SetDemotion"}),
+        (LATEST_LEVEL, set()),
+    ],
 )
 async def test_without_acls_only_administrative_requests_of_the_level_reach_the_controller(
     inner, level, unsupported

@@ -19,7 +19,14 @@ from ottla.client.admin.values import (
     PartitionDescription,
     TopicDescription,
 )
-from ottla.model.administration import BrokerDescription, QuorumDescription, QuorumNode
+from ottla.model.administration import (
+    BrokerDescription,
+    LogDirectory,
+    QuorumDescription,
+    QuorumNode,
+)
+from ottla.model.demotion import Demotion, DemotionCause
+from ottla.model.errors import StorageError
 from ottla.model.replacing import replace
 
 CaptureFixture = pytest.CaptureFixture[str]
@@ -114,6 +121,30 @@ def test_leaders_and_replicas_are_counted() -> None:
 )
 def test_state_of_a_broker_is_what_hinders_it_most(flags: dict[str, bool], state: str) -> None:
     assert status(brokers=[broker(0, **flags)]).brokers[0].state == state
+
+
+def test_broker_with_a_full_disk_is_not_shown_as_stopping() -> None:
+    directory = LogDirectory("/data", StorageError("no space"), 100, 0, (), is_full=True)
+    found = status(
+        brokers=[broker(0, is_shutting_down=True), broker(1, is_shutting_down=True)],
+        described=[BrokerDescription(0, "", 0, (directory,))],
+    )
+
+    assert [each.state for each in found.brokers[:2]] == ["full", "stopping"]
+
+
+def test_demotion_is_printed_with_its_cause_and_leaves_the_cluster_available(capsys) -> None:
+    demotion = Demotion(cause=DemotionCause.DISK, reason="broker 2 is slow", since_ms=60_000)
+    found = status(brokers=[broker(0), broker(1), replace(broker(2), demotion=demotion)])
+    said = "Broker 2 is slow; it was demoted at 00:01 UTC on 1970-01-01 (cause: disk)"
+
+    print_status(found)
+    assert f"\tdemoted\t0\t0\tvoter\ndemoted\t2\tdisk\t60000\t{said}\n" in capsys.readouterr().out
+    print_status_json(found)
+    assert json.loads(capsys.readouterr().out)["demotions"] == [
+        {"broker_id": 2, "cause": "disk", "since_ms": 60_000, "description": said}
+    ]
+    assert found.is_available
 
 
 def test_part_in_the_quorum_is_reported() -> None:

@@ -97,6 +97,8 @@ def test_line_in_the_list_is_the_first_line_of_the_commands_own_help(name: str) 
                 "rebalance",
                 "drain",
                 "undrain",
+                "demote",
+                "reinstate",
                 "remove",
                 "elect-leaders",
                 "readmit-voter",

@@ -18,6 +18,7 @@ from ottla.coordinator.requests import GroupListing
 from ottla.grpc_common.mapping import conversion_of
 from ottla.model import administration, moves
 from ottla.model.acls import Acl
+from ottla.model.demotion import Demotion
 from ottla.model.image import QuotaEntity
 from ottla.model.users import ScramCredential
 from ottla.security.access import Verdict
@@ -73,6 +74,7 @@ MESSAGES_OF_VALUES = {
 VALUES_OF_MESSAGES = {message: value for value, message in MESSAGES_OF_VALUES.items()} | {
     access_pb2.DeleteAclsResponse.Deleted: requests.AclResult,
     access_pb2.TestAccessResponse: Verdict,
+    cluster_pb2.Demotion: Demotion,
     cluster_pb2.HostedPartition: administration.HostedPartition,
     cluster_pb2.ListReportedLogsResponse.Log: requests.ReportedLog,
     cluster_pb2.LogDirectory: administration.LogDirectory,

@@ -91,6 +91,7 @@ def _broker(broker: BrokerAddress) -> BrokerImage:
         fenced=broker.is_fenced,
         shutting_down=broker.is_shutting_down,
         draining=broker.is_draining,
+        demotion=broker.demotion,
     )
 
 

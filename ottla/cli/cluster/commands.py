@@ -1,7 +1,8 @@
 """Options and help of ``ottla cluster``.
 
 :mod:`ottla.cli.cluster.status_command` implements ``status``, :mod:`ottla.cli.cluster.rebalance`
-the reassignments, and :mod:`ottla.cli.cluster.admin` the rest.
+the reassignments, :mod:`ottla.cli.cluster.demotion` demotions, and :mod:`ottla.cli.cluster.admin`
+the rest.
 """
 
 from __future__ import annotations
@@ -61,7 +62,7 @@ def cluster() -> None:
 def status(*, watch: bool, interval_s: float, as_json: bool, connection: Connection) -> int:
     """Show the state of brokers and partitions.
 
-    Lists the brokers, the controller, the quorum, and unhealthy partitions.
+    Lists the brokers, the controller, the quorum, demotions, and unhealthy partitions.
 
     The exit status is 1 if a partition is offline, there is no controller, or a majority of the
     voters is unavailable. If standard output is not a terminal, each line starts with its kind, and
@@ -205,6 +206,37 @@ def remove(broker_id: int, *, connection: Connection) -> None:
 # --- Leaders and voters ---------------------------------------------------------------
 
 cluster.add_command(voters)
+
+
+@cluster.command
+@_broker_argument
+@_json_option
+@connection_options
+def demote(broker_id: int, *, as_json: bool, connection: Connection) -> None:
+    """Take a broker out of the write path, for maintenance.
+
+    Other brokers lead its partitions, and writes stop waiting for it. It keeps replicating, and
+    still leads or is in sync where the others do not suffice; the command lists those partitions.
+    The demotion survives restarts, and lasts until you run 'ottla cluster reinstate'.
+    """
+    from ottla.cli.cluster import demotion  # noqa: PLC0415 -- brings gRPC along
+
+    demotion.demote(connection, broker_id, as_json=as_json)
+
+
+@cluster.command
+@_broker_argument
+@_json_option
+@connection_options
+def reinstate(broker_id: int, *, as_json: bool, connection: Connection) -> None:
+    """End the demotion of a broker.
+
+    Waits up to half a minute until its replicas are in sync. A broker that is still degraded is
+    demoted again automatically.
+    """
+    from ottla.cli.cluster import demotion  # noqa: PLC0415 -- brings gRPC along
+
+    demotion.reinstate(connection, broker_id, as_json=as_json)
 
 
 @cluster.command

@@ -36,7 +36,8 @@ class BrokerStatus:
     """Empty for a voter that has never registered."""
     rack: str
     state: str
-    """``serving``, ``fenced``, ``stopping``, ``draining``, or ``unknown`` if never registered."""
+    """``serving``, ``fenced``, ``full``, ``stopping``, ``demoted``, ``draining``, or ``unknown`` if
+    it has never registered."""
     leaders: int
     replicas: int
     metadata: str
@@ -102,6 +103,17 @@ class DiskStatus:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class DemotionStatus:
+    """A demoted broker."""
+
+    broker_id: int
+    cause: str
+    """``disk``, ``link``, ``processor``, ``clock`` or ``operator``."""
+    since_ms: int
+    description: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class QuorumStatus:
     """Who keeps the metadata, as the broker that was asked sees it."""
 
@@ -152,6 +164,7 @@ class ClusterStatus:
     """Those that take no records, on the brokers that responded."""
     accepting_unauthenticated_brokers: tuple[int, ...] = ()
     """The brokers on which any caller can act as a broker although clients are restricted."""
+    demotions: tuple[DemotionStatus, ...] = ()
 
     @property
     def is_available(self) -> bool:
@@ -178,7 +191,7 @@ def cluster_status(
     return ClusterStatus(
         cluster_id=cluster.cluster_id,
         controller_id=cluster.controller_id,
-        brokers=_brokers(cluster, [each for _, each in partitions], quorum),
+        brokers=_brokers(cluster, [each for _, each in partitions], quorum, described),
         topics=len(topics),
         partitions=len(partitions),
         offline_partitions=max(len(offline), cluster.offline_partitions),
@@ -218,6 +231,7 @@ def cluster_status(
             for each in broker.log_directories
             if each.error is not None
         ),
+        demotions=_demotions(cluster),
         quorum=QuorumStatus(
             leader_id=quorum.leader_id,
             term=quorum.term,
@@ -225,6 +239,19 @@ def cluster_status(
             linked=tuple(n.broker_id for n in quorum.nodes if n.is_voter and n.is_connected),
             wiped=tuple(node.broker_id for node in quorum.nodes if node.offered_directory_id),
         ),
+    )
+
+
+def _demotions(cluster: ClusterDescription) -> tuple[DemotionStatus, ...]:
+    return tuple(
+        DemotionStatus(
+            broker_id=broker.broker_id,
+            cause=broker.demotion.cause.label,
+            since_ms=broker.demotion.since_ms,
+            description=broker.demotion.describe(broker.broker_id),
+        )
+        for broker in cluster.brokers
+        if broker.demotion is not None
     )
 
 
@@ -248,18 +275,20 @@ def _brokers(
     cluster: ClusterDescription,
     partitions: Sequence[PartitionDescription],
     quorum: QuorumDescription,
+    described: Sequence[BrokerDescription],
 ) -> tuple[BrokerStatus, ...]:
     """Return every broker that is registered or votes, by ascending id."""
     leaders = Counter(partition.leader for partition in partitions)
     replicas = Counter(broker for partition in partitions for broker in partition.replicas)
     registered = {broker.broker_id: broker for broker in cluster.brokers}
     voters = {node.broker_id for node in quorum.nodes if node.is_voter}
+    full = {each.broker_id for each in described if each.has_full_disk}
     return tuple(
         BrokerStatus(
             broker_id=broker_id,
             address=str(broker.address) if broker else "",
             rack=broker.rack if broker else "",
-            state=_state(broker) if broker else "unknown",
+            state=_state(broker, is_full=broker_id in full) if broker else "unknown",
             leaders=leaders[broker_id],
             replicas=replicas[broker_id],
             metadata=_part(broker_id, quorum),
@@ -271,11 +300,13 @@ def _brokers(
     )
 
 
-def _state(broker: BrokerAddress) -> str:
+def _state(broker: BrokerAddress, *, is_full: bool) -> str:
     if broker.is_fenced:
         return "fenced"
     if broker.is_shutting_down:
-        return "stopping"
+        return "full" if is_full else "stopping"
+    if broker.demotion is not None:
+        return "demoted"
     return "draining" if broker.is_draining else "serving"
 
 

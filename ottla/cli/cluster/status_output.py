@@ -7,6 +7,7 @@ pipe, one line for each of these, its kind first, tabs between the cells::
     quorum              leader  term  voters  linked voters
     broker              id  address  rack  state  leaders  replicas  part in the quorum
     disk                id of a broker  stalled, full or failed  reason
+    demoted             id of a broker  cause  since, in milliseconds since 1970  description
     offline             partition  leader  replicas  in sync
     under-replicated    (likewise)
     upgrade             metadata level  latest level  versions of the brokers   (if not finished)
@@ -57,8 +58,8 @@ def print_status(status: ClusterStatus) -> None:
     print_table(
         _BROKER_COLUMNS, [_broker_row(status, index) for index in range(len(status.brokers))]
     )
-    for disk in status.disks:
-        print(f"Broker {disk.broker_id} takes no records: {disk.reason}.")
+    for sentence in _about_brokers(status):
+        print(sentence)
     for broker_id, day in _certificates(status):
         print(
             f"The certificate of broker {broker_id} expires on {day}; renew it with 'ottla certs "
@@ -84,6 +85,13 @@ def print_status(status: ClusterStatus) -> None:
 def print_status_json(status: ClusterStatus) -> None:
     """Print the status for programs."""
     print_json(asdict(status))
+
+
+def _about_brokers(status: ClusterStatus) -> Iterable[str]:
+    for disk in status.disks:
+        yield f"Broker {disk.broker_id} takes no records: {disk.reason}."
+    for demotion in status.demotions:
+        yield f"{demotion.description}."
 
 
 def _facts(status: ClusterStatus) -> dict[str, object]:
@@ -199,6 +207,8 @@ def _lines(status: ClusterStatus) -> Iterable[Sequence[object]]:
         yield ("broker", *_broker_row(status, index))
     for disk in status.disks:
         yield "disk", disk.broker_id, disk.state, disk.reason
+    for each in status.demotions:
+        yield "demoted", each.broker_id, each.cause, each.since_ms, each.description
     for certificate in _certificates(status):
         yield ("certificate", *certificate)
     for kind, partitions in _troubles(status):

@@ -478,6 +478,14 @@ class AdminMethods(BlockingClient):
         """Return the URLs of the schema registry, those of serving brokers first."""
         return self._call(self._admin.schema_registry_urls)
 
+    def set_demoted(self, broker_id: int, *, demoted: bool) -> None:
+        """Demote a broker for maintenance, or end its demotion, whatever the cause.
+
+        A demoted broker keeps replicating, but leads and is in sync only where others do not
+        suffice. Raises BrokerIdNotRegisteredError, or UnsupportedVersionError during an upgrade.
+        """
+        self._call(self._admin.set_demoted, broker_id, demoted=demoted)
+
     def set_draining(self, broker_id: int, *, draining: bool) -> None:
         """Set whether a broker is draining, which only means that it gets no new replicas.
 

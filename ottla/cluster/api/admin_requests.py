@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from ottla.controller import move_goals, requests
+from ottla.controller import demotions, move_goals, requests
 from ottla.model.acls import Operation
 from ottla.model.errors import ClusterAuthorizationError
 from ottla.model.image import ClusterImage
@@ -32,6 +32,7 @@ _REQUIREMENTS: Final[Mapping[type, Requirements]] = {
     requests.CancelMoves: Requirements(Operation.ALTER, move_goals.check_level),
     requests.ListReportedLogs: Requirements(Operation.DESCRIBE),
     requests.SetDraining: Requirements(Operation.ALTER),
+    requests.SetDemotion: Requirements(Operation.ALTER, demotions.check_level),
     requests.UnregisterBroker: Requirements(Operation.ALTER),
     requests.ReadmitVoter: Requirements(Operation.ALTER),
     requests.SetFeatureLevel: Requirements(Operation.ALTER),

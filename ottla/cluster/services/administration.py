@@ -34,6 +34,7 @@ from ottla.controller.requests import (
     Reassign,
     Reassignment,
     RemoveVoter,
+    SetDemotion,
     TypedRequest,
 )
 from ottla.model.administration import PlannedMove, QuorumNode
@@ -136,7 +137,11 @@ class BrokerAdministrationService:
         check_level = requirements_of(request).check_level
         if check_level is not None:
             check_level(self._metadata.image)
-        return await self._controller.submit(request, timeout_ms=ADMIN_TIMEOUT_DEFAULT_MS)
+        answer = await self._controller.submit(request, timeout_ms=ADMIN_TIMEOUT_DEFAULT_MS)
+        if isinstance(request, SetDemotion):
+            verb = "demoted" if request.demotion else "reinstated"
+            record_change(f"{verb} broker {request.broker_id}")
+        return answer
 
     def describe_quorum(self) -> DescribedQuorum:
         return self._quorum.describe()

@@ -1,4 +1,4 @@
-"""The audit log of changes to ACLs, users and quotas: one event per change.
+"""The audit log of changes to ACLs, users, quotas and demotions: one event per change.
 
 Permitted operations on topics, groups and settings are logged where they are authorized
 (:mod:`ottla.cluster.access.authorizer`).
@@ -12,7 +12,7 @@ from ottla.cluster.api.access import CALLER
 from ottla.runtime.logging import Event, Severity, emit
 
 CHANGED: Final = Event("access.changed", Severity.INFO)
-"""A rule, a user or a quota was changed; ``change`` says how, and has no secret."""
+"""A rule, user, quota or demotion was changed; ``change`` says how, and has no secret."""
 
 
 def record_change(change: str) -> None:

@@ -88,6 +88,9 @@ def _changes_of_brokers(
     if before.brokers is not after.brokers:
         for broker_id in sorted({**before.brokers, **after.brokers}):
             old, new = before.brokers.get(broker_id), after.brokers.get(broker_id)
+            if new is not None and new.demotion != (None if old is None else old.demotion):
+                kind = ChangeKind.BROKER_DEMOTED if new.demotion else ChangeKind.BROKER_REINSTATED
+                yield RecentChange(at_ms, kind, broker_id=broker_id, demotion=new.demotion)
             served, serves = (one is not None and not one.fenced for one in (old, new))
             if new is None:
                 kind = ChangeKind.BROKER_FORGOTTEN

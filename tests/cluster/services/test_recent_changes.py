@@ -11,6 +11,7 @@ from ottla.cluster.services.recent_changes import (
     changes_between,
 )
 from ottla.model.administration import ChangeKind, RecentChange
+from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.ids import (
     NO_BROKER,
     BrokerEpoch,
@@ -136,3 +137,14 @@ async def test_what_there_was_at_the_start_is_no_news() -> None:
     await until(recent.list)
 
     assert [change.topics for change in recent.list()] == [(("b", 1),)]
+
+
+def test_demotion_is_a_change_with_its_reason_and_so_is_its_end() -> None:
+    demotion = Demotion(cause=DemotionCause.DISK, reason="slow")
+    healthy = image(brokers=(broker(1),))
+    demoted = image(brokers=(replace(broker(1), demotion=demotion),))
+
+    assert changes(healthy, demoted) + changes(demoted, healthy) == [
+        RecentChange(AT_MS, ChangeKind.BROKER_DEMOTED, broker_id=1, demotion=demotion),
+        RecentChange(AT_MS, ChangeKind.BROKER_REINSTATED, broker_id=1),
+    ]

@@ -1,0 +1,85 @@
+"""An operator demotes a broker, sees that everywhere, and takes it back as advised."""
+
+import json
+
+import pytest
+
+from ottla.client import DemotionCause
+from ottla.client.blocking import Admin, Producer
+from ottla.model.administration import ChangeKind
+from ottla.testing.cluster_processes import ClusterProcesses
+from tests.advice.test_cluster import partition, place
+from tests.advice.user import eventually
+from tests.integration.cluster_requests import QUICK
+
+pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(180)]
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory):
+    settings = {**QUICK, "offsets.topic.num.partitions": "1"}
+    directory = tmp_path_factory.mktemp("demotions")
+    with ClusterProcesses(data_directory=directory, settings=settings) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def admin(user, shared):
+    """No broker is demoted, and broker 2 leads the topic ``web``."""
+    user.connect_to(shared.bootstrap)
+    place(user, 2, 0, 1)
+    with Admin(shared.bootstrap) as admin:
+        user.run("cluster", "elect-leaders", "--topic", "web")
+        yield admin
+        for broker_id in range(3):
+            user.run("cluster", "reinstate", broker_id)
+        admin.delete_topics(["web"])
+
+
+def test_demoted_broker_leaves_the_write_path_until_it_is_reinstated(user, shared, admin):
+    demoted = user.run("cluster", "demote", 2)
+
+    assert "broker 2 is demoted: it handed over" in demoted
+    assert "still" not in demoted
+    assert partition(shared).in_sync_replicas == (0, 1)
+    assert admin.describe_cluster().brokers[2].demotion.cause is DemotionCause.OPERATOR
+    assert "demoted\t2\toperator\t" in user.run("cluster", "status")
+
+    reinstated = user.follow("cli/cluster/demotion.py", "cluster reinstate", demoted)
+
+    assert reinstated == "broker 2 is reinstated, and is in sync\n"
+    assert 2 in partition(shared).in_sync_replicas
+    assert ChangeKind.BROKER_REINSTATED in {each.kind for each in admin.list_recent_changes()}
+
+
+def test_second_demotion_says_where_the_broker_is_still_needed(user, admin):
+    user.run("cluster", "demote", 2)
+
+    assert "so their writes wait for it: web-0" in user.run("cluster", "demote", 0)
+    printed = user.run("cluster", "demote", 0, "--json")
+    assert "web-0" in json.loads(printed)["follows_in_sync"]
+
+
+def test_demoted_controller_has_resigned_when_the_command_ends(user, admin):
+    controller_id = admin.describe_cluster().controller_id
+
+    printed = user.run("cluster", "demote", controller_id)
+
+    is_controller = admin.describe_cluster().controller_id == controller_id
+    assert ("still the controller" in printed) == is_controller  # it resigns only twice a minute
+
+
+@pytest.mark.parametrize("command", ["demote", "reinstate"])
+def test_unknown_broker_is_rejected_with_the_known_ones(user, shared, command):
+    user.connect_to(shared.bootstrap)
+
+    printed = user.run("cluster", command, 7, status=1)
+
+    assert "broker 7 does not exist; the brokers are 0, 1, 2" in printed
+
+
+def test_brokers_describe_their_delays(shared, admin):
+    with Producer(shared.bootstrap) as producer:
+        producer.send_and_wait("web", b"x")
+
+    assert eventually(lambda: admin.describe_broker(1).delays).number > 0
