@@ -1,10 +1,11 @@
 """Apache Kafka from Maven Central, with the heap and the collector of ``kafka-server-start.sh``.
 
-Each node is broker and controller, as those of Ottla are.
+The first three nodes are broker and controller, as those of Ottla are.
 """
 
 from __future__ import annotations
 
+import json
 import shutil
 import subprocess
 from collections.abc import Mapping, Sequence
@@ -15,7 +16,7 @@ from typing import Final
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers.results import SYNCED_KAFKA
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
-from benchmarks.systems.system import HOST, PATIENCE_S
+from benchmarks.systems.system import PATIENCE_S
 from compat.installation import COMPONENTS, KAFKA_VERSION, ensure
 from compat.system_packages import need_programs
 from ottla.testing.broker_process import free_port
@@ -34,7 +35,7 @@ _CLUSTER_ID: Final = "b3R0bGEtYmVuY2htYXJrcw"
 
 
 class ApacheKafka(KafkaProtocolSystem):
-    """One node or three."""
+    """One node, or three or more."""
 
     name = "Apache Kafka"
     version = KAFKA_VERSION
@@ -47,6 +48,11 @@ class ApacheKafka(KafkaProtocolSystem):
 
     def variants(self) -> Sequence[SyncedKafka]:
         return [SyncedKafka(self)]
+
+    def controller(self) -> int:
+        """Clients are told an arbitrary broker, so this reads the quorum's own file."""
+        state = self.home / "data-0" / "__cluster_metadata-0" / "quorum-state"
+        return json.loads(state.read_text())["leaderId"]
 
     def _prepare(self) -> None:
         super()._prepare()
@@ -77,9 +83,11 @@ class ApacheKafka(KafkaProtocolSystem):
 
     def _settings(self, broker: int) -> dict[str, object]:
         settings = self._common_settings(broker)
+        is_voter = broker in self.voters
+        controller = f",CONTROLLER://{self.hosts[broker]}:{self.peer_ports[broker]}"
         settings |= {
-            "process.roles": "broker,controller",
-            "listeners": f"{settings['listeners']},CONTROLLER://{HOST}:{self.peer_ports[broker]}",
+            "process.roles": "broker,controller" if is_voter else "broker",
+            "listeners": f"{settings['listeners']}{controller if is_voter else ''}",
             "controller.listener.names": "CONTROLLER",
             "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,"
             "SASL_SSL:SASL_SSL,SASL_PLAINTEXT:SASL_PLAINTEXT",
@@ -96,11 +104,13 @@ class ApacheKafka(KafkaProtocolSystem):
                 "ssl.keystore.location": self._key_and_certificate(broker),
             }
         if self.security == "SASL_SSL":
-            settings |= self._mutual_tls_between_brokers(settings)
+            settings |= self._mutual_tls_between_brokers(broker, settings)
         return settings
 
-    def _mutual_tls_between_brokers(self, settings: Mapping[str, object]) -> dict[str, object]:
-        listener = f"BROKERS://{HOST}:{free_port()}"
+    def _mutual_tls_between_brokers(
+        self, broker: int, settings: Mapping[str, object]
+    ) -> dict[str, object]:
+        listener = f"BROKERS://{self.hosts[broker]}:{free_port()}"
         principals = "".join(f";User:broker-{each}" for each in range(self.size))
         return {
             "listeners": f"{settings['listeners']},{listener}",

@@ -7,6 +7,7 @@ whom one of many rules allows its topics. The first listener is the administrato
 from __future__ import annotations
 
 import secrets
+from abc import abstractmethod
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import Future, wait
 from functools import cached_property
@@ -16,7 +17,7 @@ from typing import Any, Final, Self
 from confluent_kafka import KafkaException, admin
 
 from benchmarks.load.tool import BenchmarkError, Load, build_for_kafka
-from benchmarks.systems.system import HOST, PATIENCE_S, System, addresses_of
+from benchmarks.systems.system import PATIENCE_S, System
 from ottla.security.certificates import Authority
 from ottla.testing.broker_process import free_port
 
@@ -33,6 +34,7 @@ class KafkaProtocolSystem(System):
         """``security`` is ``SASL_SSL`` or ``SASL_PLAINTEXT``; both turn rules on."""
         super().__init__(directory, size)
         self.security = security
+        self.voters = range(3 if size >= 3 else 1)
         self.settings: dict[str, object] = {}
         """Further settings of every broker; add them before the start."""
         self._secured_ports = [free_port() for _ in range(size)]
@@ -59,6 +61,23 @@ class KafkaProtocolSystem(System):
 
     def leader(self, topic: str) -> int:
         return self._partitions(topic)[0].leader
+
+    def is_settled(self, topic: str) -> bool:
+        """Return whether every replica of a topic is in sync, and the preferred ones lead."""
+        parts = self._partitions(topic).values()
+        return self._is_in_sync(topic) and all(part.leader == part.replicas[0] for part in parts)
+
+    @abstractmethod
+    def controller(self) -> int:
+        """Return the broker that is the active controller."""
+
+    def allow_everything(self) -> None:
+        """Let the user of a secured cluster use all topics, groups and transactional ids."""
+        rules = [
+            admin.AclBinding(kind, "*", "LITERAL", f"User:{_USER}", "*", "ALL", "ALLOW")
+            for kind in ("TOPIC", "GROUP", "TRANSACTIONAL_ID")
+        ]
+        _wait(self._admin.create_acls(rules))
 
     def configure_group(self, group: str, configs: Mapping[str, str]) -> None:
         """Set settings of one group."""
@@ -96,22 +115,22 @@ class KafkaProtocolSystem(System):
     def _prepare(self) -> None:
         authority = Authority.create("benchmark", days=400)
         (self.home / "ca.pem").write_bytes(authority.credential.certificate)
-        for broker in range(self.size):
-            issued = authority.issue(f"broker-{broker}", days=365, hosts=[HOST, "localhost"])
+        for broker, host in enumerate(self.hosts):
+            issued = authority.issue(f"broker-{broker}", days=365, hosts=[host, "localhost"])
             self._key_and_certificate(broker).write_bytes(issued.key + issued.certificate)
 
     def _key_and_certificate(self, broker: int) -> Path:
         return self.home / f"broker-{broker}.pem"
 
     def _common_settings(self, broker: int) -> dict[str, object]:
-        voters = enumerate(self.peer_ports[: 3 if self.size >= 3 else 1])
-        listeners = f"PLAINTEXT://{HOST}:{self.ports[broker]}"
+        host, peers = self.hosts[broker], self.addresses(self.peer_ports).split(",")
+        listeners = f"PLAINTEXT://{host}:{self.ports[broker]}"
         if self.security:
-            listeners += f",{self.security}://{HOST}:{self._secured_ports[broker]}"
+            listeners += f",{self.security}://{host}:{self._secured_ports[broker]}"
         secured = {"super.users": "User:ANONYMOUS", "sasl.enabled.mechanisms": "SCRAM-SHA-256"}
         return {
             "node.id": broker,
-            "controller.quorum.voters": ",".join(f"{i}@{HOST}:{port}" for i, port in voters),
+            "controller.quorum.voters": ",".join(f"{each}@{peers[each]}" for each in self.voters),
             "listeners": listeners,
             "advertised.listeners": listeners,
             "log.segment.delete.delay.ms": 100,  # not in the middle of a later round
@@ -122,7 +141,7 @@ class KafkaProtocolSystem(System):
 
     @cached_property
     def _admin(self) -> admin.AdminClient:
-        return admin.AdminClient({"bootstrap.servers": addresses_of(self.ports), **_QUIET})
+        return admin.AdminClient({"bootstrap.servers": self.addresses(self.ports), **_QUIET})
 
     def _create(
         self, topic: str, partitions: int, replicas: int, configs: Mapping[str, str]
@@ -154,8 +173,8 @@ class KafkaProtocolSystem(System):
     def _reach(self, topic: str) -> tuple[str, Mapping[str, str]]:
         del topic
         if not self.security:
-            return addresses_of(self.ports), {}
-        return addresses_of(self._secured_ports), {
+            return self.addresses(self.ports), {}
+        return self.addresses(self._secured_ports), {
             "security.protocol": self.security,
             "ssl.ca.location": str(self.home / "ca.pem"),
             "sasl.mechanism": "SCRAM-SHA-256",

@@ -6,8 +6,9 @@ from collections.abc import Sequence
 from functools import cached_property
 from importlib import metadata
 
+from benchmarks.load.tenants.target import Target
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
-from benchmarks.systems.system import HOST
+from ottla.client import blocking
 from ottla.config.listeners import REPLICATION_LISTEN
 from ottla.security.broker_secret import create_secret_file
 from ottla.testing.broker_process import free_port
@@ -27,13 +28,23 @@ class Ottla(KafkaProtocolSystem):
         """The HTTP port of each broker."""
         return [free_port() for _ in range(self.size)]
 
+    def controller(self) -> int:
+        with self.admin() as admin:
+            return admin.describe_cluster().controller_id
+
+    def admin(self) -> blocking.Admin:
+        """Return a client of the administrative API."""
+        addresses, login = self._reach("")
+        target = Target(kafka=addresses, grpc=self.addresses(self.peer_ports), login=dict(login))
+        return blocking.Admin(**target.ottla())
+
     def _command(self, broker: int) -> Sequence[str]:
         return [*self.python, "-m", "ottla", *self._arguments(broker)]
 
     def _arguments(self, broker: int) -> Sequence[str]:
         settings = self._common_settings(broker) | {
-            "grpc.listen": f"{HOST}:{self.peer_ports[broker]}",
-            "http.listen": f"{HOST}:{self.http_ports[broker]}",
+            "grpc.listen": f"{self.hosts[broker]}:{self.peer_ports[broker]}",
+            "http.listen": f"{self.hosts[broker]}:{self.http_ports[broker]}",
         }
         if self.security:
             settings["authorizer.enable"] = "true"
@@ -45,7 +56,7 @@ class Ottla(KafkaProtocolSystem):
             settings["ssl.certificate.location"] = self._key_and_certificate(broker)
             settings["ssl.key.location"] = self._key_and_certificate(broker)
             if self.has_replication_port:
-                settings[REPLICATION_LISTEN] = f"{HOST}:0"
+                settings[REPLICATION_LISTEN] = f"{self.hosts[broker]}:0"
         flags = (f"--set={key}={value}" for key, value in settings.items())
         return ["broker", "--json", "--data", str(self.home / "data"), *flags]
 

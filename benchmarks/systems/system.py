@@ -44,6 +44,8 @@ class System(ABC):
         self.home = Path(tempfile.mkdtemp(dir=directory))
         self.ports = [free_port() for _ in range(size)]
         self.peer_ports = [free_port() for _ in range(size)]
+        self.hosts = [HOST] * size
+        """The IP address of each broker; set it before the start."""
         self.launchers: Mapping[int, Sequence[str]] = {}
         """The prefix of a broker's command, such as ``taskset``; set it before the start."""
         self.log_directory = self.home
@@ -80,10 +82,16 @@ class System(ABC):
         """Return the process id of a running broker."""
         return self._processes[broker].pid
 
+    def addresses(self, ports: Sequence[int]) -> str:
+        """Return one port of each broker, as clients take them."""
+        return ",".join(f"{host}:{port}" for host, port in zip(self.hosts, ports, strict=True))
+
     def start(self) -> None:
         """Start those that do not run, and wait until all serve."""
         began_s = time.monotonic()
         for broker in sorted(set(range(self.size)) - self._processes.keys()):
+            if self._output(broker).exists():
+                self._output(broker).rename(f"{self._output(broker)}-until-{time.time_ns()}")
             with self._output(broker).open("wb") as output:
                 self._processes[broker] = subprocess.Popen(
                     [*self.launchers.get(broker, ()), *self._command(broker)],
@@ -92,7 +100,9 @@ class System(ABC):
                     stderr=output,
                     env={**os.environ, "PYTHONDONTWRITEBYTECODE": ""},  # as when installed
                 )
-        self.wait_until(lambda: all(map(_listens, self.ports)) and self._serves(), "all serve")
+        self.wait_until(
+            lambda: all(map(_listens, self.hosts, self.ports)) and self._serves(), "all serve"
+        )
         self.start_s = time.monotonic() - began_s
 
     def kill(self, broker: int) -> None:
@@ -112,11 +122,22 @@ class System(ABC):
     ) -> Iterator[Load]:
         """Give the load tool for a new topic, by default with up to three replicas."""
         name = next(self._topics)
-        self._create(name, partitions, replicas or min(3, self.size), configs or {})
+        self.create(name, partitions, replicas=replicas, configs=configs)
         self.wait_in_sync(name)
         yield self.load_for(name, partitions, record_bytes)
         if len(self._processes) == self.size:
             self._delete(name, partitions)
+
+    def create(
+        self,
+        topic: str,
+        partitions: int,
+        *,
+        replicas: int | None = None,
+        configs: Mapping[str, str] | None = None,
+    ) -> None:
+        """Create a topic, without waiting until it is in sync."""
+        self._create(topic, partitions, replicas or min(3, self.size), configs or {})
 
     def load_for(self, topic: str, partitions: int, record_bytes: int = 100) -> Load:
         """Return the load tool for an existing topic."""
@@ -153,8 +174,13 @@ class System(ABC):
 
     def count_in_logs(self, text: str) -> int:
         """Return how often the brokers have logged a text."""
-        logs = (self._output(broker).read_text(errors="replace") for broker in range(self.size))
-        return sum(log.count(text) for log in logs)
+        return len(self.logged(text))
+
+    def logged(self, text: str) -> list[str]:
+        """Return the lines with a text from all brokers, also from before their restarts."""
+        paths = sorted(self.log_directory.glob("output-*"))
+        logs = (path.read_text(errors="replace") for path in paths)
+        return [line for log in logs for line in log.splitlines() if text in line]
 
     def _output(self, broker: int) -> Path:
         return self.log_directory / f"output-{broker}"
@@ -207,7 +233,7 @@ def addresses_of(ports: Sequence[int]) -> str:
     return ",".join(f"{HOST}:{port}" for port in ports)
 
 
-def _listens(port: int) -> bool:
+def _listens(host: str, port: int) -> bool:
     with socket.socket() as probe:
         probe.settimeout(1.0)
-        return probe.connect_ex((HOST, port)) == 0
+        return probe.connect_ex((host, port)) == 0

@@ -1,0 +1,158 @@
+"""Real brokers on hosts of their own demote a degraded machine, and no other; nothing is lost."""
+
+import asyncio
+from contextlib import ExitStack, contextmanager
+
+import pytest
+
+from benchmarks.hosts.network import connected
+from benchmarks.systems.ottla_brokers import Ottla
+from compat.verdict import NotAvailableError
+from ottla.client import Admin
+from ottla.cluster.degradation.demoter import DEMOTED
+from ottla.testing.workload import Workload
+from tests.integration.cluster_load import account_is_clean, acknowledging, healed
+from tests.polling import until
+
+pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(150)]
+
+TOPIC = "orders"
+SLOW_SYNC_MS = 500
+FAR_ROUND_TRIP_MS = 120
+LONGER_THAN_A_DECISION_S = 8
+
+
+class Brokers(Ottla):
+    """The benchmarks' brokers, without their load tool."""
+
+    @classmethod
+    def install(cls, directory):
+        return directory
+
+    @property
+    def bootstrap(self):
+        return self.addresses(self.peer_ports)
+
+
+@pytest.fixture
+def hosts(tmp_path):
+    with ExitStack() as undo:
+        try:
+            found = undo.enter_context(connected(tmp_path, 3))
+        except NotAvailableError as error:
+            pytest.skip(str(error))
+        found.set_all(round_trip_ms=1, sync_ms=1)
+        yield found
+
+
+@contextmanager
+def started(hosts, directory):
+    brokers = Brokers(directory, 3)
+    brokers.log_directory = directory
+    hosts.place(brokers)
+    with brokers:
+        yield brokers
+
+
+@pytest.fixture
+def brokers(hosts, tmp_path):
+    with started(hosts, tmp_path) as running:
+        yield running
+
+
+def load(brokers):
+    configs = {"min.insync.replicas": "2"}
+    return Workload(
+        brokers.bootstrap,
+        topic=TOPIC,
+        partitions=3,
+        configs=configs,
+        producers=1,
+        records_per_second=20,
+    )
+
+
+async def controller_of(admin):
+    return (await admin.describe_cluster()).controller_id
+
+
+async def partitions_of(admin):
+    return (await admin.describe_topics([TOPIC]))[0].partitions
+
+
+async def left_out(admin, brokers, broker_id):
+    """Wait until a broker is in no in-sync set; ``replica.lag.time.max.ms`` would take longer."""
+
+    async def is_left_out():
+        return all(broker_id not in each.in_sync_replicas for each in await partitions_of(admin))
+
+    await until(is_left_out, lambda: brokers.logged("WARN"), timeout_s=20, interval_s=0.1)
+
+
+async def test_slow_disk_is_demoted_with_that_cause_and_returns_by_itself(hosts, brokers):
+    async with load(brokers) as workload, Admin(brokers.bootstrap) as admin:
+        await acknowledging(workload)
+        slow = (await controller_of(admin) + 1) % 3
+
+        hosts.set_disk(slow, sync_ms=SLOW_SYNC_MS)
+
+        await left_out(admin, brokers, slow)
+        await acknowledging(workload)
+        (demotion,) = brokers.logged(DEMOTED.name)
+        assert f"broker {slow}'s disk" in demotion
+
+        hosts.set_disk(slow, sync_ms=1)
+
+        async def leads_again():
+            return any(each.leader == slow for each in await partitions_of(admin))
+
+        await until(leads_again, f"broker {slow} leads nothing", timeout_s=60, interval_s=0.2)
+        await healed(brokers.bootstrap, TOPIC, workload)
+        await account_is_clean(workload)
+
+
+async def test_controller_with_slow_links_is_replaced_and_demoted(hosts, brokers):
+    async with load(brokers) as workload, Admin(brokers.bootstrap) as admin:
+        await acknowledging(workload)
+        slow = await controller_of(admin)
+
+        hosts.set_links(slow, hosts.brokers, round_trip_ms=400)
+
+        async def is_replaced():
+            return await controller_of(admin) in set(hosts.brokers) - {slow}
+
+        await until(is_replaced, f"broker {slow} is still the controller", interval_s=0.1)
+        await left_out(admin, brokers, slow)
+        await acknowledging(workload)
+        await account_is_clean(workload)
+
+
+async def test_writes_resume_without_loss_if_a_broker_dies_while_another_is_demoted(hosts, brokers):
+    async with load(brokers) as workload, Admin(brokers.bootstrap) as admin:
+        await acknowledging(workload)
+        slow = (await controller_of(admin) + 1) % 3
+        hosts.set_disk(slow, sync_ms=SLOW_SYNC_MS)
+        await left_out(admin, brokers, slow)
+        await acknowledging(workload)
+
+        brokers.kill(await controller_of(admin))
+
+        await acknowledging(workload)
+        assert all(slow in each.in_sync_replicas for each in await partitions_of(admin))
+        await account_is_clean(workload)
+
+
+async def test_distant_broker_and_slow_cluster_as_a_whole_demote_nobody(hosts, tmp_path):
+    hosts.set_links(2, hosts.brokers, round_trip_ms=FAR_ROUND_TRIP_MS)
+    with started(hosts, tmp_path) as brokers:
+        async with load(brokers) as workload:
+            await acknowledging(workload)
+            await asyncio.sleep(LONGER_THAN_A_DECISION_S)
+            assert brokers.logged(DEMOTED.name) == []
+
+            for host in hosts.brokers:
+                hosts.set_disk(host, sync_ms=SLOW_SYNC_MS / 4)
+            await asyncio.sleep(LONGER_THAN_A_DECISION_S)
+
+            assert brokers.logged(DEMOTED.name) == []
+            await account_is_clean(workload)
