@@ -45,11 +45,14 @@ def set_demotion(
     is_operators = before is not None and before.cause is DemotionCause.OPERATOR
     if (request.is_automatic and is_operators) or before is demotion is None:
         return decided(state, None)
-    if demotion is None:
-        return decided(state, None, (records.broker_demotion_changed(broker.broker_id, None),))
-    check_level(state.image)
     available = available_brokers(state.image)
-    available = available._replace(demoted=available.demoted | {broker.broker_id})
+    if demotion is None:  # Where it is in sync, it relieves those that are still demoted.
+        available = available._replace(demoted=available.demoted - {broker.broker_id})
+    else:
+        check_level(state.image)
+        available = available._replace(demoted=available.demoted | {broker.broker_id})
+        since_ms = before.since_ms if before and before.cause is demotion.cause else wall_ms
+        demotion = replace(demotion, since_ms=since_ms)
 
     def change(partition: PartitionImage, rules: TopicRules) -> PartitionImage:
         if broker.broker_id not in partition.in_sync_replicas or partition.leader == NO_BROKER:
@@ -57,7 +60,5 @@ def set_demotion(
         return settled(partition, partition, available=available, rules=rules)
 
     # The record comes first, so that no leader takes the broker back between two entries.
-    since_ms = before.since_ms if before and before.cause is demotion.cause else wall_ms
-    demotion = replace(demotion, since_ms=since_ms)
     changed = records.broker_demotion_changed(broker.broker_id, demotion)
     return decided(state, None, (changed,), *partition_steps(state, rules, change))

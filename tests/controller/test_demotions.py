@@ -99,6 +99,14 @@ def test_a_demoted_broker_is_not_elected_as_the_preferred_leader():
     assert metadata.elect_leader("web") == "PREFERRED_LEADER_NOT_AVAILABLE"
 
 
+def test_a_reinstated_broker_takes_over_from_one_that_is_still_demoted():
+    metadata = cluster(1, 2)
+    metadata.demote(2)
+    metadata.demote(1)
+    metadata.reinstate(2)
+    assert state_of(metadata) == (2, {1, 2})
+
+
 def test_a_reinstated_broker_leads_only_after_it_has_joined():
     metadata = cluster()
     metadata.demote(1)
