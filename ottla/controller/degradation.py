@@ -62,6 +62,9 @@ class _History(Struct):
     cause: DemotionCause = DemotionCause.LINK
     """Of its last symptom that was a stall."""
     has_served: bool = False
+    is_fenced: bool = False
+    """After it has served."""
+    fenced_at_ms: int | None = None
     stalled_at_ms: int | None = None
     reports_since_stall: int = 0
     stalls_again: bool = False
@@ -162,8 +165,9 @@ def _note(
         history.cause = DemotionCause.PROCESSOR  # which a fenced broker can report too
     elif symptom is not None and symptom.cause is DemotionCause.DISK:
         history.cause = DemotionCause.DISK
-    if is_slow or (broker.fenced and history.has_served):
-        _note_stall(history, now_ms)
+    was_fenced, history.is_fenced = history.is_fenced, broker.fenced and history.has_served
+    if is_slow or history.is_fenced:
+        _note_stall(history, now_ms, loses_session=history.is_fenced and not was_fenced)
     else:
         history.stalls_again = False
     is_unwell = symptom is not None and sum(history.is_bad) >= BAD_REPORTS_ON_PROBATION
@@ -171,12 +175,16 @@ def _note(
         history.healthy_since_ms = now_ms
 
 
-def _note_stall(history: _History, now_ms: int) -> None:
+def _note_stall(history: _History, now_ms: int, *, loses_session: bool) -> None:
     if history.last.is_busy:
         return
     if history.stalled_at_ms is not None and history.reports_since_stall >= REPORTS_BETWEEN_STALLS:
         history.stalls_again = now_ms - history.stalled_at_ms <= STALLS_WITHIN_MS
     history.stalled_at_ms, history.reports_since_stall = now_ms, 0
+    if loses_session:  # Its sessions may be too short for any reports between two stalls.
+        if history.fenced_at_ms is not None:
+            history.stalls_again |= now_ms - history.fenced_at_ms <= STALLS_WITHIN_MS
+        history.fenced_at_ms = now_ms
 
 
 def _wrong_clock(broker_id: BrokerId, reports: Mapping[BrokerId, Delays]) -> Symptom | None:

@@ -190,6 +190,16 @@ def test_pauses_that_are_far_apart_demote_nobody():
     assert cluster.reports(PAUSED, BEAT_MS) == set()
 
 
+def test_a_broker_that_is_fenced_twice_is_demoted_without_reports_in_between():
+    cluster = Cluster()
+    cluster.metadata.fence(2)
+    cluster.reports({2: SILENT})
+    cluster.metadata.unfence(2)
+    once = cluster.reports(PAUSED)
+    cluster.metadata.fence(2)
+    assert (once, cluster.reports({2: SILENT}, BEAT_MS)) == (set(), {2})
+
+
 def test_a_busy_broker_that_is_fenced_twice_is_not_demoted():
     cluster = Cluster()
     for _ in range(2):
