@@ -25,12 +25,15 @@ class DiskProbe:
     def write(self) -> None:
         """Write and sync a sector. Other writers report a disk that is full or has failed."""
         try:
-            if self._exists:
-                with closing(self._file_system.open(self._path)) as file:
-                    file.overwrite(0, [_CONTENT])
-            else:
+            if not (self._exists and self._overwrite()):
                 self._file_system.replace(self._path, _CONTENT)
         except OSError:
             self._exists = False
         else:
             self._exists = True
+
+    def _overwrite(self) -> bool:
+        with closing(self._file_system.open(self._path)) as file:
+            if is_whole := file.size >= len(_CONTENT):
+                file.overwrite(0, [_CONTENT])
+            return is_whole

@@ -1,0 +1,21 @@
+"""The probe of a disk survives what happens to its file."""
+
+from pathlib import Path
+
+from ottla.simulation.disk import SimulatedDisk
+from ottla.storage.directory.disk_probe import PROBE_FILE, DiskProbe
+
+DATA = Path("/data")
+
+
+def test_truncated_probe_file_is_written_again():
+    disk = SimulatedDisk(seed=1)
+    disk.make_directory(DATA)
+    probe = DiskProbe(DATA, file_system=disk)
+    probe.write()
+    whole = disk.read(DATA / PROBE_FILE)
+    disk.replace(DATA / PROBE_FILE, b"")
+
+    probe.write()
+
+    assert disk.read(DATA / PROBE_FILE) == whole
