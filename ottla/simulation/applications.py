@@ -57,6 +57,8 @@ class Coordinator:
 class CoroutineClient(Client):
     """A client that does what :meth:`live` says."""
 
+    lost_answers = LOST_ANSWERS
+
     def __init__(self, world: World, network: Network, number: int, brokers: list[int]) -> None:
         """Be able to reach ``brokers``."""
         super().__init__(world, network, number, brokers)
@@ -105,7 +107,7 @@ class CoroutineClient(Client):
 
         def replied(answer: object | None) -> None:
             if not answered.done():
-                answered.set_result(None if self.world.chance(LOST_ANSWERS) else answer)
+                answered.set_result(None if self.world.chance(self.lost_answers) else answer)
 
         call = self._network.call(
             self, broker, request, replied=replied, timeout_ms=CALL_TIMEOUT_MS

@@ -200,6 +200,7 @@ class BacklogWorkload:
             world.after(world.between(*SHIFT_MS), "operator", lambda: self._delay_follower(network))
 
         world.note("nemesis", f"parts broker {follower} from the leader of {JOBS}")
+        self._plan.invariants.demotions.allow((follower, partition.leader))
         network.block_only(network.blocked | ends)
         world.after(world.between(*PARTED_MS), "nemesis", heal)
 

@@ -21,6 +21,7 @@ from ottla.cluster.api.services import QuotasService, Services
 from ottla.cluster.archive.archiver import ArchiveSizes
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig, broker_config
+from ottla.controller.degradation import Degradation
 from ottla.controller.raft.consensus import ReplicatedStateMachine, RoleChanged
 from ottla.controller.raft.engine import RaftEngine
 from ottla.controller.raft.fatal import NodeStoppedError
@@ -30,6 +31,7 @@ from ottla.controller.state_machine import MetadataStateMachine
 from ottla.grpc_api.listeners import GrpcListeners
 from ottla.kafka.handling import ServedApi
 from ottla.kafka.network.server import KafkaServer
+from ottla.metrics.load import ThreadTimes
 from ottla.model.errors import OttlaError, StorageError
 from ottla.model.ids import BrokerId, MetadataOffset
 from ottla.model.replacing import replace
@@ -71,11 +73,13 @@ class SimulatedBroker(Broker):
         process: Process,
         listen: Callable[[SimulatedServer], None],
         disk_hang: DiskHang,
+        processor_times: Callable[[], ThreadTimes],
     ) -> None:
         """Prepare it; ``listen`` lets other brokers reach its server."""
         self._process = process
         self._listen = listen
         self._disk_hang = disk_hang
+        self._processor_times = processor_times
         self.machine = machine
         self.disk_watch_type = machine.machinery.disk_watch
         super().__init__(_config(machine), file_system=machine.disk, clock=process.clock)
@@ -116,6 +120,8 @@ class SimulatedBroker(Broker):
             sync_threads=1,
             restart_point_bytes=machine.settings.restart_point_bytes,
             stopwatch=lambda: process.clock.now_ms() / 1000,
+            processor_times=self._processor_times,
+            degradation=partial(Degradation, probation_ms=machine.settings.probation_ms),
             schema_checker=lambda: SimulatedChecker(machine.world),
             catch_up=machine.machinery.catch_up,
             engine=self._engine,
@@ -266,7 +272,7 @@ def _config(machine: Machine) -> BrokerConfig:
             ),
             "log.dir": "/data",
             "schema.registry.listen": "off",
-            "auto.broker.demotion.enable": "false",
+            "auto.broker.demotion.enable": str(settings.demotes).lower(),
             "log.disk.reserve.bytes": "0",
             "offsets.topic.num.partitions": "2",
             "offsets.topic.replication.factor": "3",
@@ -347,8 +353,15 @@ class _WatchedMetadata:
     def apply(self, index: MetadataOffset, entry: bytes) -> bytes:
         answer = self._metadata.apply(index, entry)
         machine = self.machine
-        machine.watcher.metadata_applied(machine.id, index, entry, self._metadata.image)
+        try:
+            machine.watcher.metadata_applied(machine.id, index, entry, self._metadata.image)
+        except Violation as violation:  # The node would take it for a failure of its own.
+            machine.world.after(0, "violation", partial(_raise, violation))
         return answer
+
+
+def _raise(violation: Violation) -> None:
+    raise violation
 
 
 _: type[ReplicatedStateMachine] = _WatchedMetadata

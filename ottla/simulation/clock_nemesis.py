@@ -43,7 +43,7 @@ class ClockNemesis(Nemesis):
         self._faults["wrong settings"] = self._wrong_settings
         self._misconfigured = self._world.random.choice(self._machines)
         if "wrong clock" in self._names and self._world.chance(1 / 2):
-            self._clocks.set_one_wrong()
+            self._invariants.demotions.allow([self._clocks.set_one_wrong().id])
         if "wrong settings" in self._names and self._world.chance(1 / 2):
             self._misconfigure()
 

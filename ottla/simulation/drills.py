@@ -68,6 +68,7 @@ class Drills:
         process = self._machines[image.leader].process
         assert process is not None, image
         world.counts["drills"] += 1
+        self._invariants.demotions.allow([process.number])
         world.note("drill", f"{verb} {process.name}, which leads {partition}")
         return process
 

@@ -16,6 +16,7 @@ from ottla.model.image import ClusterImage, PartitionImage, TopicImage
 from ottla.record.batch import RecordBatch
 from ottla.replication.leader import PartitionLeader
 from ottla.simulation.archives import Archives
+from ottla.simulation.demotions import Demotions
 from ottla.simulation.ledger import Ledger
 from ottla.simulation.lifetimes import Lifetimes
 from ottla.simulation.values import values_of
@@ -38,6 +39,7 @@ class Invariants:
         """Know of nothing; ``archives`` are those of a cluster with a store."""
         self.archives: Final = archives
         self._lifetimes = lifetimes
+        self.demotions: Final = Demotions()
         self.ledgers: dict[TopicPartition, Ledger] = {}
         self.image = ClusterImage(cluster_id="")
         """The newest that any broker has."""
@@ -74,6 +76,7 @@ class Invariants:
                 if self.image.topics.get(name) is not topic:
                     for number, partition in enumerate(topic.partitions):
                         self._partition_changed(topic, number, partition)
+            self.demotions.image_changed(self.image, image)
             if self.archives is not None:
                 self.archives.image_changed(self.image, image, self.ledgers)
             if self._lifetimes is not None:

@@ -199,6 +199,7 @@ class LifetimeWorkload:
         paused = world.random.choice((peers, [world.random.choice(peers)]))
         for process in paused:
             world.note("drill", f"pauses {process.name}")
+            self._plan.invariants.demotions.allow([process.number])
             process.pause()
 
         def kept() -> str | None:

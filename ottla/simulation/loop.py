@@ -68,6 +68,8 @@ class SimulatedLoop(asyncio.BaseEventLoop):
         self._tasks: dict[asyncio.Task[Any], None] = {}
         self._closed = False
         self._stopwatch_s = 0.0
+        self.spent_s = 0.0
+        """How long its callbacks have taken."""
         self._busy_ms = 0
         self._is_busy = False
         Scheduler(self, self._read_stopwatch)
@@ -119,6 +121,7 @@ class SimulatedLoop(asyncio.BaseEventLoop):
     def spend(self, time_ms: int) -> None:
         """Let the running callback take time: those that are or become ready wait for it."""
         self._busy_ms += time_ms
+        self.spent_s += time_ms / 1000
         self._stopwatch_s += time_ms / 1000
 
     def _continue(self) -> None:

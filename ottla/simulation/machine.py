@@ -16,6 +16,7 @@ from ottla.cluster.keys.leader import LocalKeys
 from ottla.cluster.partitions.disk_watch import DiskWatch
 from ottla.cluster.partitions.follower import Following
 from ottla.cluster.partitions.partition import Partition
+from ottla.controller.degradation import PROBATION_FIRST_MS
 from ottla.controller.raft.engine import RaftEngine
 from ottla.controller.raft.messages import Message
 from ottla.controller.raft.settings import RaftSettings
@@ -55,6 +56,9 @@ class ClusterSettings:
     compaction_backoff_ms: int = 15_000
     producer_expiration_ms: int | None = None
     """Of the compacted topic, if its producers are to expire within a run."""
+    demotes: bool = True
+    """``auto.broker.demotion.enable``."""
+    probation_ms: int = PROBATION_FIRST_MS
     archives: Archives | None = None
     """Of a cluster with a store."""
 

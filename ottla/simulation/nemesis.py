@@ -30,6 +30,7 @@ wrong journal       one broker is killed, and restarts with a truncated, zeroed,
 restored backup     one broker restarts with an older copy of its whole data directory, either
                     before all other brokers start or while they keep running
 preferred leaders   an operator elects the preferred leaders
+demotion            an operator demotes a broker, and takes that back
 reassignment        an operator moves a partition to other brokers, or cancels the move
 deleted records     a client deletes committed records from the beginning of a partition
 contested election  two voters need the vote of the third, which dies after it has voted
@@ -47,7 +48,15 @@ from functools import partial
 from typing import Final
 
 from ottla.controller.raft.messages import Message, VoteResponse
-from ottla.controller.requests import ElectLeaders, ReadmitVoter, Reassign, Reassignment, Request
+from ottla.controller.requests import (
+    ElectLeaders,
+    ReadmitVoter,
+    Reassign,
+    Reassignment,
+    Request,
+    SetDemotion,
+)
+from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.ids import NO_BROKER, BrokerId, Offset, TopicPartition
 from ottla.simulation import wrong_files, wrong_journal
 from ottla.simulation.invariants import Invariants
@@ -87,6 +96,7 @@ WEIGHTS: Final[Mapping[str, int]] = {
     "restored backup": 2,
     "preferred leaders": 2,
     "reassignment": 2,
+    "demotion": 3,
     "deleted records": 2,
     "contested election": 1,
     "long absence": 2,
@@ -111,6 +121,27 @@ _UNCLEAN_ENDS: Final = frozenset(
         "hanging disk",
     }
 )
+
+_NOT_DEGRADING: Final = frozenset(
+    {
+        "kill",
+        "power loss",
+        "crash",
+        "stop",
+        "long absence",
+        "wipe",
+        "wrong files",
+        "wrong journal",
+        "wrong index",
+        "wrong settings",
+        "restored backup",
+        "preferred leaders",
+        "demotion",
+        "reassignment",
+        "deleted records",
+    }
+)
+"""After only these, no broker may be demoted automatically."""
 
 
 class Nemesis:
@@ -159,6 +190,7 @@ class Nemesis:
             "wrong journal": self._wrong_journal,
             "restored backup": self._restored_backup,
             "preferred leaders": self._preferred_leaders,
+            "demotion": self._demotion,
             "reassignment": self._reassignment,
             "deleted records": self._deleted_records,
             "contested election": self._contested_election,
@@ -194,6 +226,7 @@ class Nemesis:
             if machine.process is not None and machine.process.paused:
                 machine.process.resume()
         self._start_all()
+        self._reinstate_all()
 
     def _start_all(self) -> None:
         """Start what is down, and what is still on its way down when that has ended."""
@@ -211,6 +244,8 @@ class Nemesis:
     def _strike(self) -> None:
         if self._active:
             (name,) = self._world.random.choices(self._names, self._weights)
+            if name not in _NOT_DEGRADING:
+                self._invariants.demotions.allow(self._numbers())
             if name not in _UNCLEAN_ENDS or not self._one_more_is_too_many(name):
                 self._faults[name]()
             self._next()
@@ -749,6 +784,23 @@ class Nemesis:
     def _preferred_leaders(self) -> None:
         self._count("elections asked for", "asks for the preferred leaders")
         self._submit(ElectLeaders(partitions=None))
+
+    def _demotion(self) -> None:
+        broker = self._world.random.choice(self._machines).id
+        self._count("demotions by an operator", f"demotes broker {broker}")
+        self._submit(SetDemotion(broker_id=broker, demotion=Demotion(cause=DemotionCause.OPERATOR)))
+        self._later((200, 6_000), partial(self._reinstate, broker))
+
+    def _reinstate(self, broker: BrokerId) -> None:
+        self._note(f"reinstates broker {broker}")
+        self._submit(SetDemotion(broker_id=broker, demotion=None))
+
+    def _reinstate_all(self) -> None:
+        """End the operator's demotions, also those that arrive late. Others end by themselves."""
+        for key, broker in self._invariants.image.brokers.items():
+            if broker.demotion is not None and broker.demotion.cause is DemotionCause.OPERATOR:
+                self._reinstate(key)
+        self._world.after(DOWN_SHORT_MS[1], "reinstate all", self._reinstate_all)
 
     def _reassignment(self) -> None:
         partition = self._world.random.choice(sorted(self._invariants.ledgers))

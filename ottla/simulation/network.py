@@ -13,7 +13,8 @@ When a process dies, its links end. Its peers see that at once if only the proce
 timeout if the whole machine did.
 
 Faults: one direction between two processes may be *blocked* (blocking both is a partition), and a
-process may be *slow*, which delays everything that it sends and receives.
+process may be *slow*, which delays everything that it sends and receives. A direction
+may also be *impaired*: a message on a link then holds up those behind it, for a while or for good.
 """
 
 from __future__ import annotations
@@ -35,6 +36,12 @@ SILENCE_MAX_MS: Final = 1_500
 """After a silence between these a link that is blocked ends."""
 
 DIAL_TIMEOUT_MS: Final = 400
+
+STUCK_MS: Final = (3_000, 5_000)
+"""After which gRPC's pings end a link on which one message never arrives."""
+
+Impairment = Callable[[object], int | None]
+"""Returns how many milliseconds longer a message takes; ``None`` if it never arrives."""
 
 
 class Listener(Protocol):
@@ -83,7 +90,16 @@ class ClientCall:
 class LinkEnd:
     """One end of a link, as its process sees it."""
 
-    __slots__ = ("_end_reported", "link", "on_end", "on_message", "peer", "process", "queue")
+    __slots__ = (
+        "_end_reported",
+        "held_until_ms",
+        "link",
+        "on_end",
+        "on_message",
+        "peer",
+        "process",
+        "queue",
+    )
 
     def __init__(self, link: Link, process: Process) -> None:
         """Belong to ``process``."""
@@ -94,6 +110,8 @@ class LinkEnd:
         self.on_end: Action = _nothing
         self.queue: deque[object] = deque()
         """On its way to this end."""
+        self.held_until_ms = 0
+        """Nothing that is sent to this end now arrives earlier."""
         self._end_reported = False
 
     @property
@@ -143,7 +161,19 @@ class Link:
         target.queue.append(message)
         network = self._network
         delay_ms = network.delay_ms(end.process.number, target.process.number)
+        if network.impairments or target.held_until_ms:
+            delay_ms = self._impaired_delay_ms(target, message, delay_ms)
         network.world.after(delay_ms, "message", lambda: self._arrive(target))
+
+    def _impaired_delay_ms(self, target: LinkEnd, message: object, delay_ms: int) -> int:
+        network, world = self._network, self._network.world
+        impairment = network.impairments.get((target.peer.process.number, target.process.number))
+        more_ms = 0 if impairment is None else impairment(message)
+        if more_ms is None:
+            more_ms = world.between(*STUCK_MS)
+            world.after(more_ms - 1, "stuck", self.end)
+        target.held_until_ms = max(target.held_until_ms, world.now_ms + delay_ms + more_ms)
+        return target.held_until_ms - world.now_ms
 
     def _arrive(self, target: LinkEnd) -> None:
         # One of those under way is due: the first of them, whichever it was that set out first.
@@ -209,6 +239,8 @@ class Network:
         """Directions in which nothing gets through."""
         self.slow_ms: dict[int, int] = {}
         """What is added to the delay of messages from and to a process."""
+        self.impairments: dict[tuple[int, int], Impairment] = {}
+        """By direction."""
         self.call_fate: Callable[[UnaryCall], CallFate] | None = None
         """Set while unary calls between brokers are disturbed."""
         self._listeners: dict[int, tuple[Process, Listener]] = {}
@@ -247,6 +279,7 @@ class Network:
         """Let everything through again, and quickly."""
         self.blocked.clear()
         self.slow_ms.clear()
+        self.impairments.clear()
         for link in list(self._links.values()):
             link.resume()
 

@@ -24,6 +24,7 @@ from ottla.cluster.api.services import (
 from ottla.cluster.partitions.partition import Partition
 from ottla.controller.raft.fatal import NodeStoppedError
 from ottla.controller.requests import Request
+from ottla.metrics.load import ThreadTimes
 from ottla.model.errors import (
     BrokerNotAvailableError,
     InconsistentVoterSetError,
@@ -173,7 +174,7 @@ class BrokerProcess(Process):
     def start(self) -> None:
         """Start the broker."""
         self.note("starts")
-        self.broker = SimulatedBroker(self.machine, self, self._listen, self.disk_hang)
+        self.broker = SimulatedBroker(self.machine, self, self._listen, self.disk_hang, self._times)
         self._running = self._loop.create_task(self._live())
         self._running.add_done_callback(self._check)
 
@@ -231,6 +232,9 @@ class BrokerProcess(Process):
     def spend(self, time_ms: int) -> None:
         """Keep the event loop busy."""
         self._loop.spend(time_ms)
+
+    def _times(self) -> ThreadTimes:
+        return ThreadTimes(running_s=self._loop.spent_s, waiting_s=0.0)
 
     def _check(self, task: asyncio.Task[None]) -> None:
         error = None if task.cancelled() else task.exception()

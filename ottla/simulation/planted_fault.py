@@ -34,6 +34,7 @@ SMALL: Final = Profile(
     transactions=0.0,
     compaction=0.0,
     retention=0.0,
+    demotion=0.0,
     hanging_disk_drill=0.0,
     hanging_leader_drill=0.0,
     replication_factors=(3,),

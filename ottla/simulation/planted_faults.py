@@ -18,6 +18,7 @@ from ottla.simulation import planted_in_voters as voters
 from ottla.simulation.backups import BackupWorkload
 from ottla.simulation.changers import Changer, Eraser, Mover, Relay
 from ottla.simulation.crowds import UnscheduledCrowdWorkload
+from ottla.simulation.degraded_workload import DegradedWorkload
 from ottla.simulation.machine import Machinery
 from ottla.simulation.planted_fault import SMALL, PlantedFault
 from ottla.simulation.planted_in_archive import ARCHIVE_FAULTS
@@ -65,11 +66,12 @@ from ottla.simulation.planted_in_replication import (
 from ottla.simulation.planted_in_schedules import cancel_replacements, forget_cancellations
 from ottla.simulation.planted_key_faults import KEY_FAULTS
 from ottla.simulation.planted_queue_faults import QUEUE_FAULTS
-from ottla.simulation.profiles import BACKUPS, OVERLOAD, VOTERS
+from ottla.simulation.profiles import BACKUPS, DEGRADED, OVERLOAD, VOTERS
 from ottla.simulation.publishers import PublishWorkload
 from ottla.simulation.schedules import ScheduleWorkload
 from ottla.simulation.schemas import NeverCatchesUp, SchemaWorkload
 from ottla.simulation.subscribers import SubscribeWorkload, commit_what_is_delivered
+from ottla.simulation.timed_clients import TimedWriter
 
 _TRANSACTIONS: Final = replace(SMALL, transactions=1.0, poll_max_ms=(100, 300))
 _COMPACTION: Final = replace(SMALL, compaction=1.0, pause_max_ms=(200, 600))
@@ -79,6 +81,7 @@ _ABSENCES: Final = replace(
 _MEMBERS: Final = replace(SMALL, members=1.0)
 _SCHEDULES: Final = replace(SMALL, services=((1.0, ScheduleWorkload),), pause_max_ms=(500, 900))
 _COORDINATORS_DIE: Final = {"kill": 4, "slow disk": 3, "partition": 2}
+_SLOW_SYNCS: Final = partial(DegradedWorkload, faults=("slow syncs",), clients=(TimedWriter,))
 _ELECTIONS: Final = {"contested election": 1}
 _CHANGING_LEADERS: Final = {"reassignment": 4, "preferred leaders": 1, "slow network": 3}
 _WRONG_FILES: Final = {"wrong files": 4, "stop": 1, "kill": 1}
@@ -600,6 +603,12 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         ),
         found_by=frozenset({"CommittedOffsetIsKept", "OneOwner"}),
         seeds_max=40,
+    ),
+    "no-demotion": PlantedFault(
+        what="every commit keeps waiting for a broker whose syncs are slow",
+        profile=replace(DEGRADED, demotion=0.0, members=0.0, services=((1.0, _SLOW_SYNCS),)),
+        found_by=frozenset({"HealthySpeed"}),
+        seeds_max=1,
     ),
     "unscheduled": PlantedFault(
         what="requests and heartbeats are served in order of arrival",

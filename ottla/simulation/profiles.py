@@ -12,6 +12,7 @@ from ottla.simulation.backlogs import BacklogWorkload
 from ottla.simulation.backups import BackupWorkload
 from ottla.simulation.clock_nemesis import CLOCK_WEIGHTS, ClockNemesis
 from ottla.simulation.crowds import CrowdWorkload
+from ottla.simulation.degraded_workload import DegradedWorkload
 from ottla.simulation.disasters import DisasterWorkload
 from ottla.simulation.hand_overs import HandOverWorkload, RollingRestarts
 from ottla.simulation.job_operators import OperatedScheduleWorkload, queue_with_or_without_operator
@@ -112,7 +113,7 @@ QUEUES: Final = replace(
 RESTARTS: Final = replace(
     QUEUES,
     nemesis=RollingRestarts,
-    weights={"stop": 3, "preferred leaders": 3, "reassignment": 1},
+    weights={"stop": 3, "preferred leaders": 3, "reassignment": 1, "demotion": 1},
     interval_ms=(200, 800),
     write_caching=0.0,
     groups=0.0,
@@ -272,6 +273,25 @@ FULL_DISKS: Final = replace(
 )
 """One topic fills all disks, and an operator or workers free them."""
 
+DEGRADED: Final = replace(
+    QUEUES,
+    has_default_limits=True,
+    demotion=1.0,
+    duration_ms=(0, 0),  # The workload has the faults.
+    recovery_max_ms=40_000,
+    five_brokers=1 / 3,
+    write_caching=0.0,
+    acks_all=1.0,
+    pause_max_ms=(500, 1_000),
+    members=1 / 4,
+    transactions=0.0,
+    compaction=0.0,
+    hanging_disk_drill=0.0,
+    replication_factors=(3,),
+    services=((1.0, DegradedWorkload),),
+)
+"""One machine is degraded for good, and clients must be as fast as before."""
+
 PROFILES: Final = {
     "usual": USUAL,
     "transactions": TRANSACTIONS,
@@ -290,5 +310,6 @@ PROFILES: Final = {
     "keys": KEYS,
     "clocks": CLOCKS,
     "full-disks": FULL_DISKS,
+    "degraded": DEGRADED,
 }
 """By their names in ``ottla simulate --profile``."""

@@ -36,12 +36,14 @@ class Reader(Protocol):
 
 
 def who_does_not_serve(machines: Sequence[BrokerMachine], image: ClusterImage) -> str | None:
-    """Say which broker is not let in; ``None`` if all are."""
+    """Say which broker is not let in, or is demoted; ``None`` if none."""
     for machine in machines:
         broker = image.brokers.get(machine.id)
         serves = machine.process is not None and machine.process.is_serving
         if not serves or broker is None or broker.fenced:
             return f"broker {machine.id} does not serve"
+        if broker.demotion is not None:
+            return f"broker {machine.id} is demoted: {broker.demotion}"
     return None
 
 

@@ -82,6 +82,9 @@ JOURNALS: Final = ((1_024, 1_024), (2_048, 4_096, 4_096), (32_768, 32_768), (16_
 
 DISK_TIMEOUT_MS: Final = 2_000
 
+PROBATION_MS: Final = 1_000
+"""So that demoted brokers return, and relapse, while the faults last."""
+
 FLUSH_MAX_MS: Final = 2_000
 """``flush.ms`` of topics with write caching."""
 
@@ -135,6 +138,10 @@ class Profile:
     hanging_disk_drill: float = 1 / 12
     hanging_leader_drill: float = 1 / 6
     """Of the seeds with transactions."""
+    demotion: float = 7 / 8
+    """How likely brokers measure each other, and are demoted automatically."""
+    has_default_limits: bool = False
+    """Whether brokers wait as long as real ones, and rarely fill a file; for timing clients."""
     lag_time_max_ms: tuple[int, int] = (1_000, 3_000)
     """``replica.lag.time.max.ms``; drawn for each seed."""
     topics_min: int = 1
@@ -188,8 +195,12 @@ class Scenario:
             disk_timeout_ms=DISK_TIMEOUT_MS,
             compaction_backoff_ms=world.between(100, 500) if is_often else 3_000,
             producer_expiration_ms=world.random.choice((None, 2_000)),
+            demotes=world.chance(profile.demotion),
+            probation_ms=PROBATION_MS,
             archives=archives,
         )
+        if profile.has_default_limits:
+            settings = _with_default_limits(settings)
         self.machines = [
             BrokerMachine(
                 world,
@@ -546,6 +557,19 @@ def _run(scenario: Scenario) -> Outcome:
         acknowledged=scenario.history.acknowledged,
         counts=world.counts,
         last_events=tuple(world.history),
+    )
+
+
+def _with_default_limits(settings: ClusterSettings) -> ClusterSettings:
+    return ClusterSettings(
+        voters=settings.voters,
+        raft=RaftSettings(),
+        session_timeout_ms=3_000,
+        replica_lag_time_max_ms=30_000,
+        segment_bytes=1 << 20,
+        journal_file_bytes=(1 << 17, 1 << 17),
+        checkpoint_interval_ms=60_000,
+        demotes=settings.demotes,
     )
 
 

@@ -38,6 +38,7 @@ VOTER_WEIGHTS: Final[Mapping[str, int]] = {
     "slow network": 1,
     "slow disk": 1,
     "contested election": 1,
+    "demotion": 2,
     "wipe": 6,
     "restored backup": 6,
 }

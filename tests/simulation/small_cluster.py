@@ -46,6 +46,7 @@ class Cluster:
             session_timeout_ms=3_000,
             replica_lag_time_max_ms=30_000,
             segment_bytes=1_024 if has_archive else 1 << 20,
+            demotes=False,
             archives=archives,
         )
         self.machines = [

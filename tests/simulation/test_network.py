@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from ottla.simulation.network import SILENCE_MAX_MS, LinkEnd, Network
+from ottla.simulation.network import SILENCE_MAX_MS, STUCK_MS, LinkEnd, Network
 from ottla.simulation.process import Process, ProcessClock
 from ottla.simulation.world import World
 
@@ -134,3 +134,21 @@ def test_message_on_a_link_without_a_receiver_fails_the_simulation(two: Two) -> 
 
     with pytest.raises(AssertionError, match="no receiver for unexpected"):
         two.run(100)
+
+
+def test_impaired_message_holds_up_those_behind_it(two: Two) -> None:
+    two.network.impairments[1, 2] = lambda message: 200 if message == "late" else 0
+    two.one.send("early", "late", "behind")
+    two.run(150)
+    meanwhile = list(two.other.arrived)
+    two.run(100)
+
+    assert (meanwhile, two.other.arrived) == (["early"], ["early", "late", "behind"])
+
+
+def test_message_that_never_arrives_ends_its_link(two: Two) -> None:
+    two.network.impairments[1, 2] = lambda message: None if message == "large" else 0
+    two.one.send("large", "behind")
+    two.run(STUCK_MS[1] + 100)
+
+    assert (two.other.arrived, two.one.ended, two.other.ended) == ([], 1, 1)
