@@ -30,6 +30,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from ottla.runtime.files import Buffer
+from ottla.runtime.preallocation import GrowingFile, Preallocations
 
 if TYPE_CHECKING:
     from _typeshed import WriteableBuffer
@@ -73,6 +74,7 @@ class PosixFile:
         "_appended_from",
         "_closed",
         "_descriptor",
+        "_grown",
         "_lock",
         "_path",
         "_read_at_once",
@@ -83,8 +85,15 @@ class PosixFile:
     )
 
     def __init__(
-        self, path: Path, descriptor: int, *, sync: bool, read_at_once: ReadAtOnce
+        self,
+        path: Path,
+        descriptor: int,
+        *,
+        sync: bool,
+        read_at_once: ReadAtOnce,
+        grown: set[GrowingFile],
     ) -> None:
+        self._grown = grown
         self._path = path
         self._descriptor = descriptor
         self._read_at_once = read_at_once
@@ -114,6 +123,7 @@ class PosixFile:
                 os.ftruncate(descriptor, self._size)
                 self._trailing = False
             self._size += _write(descriptor, buffers, self._size)
+            self._grown.add(self)
         except OSError:
             self._cut_trailing(descriptor)
             raise
@@ -186,7 +196,13 @@ class PosixFile:
         finally:
             self._give_back()
 
+    def status(self) -> os.stat_result | None:
+        """See :class:`ottla.runtime.preallocation.GrowingFile`."""
+        with self._lock:
+            return None if self._closed else os.fstat(self._descriptor)
+
     def close(self) -> None:
+        self._grown.discard(self)
         with self._lock:
             if self._closed:
                 return
@@ -237,11 +253,15 @@ class PosixFileSystem:
         """Without ``sync`` nothing is; ``read_at_once`` is the system's if it is not given."""
         self._syncs = sync
         self._read_at_once = read_at_once or _read_cached
+        self._preallocations = Preallocations()
 
     def open(self, path: Path, *, create: bool = False) -> PosixFile:
         flags = os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT if create else 0)
         descriptor = os.open(path, flags, _FILE_MODE)
-        return PosixFile(path, descriptor, sync=self._syncs, read_at_once=self._read_at_once)
+        grown = self._preallocations.grown
+        return PosixFile(
+            path, descriptor, sync=self._syncs, read_at_once=self._read_at_once, grown=grown
+        )
 
     def read(self, path: Path) -> bytes:
         return path.read_bytes()
@@ -333,8 +353,7 @@ class PosixFileSystem:
         return path.stat().st_nlink
 
     def usable_bytes(self, path: Path) -> tuple[int, int]:
-        status = os.statvfs(path)
-        return status.f_bavail * status.f_frsize, status.f_blocks * status.f_frsize
+        return self._preallocations.usable_bytes(path)
 
 
 def raise_open_files_limit() -> int:

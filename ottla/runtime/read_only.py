@@ -19,7 +19,7 @@ class ReadOnlyFileSystem(PosixFileSystem):
         if create:
             raise _refused(path)
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-        return PosixFile(path, descriptor, sync=False, read_at_once=self._read_at_once)
+        return PosixFile(path, descriptor, sync=False, read_at_once=self._read_at_once, grown=set())
 
     def replace(self, path: Path, content: bytes) -> None:  # noqa: ARG002 -- the port's
         raise _refused(path)
