@@ -6,7 +6,8 @@ distance from it. So a heartbeat that is delayed reports no wrong time, and the 
 clock is only one vote.
 
 A controller of 0.5.0 or earlier passes no views on. Its response still shows its own wall clock,
-which then has to agree with this broker's. Its settings are unknown.
+which then has to agree with this broker's. Its settings are unknown. Heartbeats of those releases
+show no clock, so a controller without an upgraded peer compares its own with its predecessor's.
 """
 
 from __future__ import annotations
@@ -47,6 +48,8 @@ class ViewExchange:
         self._voters = voters
         self._controller_ahead_ms: int | None = None
         """The controller's monotonic clock less ours, as measured in this session."""
+        self._older_controller: dict[BrokerId, int] = {}
+        """The last controller of 0.5.0 or earlier, and its wall clock less our monotonic clock."""
         self.confirmed: Final = asyncio.Event()
         """Set once peers have confirmed both the time and the settings."""
 
@@ -92,9 +95,13 @@ class ViewExchange:
             self.confirmed.set()
 
     def _count(self, views: Collection[BrokerView], ahead_ms: int) -> None:
-        electorate = Electorate.of(self._applied.image, me=self._broker_id, voters=self._voters())
+        image, older = self._applied.image, self._older_controller
+        electorate = Electorate.of(image, me=self._broker_id, voters=self._voters())
         peers = [each for each in views if each.broker_id != self._broker_id]
         self._settings.count({each.broker_id: each.settings for each in peers}, electorate)
+        if electorate.needed == 1 and (image.brokers.keys() - electorate.machines) & older.keys():
+            self._clock.count(older, Electorate.of_all(older, me=self._broker_id), confirmed=())
+            return
         self._clock.count(
             {
                 each.broker_id: each.clock_ms + ahead_ms
@@ -116,6 +123,7 @@ class ViewExchange:
             for each in answer.positions
             if each.broker_id == controller
         }
+        self._older_controller = offsets or self._older_controller
         # Until its own first heartbeat, a controller is missing from the positions.
         if offsets or not answer.positions:
             self._clock.count(offsets, Electorate.of_all(offsets, me=me), confirmed=())
