@@ -6,6 +6,7 @@ time; the topic's retention frees the space later. Calls run on the caller's soc
 web server.
 
 In an outage, a write retries for ``delivery_timeout_ms``, and a read for ``max_block_ms``.
+A full disk accepts results in a part of its reserve. After that, see :func:`until_stored`.
 """
 
 from __future__ import annotations
@@ -44,6 +45,7 @@ from ottla.model.errors import (
     OttlaError,
     OutcomeUnknownError,
     RequestTimedOutError,
+    StorageError,
     TopicAuthorizationError,
     UnknownTopicOrPartitionError,
 )
@@ -85,6 +87,20 @@ def is_outage(error: BaseException) -> bool:
     """Return whether a call of the store may succeed if it is repeated."""
     is_retriable = isinstance(error, OttlaError) and error.retriable
     return is_retriable or isinstance(error, OutcomeUnknownError | DeliveryTimeoutError)
+
+
+def until_stored(write: Callable[[], T]) -> T:
+    """Repeat a worker's write for as long as the brokers' disks reject it.
+
+    The worker keeps its job meanwhile. A failure would lose the result, or use up an attempt.
+    """
+    while True:
+        try:
+            return write()
+        except RequestTimedOutError as error:
+            if not isinstance(error.__cause__, StorageError):
+                raise
+            _log.warning("a task waits until its result can be stored: %s", error.__cause__)
 
 
 class ResultStore:
@@ -225,7 +241,7 @@ class _Topic:
 
     async def perform(self, work: Callable[[Keys], Awaitable[T]], timeout_ms: float) -> T:
         """Repeat ``work`` only after errors with which nothing was written."""
-        cause = ""
+        cause: OttlaError | None = None
         with suppress(TimeoutError):
             async with asyncio.timeout((timeout_ms + LAST_WORD_MS) / 1000):
                 while True:
@@ -237,12 +253,13 @@ class _Topic:
                             self._is_prepared = False
                         elif not error.retriable:
                             raise
-                        delay_s, cause = _RETRY_DELAY_S if cause else 0, f" ({error})"
+                        delay_s, cause = _RETRY_DELAY_S if cause else 0, error
                     await asyncio.sleep(delay_s)
+        reason = f" ({cause})" if cause else ""
         raise RequestTimedOutError(
             f"the results in topic {self._name} were unavailable for {timeout_ms / 1000:.0f} s"
-            f"{cause}; check that the brokers are running"
-        )
+            f"{reason}; check that the brokers are running"
+        ) from cause
 
     async def _prepare(self) -> None:
         async with self._preparing:

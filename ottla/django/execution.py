@@ -17,6 +17,7 @@ import os
 import socket
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from traceback import format_exception
 from typing import Final
 
@@ -24,6 +25,7 @@ from django.db import close_old_connections
 from django.utils import timezone
 from msgspec import structs
 
+from ottla.client.results import until_stored
 from ottla.client.worker.job import Job, JobEnded, chosen_outcome
 from ottla.django.framework import BaseTaskBackend, InvalidTask, base, normalize_json, signals
 from ottla.django.records import decode
@@ -70,7 +72,7 @@ class _Attempt:
 
     def save(self, **changes: object) -> None:
         if self._results:
-            self._results.save(structs.replace(self.state, **changes))
+            until_stored(partial(self._results.save, structs.replace(self.state, **changes)))
 
     def save_success(self, value: object) -> None:
         """Store the return value. If it is invalid or too large, fail the task without a retry."""

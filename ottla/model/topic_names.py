@@ -23,6 +23,9 @@ SCHEDULED_RECORDS: Final = "__scheduled_records"
 INTERNAL_TOPICS: Final = frozenset({CONSUMER_OFFSETS, TRANSACTION_STATE, SCHEDULED_RECORDS})
 """Brokers keep them for themselves; clients may read them."""
 
+RESULTS_SUFFIX: Final = "---states"
+"""The end of the names of the topics with the results of Celery's and Django's tasks."""
+
 _LEGAL = re.compile(r"[A-Za-z0-9._-]+\Z")
 
 

@@ -12,10 +12,11 @@ import math
 import operator
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any
 
 from celery import exceptions, maybe_signature, states
+from celery._state import get_current_worker_task
 from celery.backends.base import KeyValueStoreBackend
 from celery.result import ResultSet, allow_join_result
 from celery.utils.functional import _regen
@@ -28,7 +29,7 @@ from ottla.celery._internal.options import (
     result_connection,
     without_passwords,
 )
-from ottla.client.results import Progress, ResultStore, Watch, is_outage
+from ottla.client.results import Progress, ResultStore, Watch, is_outage, until_stored
 
 _log = logging.getLogger("ottla.celery")
 
@@ -97,12 +98,17 @@ class ResultBackend(KeyValueStoreBackend):
     ) -> Any:
         meta = self._get_result_meta(result, state, traceback, request) | {"task_id": task_id}
         progress = Progress.FAILED if state in states.READY_STATES else Progress.UNFINISHED
-        self._store.advance(
+        write = partial(
+            self._store.advance,
             self.get_key_for_task(task_id),
             ensure_bytes(self.encode(meta)),
             Progress.SUCCEEDED if state == states.SUCCESS else progress,
             self._lifetime_s("result_failure_expires" if state == states.FAILURE else None),
         )
+        if get_current_worker_task() is None:  # a sender, or a worker's main loop
+            write()
+        else:
+            until_stored(write)
         return result
 
     # --- Waiting --------------------------------------------------------------------------------
@@ -231,7 +237,7 @@ class ResultBackend(KeyValueStoreBackend):
         member = Returned(str(request.id), request.group_index, has_failed, encoded)
         chord = self._chord(request.group)
         retrying = getattr(self, "_ensure_retryable", operator.call)  # new in Celery 5.7
-        if (members := retrying(chord.join, member)) is None:
+        if (members := retrying(until_stored, partial(chord.join, member))) is None:
             return
         body = maybe_signature(request.chord, app=self.app)
         try:

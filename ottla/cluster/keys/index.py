@@ -251,7 +251,8 @@ class KeyIndex:
         """Whether it must keep up with producers, or let compaction free a full disk."""
         if self._stable_offset - self.end_offset > 2 * self._context.sizes.lag_offsets:
             return False  # It is being built.
-        return not self.partition.directory.is_full or self._holds_compaction_back
+        has_producers = self.partition.directory.has_space_for(1, self.partition.producers_use)
+        return has_producers or self._holds_compaction_back
 
     @property
     def is_merge_due(self) -> bool:

@@ -265,7 +265,7 @@ class LocalKeys:
     async def _commit(
         self, led: LedKeys, call: LeaderCall, part: PartitionToAppend, timeout_ms: int
     ) -> int:
-        led.partition.check_can_append(ACKS_ALL)
+        led.partition.check_can_append(ACKS_ALL, led.partition.producers_use)
         base_offset = led.partition.log.log_end_offset
         timeout_ms = min(timeout_ms, PRODUCE_TIMEOUT_MAX_MS)
         pending = self._produce.begin_produce([part], acks=ACKS_ALL, timeout_ms=timeout_ms)

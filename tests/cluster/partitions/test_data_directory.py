@@ -47,7 +47,8 @@ def test_records_are_refused_that_would_take_the_reserve(disk: Disk) -> None:
 
 
 @pytest.mark.parametrize(
-    ("use", "left_mib"), [(Use.COPIES, 30), (Use.COORDINATION, 20), (Use.RELIEF, 10)]
+    ("use", "left_mib"),
+    [(Use.RESULTS, 40), (Use.COPIES, 30), (Use.COORDINATION, 20), (Use.RELIEF, 10)],
 )
 def test_each_use_leaves_its_part_of_the_reserve_free(disk: Disk, use: Use, left_mib: int) -> None:
     disk.free_mib = 70
@@ -88,7 +89,7 @@ def test_reserve_is_closed_from_a_failed_write_until_a_probe_succeeds(disk: Disk
 
     assert wants_probe
     assert before == (len(Use), False)
-    assert (disk.directory.rejected_uses, disk.directory.take_unfinished()) == (1, True)
+    assert (disk.directory.rejected_uses, disk.directory.take_unfinished()) == (2, True)
 
 
 def test_disk_is_not_asked_for_every_batch(disk: Disk) -> None:

@@ -111,7 +111,7 @@ async def test_paused_follower_still_deletes_what_its_leader_deletes():
     assert not is_appended(lone, high_watermark=4, log_start_offset=2)
 
     assert lone.log.log_start_offset == 2
-    assert lone.context.directory.rejected_uses == 1
+    assert lone.context.directory.rejected_uses == 2
 
 
 @in_virtual_time
