@@ -110,7 +110,11 @@ class Degradations:
         return [each for peer in peers or self._peers for each in ((own, peer), (peer, own))]
 
     def _one_link(self) -> list[tuple[int, int]]:
-        self.culprits.append(peer := self._world.random.choice(self._peers))
+        """Mostly spare the controller: a broker that cannot reach it is merely fenced."""
+        processes = [self._machines[each].process for each in self._peers]
+        others = [each.number for each in processes if each and not each.is_controller]
+        peer = self._world.random.choice(others if self._world.chance(2 / 3) else self._peers)
+        self.culprits.append(peer)
         return self._links(peer)
 
     def _block(self, directions: Sequence[tuple[int, int]]) -> None:

@@ -1,7 +1,7 @@
 """Times clients on a healthy cluster, then degrades one machine, and times them again.
 
-The seed selects the fault (:mod:`ottla.simulation.degradations`). In half of the seeds it hits the
-controller. It lasts while these are checked:
+The seed selects the fault (:mod:`ottla.simulation.degradations`). In a third of the seeds it hits
+the controller. It lasts while these are checked:
 
 ====================  =============================================================================
 ``HealthySpeed``      from ten seconds after the fault began, each client spends at most a tenth of
@@ -106,9 +106,9 @@ class DegradedWorkload:
             self._await_return()
 
     def _draw_victim(self) -> int:
-        if self._world.chance(1 / 2):
-            return self._plan.invariants.image.controller_id
-        return self._world.random.choice(self._plan.machines).id
+        controller = self._plan.invariants.image.controller_id
+        others = [each.id for each in self._plan.machines if each.id != controller]
+        return controller if self._world.chance(1 / 3) else self._world.random.choice(others)
 
     def _degrade(self, victim: int) -> Degradations:
         machines, controller = self._plan.machines, self._plan.invariants.image.controller_id

@@ -20,6 +20,27 @@ from ottla.simulation.world import Violation
 
 COPIES_MIN: Final = 2
 
+NOT_DEGRADING: Final = frozenset(
+    {
+        "kill",
+        "power loss",
+        "crash",
+        "stop",
+        "long absence",
+        "wipe",
+        "wrong files",
+        "wrong journal",
+        "wrong index",
+        "wrong settings",
+        "restored backup",
+        "preferred leaders",
+        "demotion",
+        "reassignment",
+        "deleted records",
+    }
+)
+"""After only these faults, no broker may be demoted automatically."""
+
 
 class Demotions:
     """Looks on, and raises :exc:`Violation`."""
@@ -30,6 +51,11 @@ class Demotions:
     def allow(self, brokers: Iterable[int]) -> None:
         """Learn of a fault for which these brokers may be demoted, from now on."""
         self._suspects.update(brokers)
+
+    def fault_begins(self, name: str, brokers: Iterable[int]) -> None:
+        """Learn of one of the nemesis's faults, which may hit any of ``brokers``."""
+        if name not in NOT_DEGRADING:
+            self.allow(brokers)
 
     def image_changed(self, before: ClusterImage, image: ClusterImage) -> None:
         """Check one entry, which in a cluster this small is a whole decision."""

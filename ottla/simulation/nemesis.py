@@ -48,21 +48,14 @@ from functools import partial
 from typing import Final
 
 from ottla.controller.raft.messages import Message, VoteResponse
-from ottla.controller.requests import (
-    ElectLeaders,
-    ReadmitVoter,
-    Reassign,
-    Reassignment,
-    Request,
-    SetDemotion,
-)
-from ottla.model.demotion import Demotion, DemotionCause
+from ottla.controller.requests import ElectLeaders, ReadmitVoter, Reassign, Reassignment, Request
 from ottla.model.ids import NO_BROKER, BrokerId, Offset, TopicPartition
 from ottla.simulation import wrong_files, wrong_journal
 from ottla.simulation.invariants import Invariants
 from ottla.simulation.late_calls import LateCalls
 from ottla.simulation.network import DELAY_MAX_MS, Network
 from ottla.simulation.node import DATA, BrokerMachine, BrokerProcess
+from ottla.simulation.people import Maintenance
 from ottla.simulation.world import Action, World
 from ottla.simulation.wrong_clocks import WrongClocks
 
@@ -122,27 +115,6 @@ _UNCLEAN_ENDS: Final = frozenset(
     }
 )
 
-_NOT_DEGRADING: Final = frozenset(
-    {
-        "kill",
-        "power loss",
-        "crash",
-        "stop",
-        "long absence",
-        "wipe",
-        "wrong files",
-        "wrong journal",
-        "wrong index",
-        "wrong settings",
-        "restored backup",
-        "preferred leaders",
-        "demotion",
-        "reassignment",
-        "deleted records",
-    }
-)
-"""After only these, no broker may be demoted automatically."""
-
 
 class Nemesis:
     """The faults of one world."""
@@ -168,6 +140,7 @@ class Nemesis:
         self._contestants: set[BrokerId] = set()
         restart = partial(self._stop_for, down_ms=DOWN_SHORT_MS)
         self._clocks = WrongClocks(world, machines, later=self._later, restart=restart)
+        self._maintenance = Maintenance(world, machines, invariants, later=self._later)
         self._faults: dict[str, Action] = {
             "kill": self._kill,
             "power loss": self._power_loss,
@@ -190,7 +163,7 @@ class Nemesis:
             "wrong journal": self._wrong_journal,
             "restored backup": self._restored_backup,
             "preferred leaders": self._preferred_leaders,
-            "demotion": self._demotion,
+            "demotion": self._maintenance.begin,
             "reassignment": self._reassignment,
             "deleted records": self._deleted_records,
             "contested election": self._contested_election,
@@ -226,7 +199,7 @@ class Nemesis:
             if machine.process is not None and machine.process.paused:
                 machine.process.resume()
         self._start_all()
-        self._reinstate_all()
+        self._maintenance.end()
 
     def _start_all(self) -> None:
         """Start what is down, and what is still on its way down when that has ended."""
@@ -244,8 +217,7 @@ class Nemesis:
     def _strike(self) -> None:
         if self._active:
             (name,) = self._world.random.choices(self._names, self._weights)
-            if name not in _NOT_DEGRADING:
-                self._invariants.demotions.allow(self._numbers())
+            self._invariants.demotions.fault_begins(name, self._numbers())
             if name not in _UNCLEAN_ENDS or not self._one_more_is_too_many(name):
                 self._faults[name]()
             self._next()
@@ -784,23 +756,6 @@ class Nemesis:
     def _preferred_leaders(self) -> None:
         self._count("elections asked for", "asks for the preferred leaders")
         self._submit(ElectLeaders(partitions=None))
-
-    def _demotion(self) -> None:
-        broker = self._world.random.choice(self._machines).id
-        self._count("demotions by an operator", f"demotes broker {broker}")
-        self._submit(SetDemotion(broker_id=broker, demotion=Demotion(cause=DemotionCause.OPERATOR)))
-        self._later((200, 6_000), partial(self._reinstate, broker))
-
-    def _reinstate(self, broker: BrokerId) -> None:
-        self._note(f"reinstates broker {broker}")
-        self._submit(SetDemotion(broker_id=broker, demotion=None))
-
-    def _reinstate_all(self) -> None:
-        """End the operator's demotions, also those that arrive late. Others end by themselves."""
-        for key, broker in self._invariants.image.brokers.items():
-            if broker.demotion is not None and broker.demotion.cause is DemotionCause.OPERATOR:
-                self._reinstate(key)
-        self._world.after(DOWN_SHORT_MS[1], "reinstate all", self._reinstate_all)
 
     def _reassignment(self) -> None:
         partition = self._world.random.choice(sorted(self._invariants.ledgers))

@@ -182,25 +182,7 @@ class Scenario:
         world = self.world
         brokers = 5 if world.chance(profile.five_brokers) else 3
         compacts = world.chance(profile.compaction)
-        is_often = compacts or profile.compacts_often
-        settings = ClusterSettings(
-            voters=frozenset(map(BrokerId, range(profile.founders[seed % len(profile.founders)]))),
-            raft=_raft_settings(world),
-            session_timeout_ms=world.between(1_000, 2_500),
-            replica_lag_time_max_ms=world.between(*profile.lag_time_max_ms),
-            segment_bytes=world.random.choice((1_024, 4_096, 1_024 if archives else 1 << 20)),
-            restart_point_bytes=1 if seed % 3 == 0 else RESTART_POINT_BYTES,
-            journal_file_bytes=JOURNALS[seed % len(JOURNALS)],
-            checkpoint_interval_ms=2_500 if seed % 2 else 60_000,
-            disk_timeout_ms=DISK_TIMEOUT_MS,
-            compaction_backoff_ms=world.between(100, 500) if is_often else 3_000,
-            producer_expiration_ms=world.random.choice((None, 2_000)),
-            demotes=world.chance(profile.demotion),
-            probation_ms=PROBATION_MS,
-            archives=archives,
-        )
-        if profile.has_default_limits:
-            settings = _with_default_limits(settings)
+        settings = _draw_settings(world, profile, archives, compacts=compacts)
         self.machines = [
             BrokerMachine(
                 world,
@@ -558,6 +540,29 @@ def _run(scenario: Scenario) -> Outcome:
         counts=world.counts,
         last_events=tuple(world.history),
     )
+
+
+def _draw_settings(
+    world: World, profile: Profile, archives: Archives | None, *, compacts: bool
+) -> ClusterSettings:
+    seed, is_often = world.seed, compacts or profile.compacts_often
+    settings = ClusterSettings(
+        voters=frozenset(map(BrokerId, range(profile.founders[seed % len(profile.founders)]))),
+        raft=_raft_settings(world),
+        session_timeout_ms=world.between(1_000, 2_500),
+        replica_lag_time_max_ms=world.between(*profile.lag_time_max_ms),
+        segment_bytes=world.random.choice((1_024, 4_096, 1_024 if archives else 1 << 20)),
+        restart_point_bytes=1 if seed % 3 == 0 else RESTART_POINT_BYTES,
+        journal_file_bytes=JOURNALS[seed % len(JOURNALS)],
+        checkpoint_interval_ms=2_500 if seed % 2 else 60_000,
+        disk_timeout_ms=DISK_TIMEOUT_MS,
+        compaction_backoff_ms=world.between(100, 500) if is_often else 3_000,
+        producer_expiration_ms=world.random.choice((None, 2_000)),
+        demotes=world.chance(profile.demotion),
+        probation_ms=PROBATION_MS,
+        archives=archives,
+    )
+    return _with_default_limits(settings) if profile.has_default_limits else settings
 
 
 def _with_default_limits(settings: ClusterSettings) -> ClusterSettings:
