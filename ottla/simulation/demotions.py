@@ -22,9 +22,7 @@ COPIES_MIN: Final = 2
 
 NOT_DEGRADING: Final = frozenset(
     {
-        "kill",
         "power loss",
-        "crash",
         "stop",
         "long absence",
         "wipe",
@@ -39,7 +37,8 @@ NOT_DEGRADING: Final = frozenset(
         "deleted records",
     }
 )
-"""After only these faults, no broker may be demoted automatically."""
+"""After only these faults, no broker may be demoted automatically. After a single machine's power
+cut, its peers keep their dead connections for a while, even if it is back within milliseconds."""
 
 
 class Demotions:
