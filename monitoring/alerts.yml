@@ -43,7 +43,7 @@ groups:
           summary: "Partitions reject writes with `acks=all`: too few replicas are in sync."
           description: "Start the missing brokers; `ottla cluster status` names them."
       - alert: OttlaPartitionsUnderReplicated
-        expr: 'sum by (job) (ottla_partitions_under_replicated{job=~"ottla.*"}) > 0'
+        expr: 'sum by (job) (ottla_partitions_under_replicated{job=~"ottla.*"}) > 0 unless on (job) sum by (job) (ottla_partitions_under_replicated{job=~"ottla.*"}) <= sum by (job) (ottla_partitions_under_replicated_by_demotion{job=~"ottla.*"})'
         for: 10m
         labels:
           severity: warning
@@ -210,8 +210,16 @@ groups:
         annotations:
           summary: "Consumers of archived records wait, because the store or an object has failed."
           description: "The log event `archive.read_failed` gives the offsets and the reason."
+      - alert: OttlaBrokerDemoted
+        expr: 'max by (job, broker, cause) (ottla_cluster_broker_is_demoted{job=~"ottla.*"}) > 0'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A broker is demoted (docs/degraded-machines.md); the label `cause` is `disk`, `link`, `processor`, `clock` or `operator`."
+          description: "`ottla doctor` has the measurement; repair the machine, and restart no other broker."
       - alert: OttlaBrokerSaturated
-        expr: 'avg_over_time(ottla_broker_is_saturated{job=~"ottla.*"}[5m]) > 0.5'
+        expr: 'avg_over_time(ottla_broker_is_saturated{job=~"ottla.*"}[5m]) > 0.5 unless on (job, instance) ottla_broker_is_demoted{job=~"ottla.*", cause="processor"} > 0'
         for: 5m
         labels:
           severity: warning
@@ -227,7 +235,7 @@ groups:
           summary: "A broker rejects Kafka clients: it has too many connections."
           description: "Close unused ones, or raise `max.connections`, `max.connections.per.ip` or the limit of open files (docs/operations.md#open-files)."
       - alert: OttlaClockWrong
-        expr: 'abs(ottla_clock_offset_seconds{job=~"ottla.*"}) > 5'
+        expr: 'abs(ottla_clock_offset_seconds{job=~"ottla.*"}) > 5 unless on (job, instance) ottla_broker_is_demoted{job=~"ottla.*", cause="clock"} > 0'
         for: 1m
         labels:
           severity: warning

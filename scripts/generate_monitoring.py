@@ -31,11 +31,14 @@ def rules() -> Iterator[str]:
     yield "# Made by scripts/generate_monitoring.py. Explained in docs/troubleshooting.md#alerts."
     yield from ("groups:", "  - name: ottla", "    rules:")
     for signal, alert in ALERTS:
-        query = signal.query.replace("$job", 'job=~"ottla.*"').replace("$window", "5m")
+        query = f"{signal.query} {alert.condition}"
+        if alert.unless:
+            query += f" unless {alert.unless}"
+        query = query.replace("$job", 'job=~"ottla.*"').replace("$window", "5m")
         query = query.replace("$backup_job", 'job=~"backup-ottla.*"')
         query = query.replace("$connect_job", 'job=~"connect-ottla.*"')
         yield f"      - alert: {alert.name}"
-        yield f"        expr: '{query} {alert.condition}'"
+        yield f"        expr: '{query}'"
         yield f"        for: {alert.lasting}"
         yield "        labels:"
         yield f"          severity: {alert.severity}"

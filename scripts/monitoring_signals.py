@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import Final
 
 from monitoring_backups import BACKUP_SIGNALS
+from monitoring_degradation import DEGRADATION_SIGNALS, ONLY_DEMOTED_LAG, demoted_for
 from monitoring_size_limits import SIZE_LIMIT_SIGNALS
 from monitoring_types import CRITICAL, WARNING, Alert, Signal
 
@@ -104,6 +105,7 @@ ROWS: Final = {
                 WARNING,
                 "partitions are under-replicated: replicas are down or not catching up",
                 "check brokers, disks and [throttles](operations.md#limiting-replication)",
+                ONLY_DEMOTED_LAG,
             ),
         ),
         Signal(
@@ -439,6 +441,7 @@ ROWS: Final = {
             unit="Bps",
         ),
     ),
+    "Degraded machines": DEGRADATION_SIGNALS,
     "Load": (
         Signal(
             "Time saturated",
@@ -452,6 +455,7 @@ ROWS: Final = {
                 "a broker has more work than it can do without delay",
                 "`ottla doctor` names the costliest clients; [reduce the load or add brokers]"
                 "(sizing.md#a-saturated-broker), and do not restart it",
+                demoted_for("processor"),
             ),
         ),
         Signal(
@@ -514,6 +518,7 @@ ROWS: Final = {
                 WARNING,
                 "a machine's clock is wrong; its broker uses the other machines' time",
                 "synchronize the clock with NTP",
+                demoted_for("clock"),
             ),
         ),
         Signal(

@@ -19,6 +19,8 @@ class Alert(NamedTuple):
     meaning: str
     remedy: str
     """Markdown, with links as from a page in ``docs``."""
+    unless: str = ""
+    """What follows PromQL's ``unless``, where another alert names the cause."""
 
 
 class Signal(NamedTuple):

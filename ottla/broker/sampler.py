@@ -18,11 +18,19 @@ from ottla.cluster.partitions.lag_meter import LagMeter
 from ottla.config.broker_config import BrokerConfig
 from ottla.coordinator.transactions.metadata import TransactionMetadata
 from ottla.metrics.history import LAG_INTERVAL_MS, LAG_SERIES_MAX, TRAFFIC_INTERVAL_MS, History
-from ottla.metrics.samples import BrokerSample, ClusterSample, GroupLagSample, TransactionsSample
+from ottla.metrics.samples import (
+    BrokerSample,
+    ClusterSample,
+    DegradationSample,
+    GroupLagSample,
+    TransactionsSample,
+)
+from ottla.model.delays import Delays
 from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_BROKER
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
+from ottla.model.replica_health import lagging_replicas, required_replicas
 from ottla.runtime.scheduler import paced
 
 HISTORY_PARTITIONS_MAX: Final = 1_000
@@ -63,6 +71,7 @@ class BrokerSampler:
             transactions=self._transactions(),
             scheduled=parts.scheduler.sample(),
             confirmation=parts.control.views.confirmation(),
+            degradation=await self._degradation(image),
         )
 
     async def keep_history(self, history: History) -> None:
@@ -107,6 +116,24 @@ class BrokerSampler:
                 for topic in image.topics.values()
                 for partition in topic.partitions
             ),
+        )
+
+    async def _degradation(self, image: ClusterImage) -> DegradationSample:
+        broker_id, brokers = self._parts.broker_id, image.brokers
+        demoted = {key for key, each in brokers.items() if each.demotion}
+        under_replicated = 0
+        async for topic in paced(image.topics.values() if demoted else ()):
+            for each in topic.partitions:
+                if each.leader == broker_id:
+                    lagging = lagging_replicas(required_replicas(each), each.in_sync_replicas)
+                    under_replicated += bool(lagging) and demoted.issuperset(lagging)
+        return DegradationSample(
+            broker_id=broker_id,
+            causes={
+                key: each.demotion.cause if each.demotion else None for key, each in brokers.items()
+            },
+            delays=self._parts.control.delays.medians() or Delays(),
+            under_replicated_partitions=under_replicated,
         )
 
     def _transactions(self) -> TransactionsSample:

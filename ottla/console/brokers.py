@@ -43,18 +43,20 @@ SOURCES: Final = {
 
 
 async def brokers_page(page: Page) -> Response:
-    """Show the load, the costliest clients and the metadata quorum."""
+    """Show the load, the delays, the costliest clients and the metadata quorum."""
     admin = await page.admin()
     cluster, quorum = await asyncio.gather(admin.describe_cluster(), admin.describe_quorum())
+    rows = await brokers_of(admin, cluster)
     loads = {
         row.address.broker_id: row.description.load
-        for row in await brokers_of(admin, cluster)
+        for row in rows
         if row.description is not None and row.description.load is not None
     }
     costs = [(broker_id, client) for broker_id, load in loads.items() for client in load.clients]
     return await page.render(
         "brokers.html",
         loads=loads,
+        measured=[row for row in rows if row.description and row.description.delays],
         costs=sorted(costs, key=lambda each: -each[1].share)[:CLIENTS_SHOWN],
         cluster=cluster,
         quorum=quorum,

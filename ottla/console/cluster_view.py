@@ -62,13 +62,20 @@ class BrokerRow(NamedTuple):
             is_stalled = self.description is not None and self.description.has_stalled_disk
             return "disk problem" if is_stalled else "not serving"
         if self.address.is_shutting_down:
-            return "stopping"
+            is_full = self.description is not None and self.description.has_full_disk
+            return "disk full" if is_full else "stopping"
         if self.description is None:
-            return "serving" if self.is_hidden else "no response"
+            return self._role if self.is_hidden else "no response"
         if any(directory.error for directory in self.description.log_directories):
-            return "disk problem"
-        if self.description.load is not None and self.description.load.is_saturated:
-            return "saturated"
+            return "disk full" if self.description.has_full_disk else "disk problem"
+        load = self.description.load
+        is_saturated = load is not None and load.is_saturated
+        return "saturated" if is_saturated and not self.address.demotion else self._role
+
+    @property
+    def _role(self) -> str:
+        if self.address.demotion is not None:
+            return "demoted"
         return "draining" if self.address.is_draining else "serving"
 
     @property

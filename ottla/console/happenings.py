@@ -30,6 +30,8 @@ _SENTENCES: Final[Mapping[ChangeKind, Callable[[RecentChange], str]]] = {
     ChangeKind.BROKER_CAME: lambda change: f"Broker {change.broker_id} started serving",
     ChangeKind.BROKER_WENT: lambda change: f"Broker {change.broker_id} stopped serving",
     ChangeKind.BROKER_FORGOTTEN: lambda change: f"Broker {change.broker_id} was removed",
+    ChangeKind.BROKER_DEMOTED: lambda change: f"Broker {change.broker_id} was {_demoted(change)}",
+    ChangeKind.BROKER_REINSTATED: lambda change: f"Broker {change.broker_id} was reinstated",
     ChangeKind.TOPICS_CREATED: lambda _: "Created:",
     ChangeKind.TOPICS_DELETED: lambda _: "Deleted:",
     ChangeKind.LEADERS_ELECTED: lambda change: (
@@ -46,7 +48,14 @@ _SENTENCES: Final[Mapping[ChangeKind, Callable[[RecentChange], str]]] = {
         f"{'all brokers' if change.broker_id == NO_BROKER else f'broker {change.broker_id}'}"
     ),
 }
-_BAD: Final = frozenset({ChangeKind.BROKER_WENT, ChangeKind.LEADERS_LOST, ChangeKind.REPLICAS_LOST})
+_BAD: Final = frozenset(
+    {
+        ChangeKind.BROKER_WENT,
+        ChangeKind.BROKER_DEMOTED,
+        ChangeKind.LEADERS_LOST,
+        ChangeKind.REPLICAS_LOST,
+    }
+)
 
 
 def happenings(changes: Sequence[RecentChange]) -> list[Happening]:
@@ -66,3 +75,8 @@ def happenings(changes: Sequence[RecentChange]) -> list[Happening]:
 
 def _partitions(change: RecentChange, more: str = "") -> str:
     return counted(sum(partitions for _, partitions in change.topics), f"{more}partition")
+
+
+def _demoted(change: RecentChange) -> str:
+    reason = change.demotion.reason if change.demotion else ""
+    return f"demoted: {reason}" if reason else "demoted by an operator"

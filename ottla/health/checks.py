@@ -12,6 +12,7 @@ from ottla.health import (
     cluster_checks,
     confirmation_checks,
     connector_checks,
+    degradation_checks,
     disk_checks,
     key_index_checks,
     load_checks,
@@ -26,6 +27,8 @@ Check = Callable[[Facts], Iterator[Finding]]
 
 CHECKS: Final[tuple[Check, ...]] = (
     cluster_checks.check_brokers,
+    degradation_checks.check_demotions,
+    degradation_checks.check_delays,
     load_checks.check_saturation,
     cluster_checks.check_quorum,
     cluster_checks.check_voter_racks,

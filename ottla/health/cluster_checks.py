@@ -11,6 +11,7 @@ from ottla.client.admin.values import PartitionDescription
 from ottla.health.commands import about
 from ottla.health.facts import Facts, number
 from ottla.health.finding import Finding, Severity, first_topics
+from ottla.model.demotion import DemotionCause
 from ottla.model.ids import NO_BROKER
 from ottla.model.limits import REPLICAS_FOR_FAILOVER
 from ottla.model.replica_health import is_under_replicated, lagging_replicas, required_replicas
@@ -29,8 +30,8 @@ LEADERS_BEYOND_SHARE_MIN: Final = 3
 
 def check_brokers(facts: Facts) -> Iterator[Finding]:
     """Find brokers that are not serving or do not respond, with what follows from that."""
-    down = _down(facts)
-    lacking, is_explained = _under_replicated(facts)
+    down = facts.silent_brokers
+    lacking, cause = _under_replicated(facts)
     voters = (
         {node.broker_id for node in facts.quorum.nodes if node.is_voter} if facts.quorum else ()
     )
@@ -51,22 +52,18 @@ def check_brokers(facts: Facts) -> Iterator[Finding]:
             )
         if broker.broker_id in voters:
             remedy += " It is a voter, and the controller needs a majority of them."
-        affected = lacking if is_explained and broker.broker_id == min(down) else []
+        affected = lacking if cause == "brokers" and broker.broker_id == min(down) else []
         if affected:
             state += f", and {_lacking_text(affected)}"
+        demoted = f" {broker.demotion.describe(broker.broker_id)}." if broker.demotion else ""
         yield Finding(
             severity=Severity.ERROR,
             check="brokers",
-            problem=f"Broker {broker.broker_id} at {broker.address} {state}.",
+            problem=f"Broker {broker.broker_id} at {broker.address} {state}.{demoted}",
             remedy=remedy,
             command="ottla cluster status",
             topics=first_topics(name.rpartition("-")[0] for name in affected),
         )
-
-
-def _down(facts: Facts) -> set[int]:
-    brokers = {broker.broker_id for broker in facts.cluster.brokers}
-    return brokers - facts.answers.keys() - facts.hidden_brokers
 
 
 def _partitions(facts: Facts) -> list[tuple[str, PartitionDescription]]:
@@ -75,15 +72,22 @@ def _partitions(facts: Facts) -> list[tuple[str, PartitionDescription]]:
     return [(f"{t.name}-{p.partition}", p) for t in topics for p in t.partitions]
 
 
-def _under_replicated(facts: Facts) -> tuple[list[str], bool]:
-    """Return their names, and whether only replicas on brokers that are down are lagging."""
+def _under_replicated(facts: Facts) -> tuple[list[str], str]:
+    """Return their names, and a check that explains them if all lagging replicas have one."""
     found = {name: part for name, part in _partitions(facts) if is_under_replicated(part)}
     lagging = {
         replica
         for part in found.values()
         for replica in lagging_replicas(required_replicas(part), part.in_sync_replicas)
     }
-    return list(found), lagging <= _down(facts)
+    explained = {
+        "brokers": facts.silent_brokers,
+        "disks": facts.unwritable_brokers,
+        "demotions": {*facts.demotions},
+    }
+    if lagging.difference(*explained.values()):
+        return list(found), ""
+    return list(found), next((check for check, its in explained.items() if its & lagging), "")
 
 
 def _lacking_text(names: list[str]) -> str:
@@ -117,7 +121,7 @@ def check_quorum(facts: Facts) -> Iterator[Finding]:
                 remedy="Start it: without a majority of the voters there is no controller. If it "
                 "is permanently lost, make another broker a voter in its place.",
                 command="ottla cluster status",
-                caused_by="brokers" if unlinked <= _down(facts) else "",
+                caused_by=_why_unlinked(facts, unlinked),
             )
     for node in voters:
         if node.offered_directory_id:
@@ -130,6 +134,13 @@ def check_quorum(facts: Facts) -> Iterator[Finding]:
                 "gets back only the records that other replicas have.",
                 command=f"ottla cluster readmit-voter {node.broker_id}",
             )
+
+
+def _why_unlinked(facts: Facts, voters: set[int]) -> str:
+    if voters <= facts.silent_brokers:
+        return "brokers"
+    # Either end of a broken link may be the demoted one.
+    return "demotions" if facts.demoted_for(DemotionCause.LINK) else ""
 
 
 def check_voter_racks(facts: Facts) -> Iterator[Finding]:
@@ -176,7 +187,7 @@ def check_partitions(facts: Facts) -> Iterator[Finding]:
             topics=first_topics(name.rpartition("-")[0] for name in offline),
             command="ottla cluster status",
         )
-    lacking, is_explained = _under_replicated(facts)
+    lacking, cause = _under_replicated(facts)
     if lacking:
         yield Finding(
             severity=Severity.WARNING,
@@ -185,19 +196,15 @@ def check_partitions(facts: Facts) -> Iterator[Finding]:
             remedy="Start any stopped brokers and wait; if it persists, check their disks.",
             command="ottla cluster status",
             topics=first_topics(name.rpartition("-")[0] for name in lacking),
-            caused_by="brokers" if is_explained else "",
+            caused_by=cause,
         )
-    full = {
-        broker_id
-        for broker_id, answer in facts.answers.items()
-        if any(each.is_full for each in answer.broker.log_directories)
-    }
+    unelectable = facts.unwritable_brokers | facts.demotions.keys()
     elsewhere = [
         name
         for name, part in partitions
         if part.leader not in (NO_BROKER, part.replicas[0])
         and part.replicas[0] in part.in_sync_replicas
-        and part.replicas[0] not in full  # which has handed over its partitions
+        and part.replicas[0] not in unelectable  # which have handed over their partitions
     ]
     if len(elsewhere) > LEADERS_ELSEWHERE_SHARE_MAX * len(partitions):
         yield Finding(
@@ -216,7 +223,7 @@ def check_placement(facts: Facts) -> Iterator[Finding]:
     preferred = Counter(
         p.replicas[0] for t in facts.topics if not t.is_internal for p in t.partitions
     )
-    if not preferred or not brokers:
+    if not preferred or not brokers or facts.demotions:  # a plan leaves demoted brokers out
         return
     ((broker_id, count),) = preferred.most_common(1)
     share = preferred.total() / len(brokers)
@@ -384,7 +391,11 @@ def check_versions(facts: Facts) -> Iterator[Finding]:
 
 
 def _usable_brokers(facts: Facts) -> set[int]:
-    return {b.broker_id for b in facts.cluster.brokers if not (b.is_fenced or b.is_draining)}
+    return {
+        each.broker_id
+        for each in facts.cluster.brokers
+        if not (each.is_fenced or each.is_draining or each.demotion)
+    }
 
 
 def _more_replicas(facts: Facts, name: str) -> str:

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding, Severity
 from ottla.model.confirmation import Confirmation
+from ottla.model.demotion import DemotionCause
 from ottla.model.limits import CLOCK_TOLERANCE_MS
 from ottla.model.wording import duration, named
 
@@ -39,6 +40,7 @@ def check_wrong_clocks(facts: Facts) -> Iterator[Finding]:
             f"{'ahead of' if ahead_ms > 0 else 'behind'} those of the other brokers. It uses their "
             "time instead.",
             remedy="Synchronize its machine with NTP. The broker needs no restart.",
+            caused_by="demotions" if broker_id in facts.demoted_for(DemotionCause.CLOCK) else "",
         )
 
 

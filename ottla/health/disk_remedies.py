@@ -278,7 +278,7 @@ def _may_receive(facts: Facts, target: int, before: Sequence[int], after: Sequen
         described = facts.answers[broker_id].broker.machine
         return (described and described.machine_id) or brokers[broker_id].address.host
 
-    return not brokers[target].is_draining and all(
+    return not (brokers[target].is_draining or brokers[target].demotion) and all(
         len(set(map(place, after))) >= len(set(map(place, before)))
         for place in (machine, lambda broker_id: brokers[broker_id].rack)
     )

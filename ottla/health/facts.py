@@ -21,6 +21,7 @@ from ottla.model.administration import (
     QuorumDescription,
     RecentChange,
 )
+from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.ids import TopicPartition
 from ottla.model.load import BrokerLoad
 
@@ -115,6 +116,30 @@ class Facts:
     def saturated_brokers(self) -> set[int]:
         """The brokers that are running, and have too much work."""
         return {broker_id for broker_id, load in self.loads.items() if load.is_saturated}
+
+    @property
+    def silent_brokers(self) -> set[int]:
+        """The brokers that are not serving, or do not respond."""
+        brokers = {broker.broker_id for broker in self.cluster.brokers}
+        return brokers - self.answers.keys() - self.hidden_brokers
+
+    @property
+    def unwritable_brokers(self) -> set[int]:
+        """The brokers whose disks are full, have stalled or have failed."""
+        return {
+            broker_id
+            for broker_id, answer in self.answers.items()
+            if any(each.error is not None or each.is_full for each in answer.broker.log_directories)
+        }
+
+    @property
+    def demotions(self) -> dict[int, Demotion]:
+        """By broker id."""
+        return {each.broker_id: each.demotion for each in self.cluster.brokers if each.demotion}
+
+    def demoted_for(self, cause: DemotionCause) -> set[int]:
+        """Return the brokers that are demoted for this cause."""
+        return {key for key, each in self.demotions.items() if each.cause is cause}
 
 
 def number(settings: Mapping[str, str], key: str) -> int | None:

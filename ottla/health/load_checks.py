@@ -7,6 +7,7 @@ from typing import Final
 
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding, Severity, first_topics
+from ottla.model.demotion import DemotionCause
 from ottla.model.load import BrokerLoad, ClientCost
 from ottla.model.wording import counted, named, plural
 
@@ -31,7 +32,14 @@ def check_saturation(facts: Facts) -> Iterator[Finding]:
         )
         if costly := [each for each in load.clients if each.share >= CLIENT_SHARE_MIN]:
             problem += f" Costliest clients: {'; '.join(map(_cost, costly[:CLIENTS_NAMED_MAX]))}."
-        yield Finding(severity=Severity.NOTE, check="load", problem=problem, remedy=_remedy(load))
+        is_starved = broker_id in facts.demoted_for(DemotionCause.PROCESSOR)
+        yield Finding(
+            severity=Severity.NOTE,
+            check="load",
+            problem=problem,
+            remedy=_remedy(load),
+            caused_by="demotions" if is_starved else "",
+        )
 
 
 def _cost(client: ClientCost) -> str:
@@ -62,7 +70,9 @@ def check_shared_machines(facts: Facts) -> Iterator[Finding]:
         if (machine := answer.broker.machine) is not None and machine.machine_id
     }
     brokers = [each for each in facts.cluster.brokers if each.broker_id in machines]
-    usable = {machines[each.broker_id] for each in brokers if not each.is_draining}
+    usable = {
+        machines[each.broker_id] for each in brokers if not (each.is_draining or each.demotion)
+    }
     crowded = [
         (topic.name, part.partition)
         for topic in sorted(facts.topics, key=lambda each: each.is_internal)

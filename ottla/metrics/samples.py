@@ -9,6 +9,8 @@ from msgspec import Struct, field
 
 from ottla.model.administration import ArchiveStatus, KeyIndexStatus, SizeLimitStatus
 from ottla.model.confirmation import Confirmation
+from ottla.model.delays import Delays
+from ottla.model.demotion import DemotionCause
 
 
 class PartitionSample(Struct, frozen=True, kw_only=True):
@@ -123,6 +125,17 @@ class ClusterSample(NamedTuple):
     leaderless_partitions: int = 0
 
 
+class DegradationSample(Struct, frozen=True, kw_only=True):
+    """This broker's delays, and the demotions that it knows of."""
+
+    broker_id: int = 0
+    causes: Mapping[int, DemotionCause | None] = {}
+    """Of every registered broker; ``None`` if it is not demoted."""
+    delays: Delays = field(default_factory=Delays)
+    under_replicated_partitions: int = 0
+    """Those that this broker leads, and of which only demoted replicas are out of sync."""
+
+
 class BrokerSample(Struct, frozen=True, kw_only=True):
     """The state of the broker at the moment of looking."""
 
@@ -140,3 +153,4 @@ class BrokerSample(Struct, frozen=True, kw_only=True):
     transactions: TransactionsSample = field(default_factory=TransactionsSample)
     scheduled: ScheduledSample = field(default_factory=ScheduledSample)
     confirmation: Confirmation = field(default_factory=Confirmation)
+    degradation: DegradationSample = field(default_factory=DegradationSample)

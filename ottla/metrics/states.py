@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from operator import attrgetter
 from typing import Final
 
+from ottla.metrics.degradation import degradation_metrics
 from ottla.metrics.delivery import delivery_metrics
 from ottla.metrics.metric import Metric, single
 from ottla.metrics.samples import (
@@ -46,6 +47,7 @@ def state_gauges(sample: BrokerSample) -> Iterable[Metric]:
     )
     yield from _cluster_gauges(sample.cluster)
     yield from _confirmation_gauges(sample.confirmation)
+    yield from degradation_metrics(sample.degradation)
     yield from _partition_totals(sample.partitions)
     yield from _partition_gauges(sample.partitions)
     yield from _status_gauges(sample.partitions, "archive", _ARCHIVE_GAUGES)

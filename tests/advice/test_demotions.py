@@ -9,7 +9,7 @@ from ottla.client.blocking import Admin, Producer
 from ottla.model.administration import ChangeKind
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.advice.test_cluster import partition, place
-from tests.advice.user import eventually
+from tests.advice.user import eventually, page
 from tests.integration.cluster_requests import QUICK
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(180)]
@@ -83,3 +83,23 @@ def test_brokers_describe_their_delays(shared, admin):
         producer.send_and_wait("web", b"x")
 
     assert eventually(lambda: admin.describe_broker(1).delays).number > 0
+
+
+def test_doctor_advises_to_reinstate_a_broker_that_an_operator_demoted(user, admin):
+    held = user.holdings()
+    user.run("cluster", "demote", 2)
+
+    with user.resolving(
+        "health/degradation_checks.py:check_demotions",
+        "cluster reinstate",
+        "demoted by an operator",
+        held=held,
+    ) as advice:
+        assert "under-replicated" not in user.run("doctor", status=1)
+        advice.follow()
+
+
+def test_overview_shows_the_demotion(user, shared, admin):
+    user.run("cluster", "demote", 2)
+
+    assert "Broker 2 was demoted by an operator at" in page(shared.brokers[0], "/")
