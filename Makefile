@@ -244,9 +244,10 @@ bench: $(READY)      ## append, fetch and end-to-end figures, with the machine's
 	@$(PY) -m benchmarks.run
 
 SHARING = $(if $(NEIGHBOURS),--neighbours $(NEIGHBOURS)) $(if $(SHAPES),--shapes $(SHAPES)) $(if $(PROBES),--probes $(PROBES)) \
-  $(if $(DURATION),--duration $(DURATION)) $(if $(CROWD),--crowd $(CROWD)) $(if $(LOGS),--logs "$(LOGS)")
+  $(if $(DURATION),--duration $(DURATION)) $(if $(CROWD),--crowd $(CROWD)) $(if $(LOGS),--logs "$(LOGS)") \
+  $(if $(FAULTS),--faults $(FAULTS)) $(if $(CLIENTS),--clients $(CLIENTS)) $(if $(BROKERS),--brokers $(BROKERS)) $(if $(TLS),--tls)
 
-bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=ordinary,secured,curve,wide,queues,neighbours,overload,bulk ROUNDS=3 SYSTEMS=ottla,kafka QUICK=1
+bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=ordinary,secured,curve,wide,queues,neighbours,overload,degraded,distance,bulk ROUNDS=3 SYSTEMS=ottla,kafka QUICK=1
 	@$(PY) -m benchmarks.peers $(SHARING) $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
 	  $(if $(SYSTEMS),--systems $(SYSTEMS)) $(if $(WARM),--warm $(WARM)) $(if $(SCALE),--scale $(SCALE)) \
 	  $(if $(QUICK),--quick)

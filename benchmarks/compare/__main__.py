@@ -45,7 +45,7 @@ _SCENARIOS: Final = {
     "worker": partial(queues.workers, 16),
 }
 _GROUPS: Final = {**scenarios.GROUPS, "bulk": ["one", "three"], "memory": ["start"]}
-_TAKE_OWN_TURNS: Final = ("neighbours", "overload")
+_TAKE_OWN_TURNS: Final = ("neighbours", "overload", *scenarios.ON_HOSTS)
 _LEAD_IN_S: Final = 1.0
 """It replaces the warm-up, which only a JVM needs."""
 

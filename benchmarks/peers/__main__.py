@@ -1,11 +1,13 @@
 """Ottla beside Apache Kafka and NATS JetStream; run it alone, on Linux.
 
-make bench-peers                        # everything
+make bench-peers                        # everything but degraded and distance
 make bench-peers ONLY=ordinary          # many clients with default settings; also curve, wide, bulk
 make bench-peers ONLY=secured           # three of those works with TLS, SCRAM and access rules
 make bench-peers ONLY=queues            # workers and scheduled records
 make bench-peers ONLY=neighbours        # a probe beside other applications; NEIGHBOURS=idle,replay
 make bench-peers ONLY=overload          # hundreds of clients start at once; SHAPES=rollout
+make bench-peers ONLY=degraded          # one bad machine; FAULTS=disk-2s CLIENTS=java
+make bench-peers ONLY=distance          # slow links and disks everywhere; BROKERS=5 TLS=1
 make bench-peers ONLY=lone,commit       # single works of it
 make bench-peers ONLY=secure ROUNDS=5   # some scenarios again; the results of the others stay
 make bench-peers SYSTEMS=ottla,kafka    # some of ottla, kafka, nats, limit
@@ -33,7 +35,7 @@ from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers import ordinary, page, plots
 from benchmarks.peers.bench import Bench, install, say
 from benchmarks.peers.results import Results, Round
-from benchmarks.peers.scenarios import GROUPS, SCENARIOS, some_of
+from benchmarks.peers.scenarios import GROUPS, ON_HOSTS, SCENARIOS, some_of
 from benchmarks.sharing.options import add_choices, choices_of
 from benchmarks.systems.apache_kafka import ApacheKafka
 from benchmarks.systems.bare_brokers import BareBrokers
@@ -53,6 +55,8 @@ _PART_OF: Final = {
     "neighbours": page.NEIGHBOURS,
     "overload": page.OVERLOAD,
     "queues": page.QUEUES,
+    "degraded": page.DEGRADED,
+    **dict.fromkeys(GROUPS["distance"], page.DISTANCE),
 }
 """Other scenarios are in the part with the bulk figures."""
 _NEED_KAFKA_PROTOCOL: Final = _PART_OF.keys() - {"queues"}
@@ -107,7 +111,7 @@ def _measure(options: argparse.Namespace, results: Results) -> tuple[list[str], 
             warm_up_max_s=options.warm,
             choices=choices_of(options),
         )
-        if options.crowd != 1:
+        if options.crowd != 1 or options.brokers != 3 or options.tls:
             bench.commit = None  # so that these rounds are never published
         began_s = time.monotonic()
         try:
@@ -128,7 +132,7 @@ def _options() -> argparse.Namespace:
     )
     add = parser.add_argument
     names = ", ".join([*GROUPS, *SCENARIOS])
-    add("--only", type=some_of(SCENARIOS, GROUPS), default=list(SCENARIOS), help=names)
+    add("--only", type=some_of(SCENARIOS, GROUPS), help=names)
     add("--systems", type=some_of(KINDS, {}), help=", ".join(KINDS))
     add("--rounds", type=int, help="of each system at each work")
     add("--scale", type=float, help="multiplies the duration of rounds")
@@ -143,8 +147,10 @@ def _options() -> argparse.Namespace:
     add("--quick", action="store_true", help="only see that it works")
     if parser.parse_args().quick:
         parser.set_defaults(**_QUICK, crowd=0.05, out=_BUILD / "bench-peers-quick")
+        parser.set_defaults(only=list(SCENARIOS), faults=["disk-100ms"])
     else:
         parser.set_defaults(**_FULL, out=_BUILD / "bench-peers")
+        parser.set_defaults(only=[name for name in SCENARIOS if name not in ON_HOSTS])
     options = parser.parse_args()
     if options.rounds < 0 or options.scale < 0.01:
         parser.error("--rounds is 0 or more, --scale 0.01 or more")

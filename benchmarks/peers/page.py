@@ -12,6 +12,8 @@ from enum import StrEnum
 from functools import partial
 from typing import Final
 
+from benchmarks.hosts import degraded, distance
+from benchmarks.hosts import tables as host_tables
 from benchmarks.keys import rows as key_rows
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers import ordinary_rows, queue_rows
@@ -126,6 +128,30 @@ consumer reads. In `rollout`, 200 librdkafka consumers of 132 partitions each st
 subscriptions, 50 consumers of `ottla.client`, and 50 workers. Losses are those of the worst round.
 """,
 )
+DEGRADED: Final = Part(
+    heading="One degraded machine",
+    command="make bench-peers ONLY=degraded",
+    own_table=host_tables.degraded_table,
+    own_works=host_tables.DEGRADED_WORKS,
+    method=f"""\
+Each broker has its own host, with round trips and syncs of 1 ms. Each probe has default settings,
+and makes {degraded.RATE} requests/s with 2 kB to its own {degraded.PARTITIONS} partitions. Latency
+counts from when a request was due; one that fails counts until the end of the run. The onset is the
+first {degraded.ONSET_S:g} s of a fault, and the degraded p90 is of the rest. The return lasts
+from the end of the fault until the broker is in sync and, in Ottla, leads again, but at most
+{degraded.RETURN_MAX_S:g} s. Every fault has a new cluster, so only the probes warm a JVM up.
+""",
+)
+DISTANCE: Final = Part(
+    heading="Ordinary links and disks",
+    command="make bench-peers ONLY=distance",
+    sections=host_tables.DISTANCE,
+    method=f"""\
+Each broker has its own host. Writes are franz-go's, without linger, from next to the brokers; one
+client writes alone, and 30 share the {distance.RATE} writes/s. Bulk writes have 10 kB and default
+settings, with which librdkafka is not idempotent. The router between the hosts shares the cores.
+""",
+)
 QUEUES: Final = Part(
     heading="Queues",
     command="make bench-peers ONLY=queues",
@@ -164,7 +190,19 @@ The machine's limit is a program that takes turns with them and does only what n
 out: it receives a batch, passes it on by plain TCP, writes and syncs it, and reads with `sendfile`.
 """,
 )
-PARTS: Final = (ORDINARY, SECURED, CURVE, WIDE, NEIGHBOURS, OVERLOAD, QUEUES, KEYS, BULK)
+PARTS: Final = (
+    ORDINARY,
+    SECURED,
+    CURVE,
+    WIDE,
+    NEIGHBOURS,
+    OVERLOAD,
+    DEGRADED,
+    DISTANCE,
+    QUEUES,
+    KEYS,
+    BULK,
+)
 """In the order of the report."""
 
 _MARKS: Final = f"""\

@@ -6,6 +6,7 @@ import argparse
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final
 
+from benchmarks.hosts import degraded, distance
 from benchmarks.peers import (
     authorization,
     curve,
@@ -18,6 +19,8 @@ from benchmarks.peers import (
 )
 from benchmarks.sharing import neighbours, overload
 
+ON_HOSTS: Final = {"degraded": degraded.measure, **distance.SCENARIOS}
+"""These need root and take hours together, so a full run includes them only on request."""
 SCENARIOS: Final = {
     **ordinary.WORKS,
     **ordinary.SECURED_WORKS,
@@ -33,10 +36,12 @@ SCENARIOS: Final = {
     "latency": latency.measure,
     "failover": failover.measure,
     "start": start.measure,
+    **ON_HOSTS,
 }
 GROUPS: Final = {
     "ordinary": list(ordinary.WORKS),
     "secured": list(ordinary.SECURED_WORKS),
+    "distance": list(distance.SCENARIOS),
     "bulk": ["secure", "authorization", "one", "three", "latency", "failover", "start"],
 }
 

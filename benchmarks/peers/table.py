@@ -24,6 +24,8 @@ class Row:
     """Of Ottla's figure."""
     ratio: float | None = None
     """Goal of Ottla's figure divided by Apache Kafka's."""
+    is_rate: bool = False
+    """Whether more is better, as it is of ``records/s``."""
 
 
 Sections = Mapping[str, Sequence[Row]]
@@ -141,6 +143,7 @@ def _verdict(row: Row, figure: float | None, ratio: float | None, *, is_doubted:
     goal, value, unit = (row.goal, figure, "") if row.ratio is None else (row.ratio, ratio, " ×")
     if goal is None or value is None:
         return ""
-    sign, is_met = ("≥", value >= goal) if row.figure == "records/s" else ("≤", value <= goal)
+    is_rate = row.is_rate or row.figure == "records/s"
+    sign, is_met = ("≥", value >= goal) if is_rate else ("≤", value <= goal)
     verdict = "unknown" if is_doubted else "met" if is_met else "**missed**"
     return f"{sign} {goal:g}{unit}: {verdict}"

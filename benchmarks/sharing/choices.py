@@ -1,4 +1,4 @@
-"""The options of the two scenarios."""
+"""The options of the scenarios with probes."""
 
 from __future__ import annotations
 
@@ -13,11 +13,15 @@ PROBES: Final = {"kafka": "", "ottla": ", ottla.client"}
 
 
 class Choices(msgspec.Struct, frozen=True, kw_only=True):
-    """What to measure. No neighbours or no shapes means all of them."""
+    """What to measure. No neighbours, shapes, faults or clients means all of them."""
 
     neighbours: Sequence[str] = ()
     shapes: Sequence[str] = ()
     probes: Sequence[str] = tuple(PROBES)
+    faults: Sequence[str] = ()
+    clients: Sequence[str] = ()
+    brokers: int = 3
+    has_tls: bool = False
     window_s: float | None = None
     crowd: float = 1.0
     logs: Path | None = None

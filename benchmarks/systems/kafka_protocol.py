@@ -62,10 +62,11 @@ class KafkaProtocolSystem(System):
     def leader(self, topic: str) -> int:
         return self._partitions(topic)[0].leader
 
-    def is_settled(self, topic: str) -> bool:
-        """Return whether every replica of a topic is in sync, and the preferred ones lead."""
+    def is_back(self, topic: str, *, must_lead: bool) -> bool:
+        """Return whether every replica of a topic is in sync, and maybe the preferred ones lead."""
         parts = self._partitions(topic).values()
-        return self._is_in_sync(topic) and all(part.leader == part.replicas[0] for part in parts)
+        are_preferred = all(part.leader == part.replicas[0] for part in parts)
+        return self._is_in_sync(topic) and (are_preferred or not must_lead)
 
     @abstractmethod
     def controller(self) -> int:
