@@ -28,7 +28,7 @@ from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.config.http_api_settings import ENABLE
 from ottla.grpc_api.callers import Callers, Identified
-from ottla.grpc_api.calls import CANCELLED, Calls
+from ottla.grpc_api.calls import CANCELLED, Calls, Interruptible
 from ottla.http.client import Client
 from ottla.http.errors import HttpRequestError
 from ottla.metrics.instruments import Instruments
@@ -129,7 +129,7 @@ class HttpLogin:
             CALLER.set(caller)
             CLIENT_ID.set(client_id)
             work_for(caller.principal, client_id, caller.host)
-            with ExitStack() as counted:
+            with ExitStack() as counted, Interruptible(name, calls).during(is_stream=stays_open):
                 if calls.connections is not None:
                     calls.connections.began(call.peer(), caller)
                     counted.callback(calls.connections.ended, call.peer(), caller)

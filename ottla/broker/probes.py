@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 
 from ottla.broker.certificates import BrokerCertificates
 from ottla.cluster.api.gate import Gate, GateState
 from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.cluster.raft.majority import Majority
+from ottla.controller.staleness import Staleness
 
 
 class Probes:
@@ -19,11 +21,13 @@ class Probes:
         directory: DataDirectory,
         certificates: BrokerCertificates,
         failed: asyncio.Future[BaseException],
+        staleness: Callable[[], Staleness | None] = lambda: None,
     ) -> None:
         self._gate = gate
         self._directory = directory
         self._certificates = certificates
         self._failed = failed
+        self._staleness = staleness
         self.majority: Majority | None = None
         """Set once the broker's components are built."""
 
@@ -51,6 +55,8 @@ class Probes:
                 "The broker cannot reach a majority of the voters: writes fail, but existing "
                 "records can be read."
             )
+        if (staleness := self._staleness()) is not None:
+            return f"The broker sends its clients to others: {staleness.reason}."
         return self.health()
 
     def restriction(self) -> str | None:

@@ -9,11 +9,14 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from types import TracebackType
 from typing import Final, Self
 
 from ottla.cluster.api.access import CALLER, CLIENT_ID, Caller
 from ottla.cluster.api.gate import Gate, GateState, SessionGate, StreamEnd
+from ottla.controller.staleness import Staleness
 from ottla.grpc_api.admission import Admission
 from ottla.grpc_api.callers import Callers, host_of
 from ottla.grpc_api.connections import Connections
@@ -47,6 +50,69 @@ SERVED_WHILE_SUSPENDED: Final = "DescribeBroker"
 INTERRUPT_GRACE_MS: Final = 500
 """For calls that end by themselves when the broker is suspended, with a more precise error."""
 
+ROUTED: Final = frozenset(
+    {
+        *("WatchMetadata", "Publish", "PublishStream", "http.Publish", "http.PublishBatch"),
+        *("ReadKeys", "WaitForKeys", "ReadHistory", "AppendIf", "KeyStream"),
+        *("http.GetKey", "http.HeadKey", "http.GetKeys", "http.GetKeyHistory"),
+        *("http.PutKey", "http.DeleteKey"),
+    }
+)
+"""Requests that are useless without the current leaders; stale metadata ends and rejects them."""
+
+ROUTED_READS: Final = frozenset({"Subscribe", "http.Subscribe", "http.Poll"})
+"""The same, but the last broker of a cluster serves them: they are rejected only if it is known
+that others lead."""
+
+_ALL_ROUTED: Final = ROUTED | ROUTED_READS
+
+
+class Interruptible:
+    """The work of one request, which the broker can end with an error."""
+
+    __slots__ = ("_calls", "_error", "_task", "method")
+
+    def __init__(self, method: str, calls: Calls) -> None:
+        self.method = method
+        self._calls = calls
+        self._task: asyncio.Task[object] | None = None
+        self._error: OttlaError | None = None
+
+    def begin(self, *, is_stream: bool) -> None:
+        """Make the current task interruptible, unless it is a stream that only watches the gate."""
+        if not is_stream or self.method in _ALL_ROUTED:
+            self._task = asyncio.current_task()
+            self._calls.interruptible.add(self)
+
+    def interrupt(self, reason: str) -> None:
+        """Cancel the work."""
+        assert self._task is not None, "not being served"
+        self._calls.interruptible.discard(self)
+        self._error = RequestTimedOutError(
+            f"the request was interrupted, and may still take effect: {reason}"
+        )
+        self._task.cancel()
+
+    def end(self, error: BaseException | None) -> BaseException | None:
+        """Return the error for the client, given the one that has ended the work."""
+        self._calls.interruptible.discard(self)
+        if self._error is not None and isinstance(error, asyncio.CancelledError):
+            assert self._task is not None
+            if not self._task.uncancel():  # otherwise the client has cancelled it too
+                return self._error
+        return error
+
+    @contextmanager
+    def during(self, *, is_stream: bool) -> Iterator[None]:
+        """Begin and end around a block, which raises the error of an interruption."""
+        self.begin(is_stream=is_stream)
+        try:
+            yield
+        except asyncio.CancelledError as error:
+            raise self.end(error) or error from None
+        finally:
+            self._calls.interruptible.discard(self)
+
 
 class Calls:
     """Shared by the servicers of one server."""
@@ -64,12 +130,19 @@ class Calls:
         """Finds out who calls; ``None``: not needed."""
         self.connections: Connections | None = None
         """Bounds those of each client; ``None``: nobody does."""
-        self.interruptible: Final[set[Call]] = set()
-        """The calls being served, except streams, which watch the gate."""
+        self.interruptible: Final[set[Interruptible]] = set()
+        """The calls being served, except most streams, which watch the gate."""
+        self.staleness: Staleness | None = None
+        """Why this broker's metadata is stale."""
         self._instruments = instruments
         self._under_way = 0
         self._idle = asyncio.Event()
         self._idle.set()
+
+    @property
+    def is_known_stale(self) -> bool:
+        """Whether another broker has leaders that this one lacks."""
+        return self.staleness is not None and self.staleness.is_known
 
     async def wait_idle(self, *, timeout_ms: int) -> bool:
         """Wait until no request is being served; return whether that was so in time."""
@@ -83,11 +156,12 @@ class Calls:
         calls = self.interruptible.copy()
         await self.wait_idle(timeout_ms=INTERRUPT_GRACE_MS)
         for call in calls & self.interruptible:
-            call.interrupt(
-                RequestTimedOutError(
-                    f"the request was interrupted, and may still take effect: {reason}"
-                )
-            )
+            call.interrupt(reason)
+
+    def interrupt_routed(self, reason: str) -> None:
+        """End the calls that depend on the current leaders."""
+        for call in [each for each in self.interruptible if each.method in _ALL_ROUTED]:
+            call.interrupt(f"{reason}; retry on another broker")
 
     def refusal(self, method: str) -> BrokerNotAvailableError | None:
         """Return why the request that was :meth:`opened` last is not served; ``None``: it is."""
@@ -96,6 +170,8 @@ class Calls:
             state is GateState.SUSPENDED and method == SERVED_WHILE_SUSPENDED
         ):
             return self.gate.refusal()
+        if (stale := self.staleness) and method in (_ALL_ROUTED if stale.is_known else ROUTED):
+            return BrokerNotAvailableError(f"{stale.reason}; retry on another broker")
         if self._under_way > self.calls_max:
             return BrokerNotAvailableError(
                 f"the broker has reached its limit of {self.calls_max} concurrent client calls; "
@@ -131,12 +207,11 @@ class Call:
         "_connected",
         "_context",
         "_instruments",
-        "_interruption",
         "_method",
         "_session_ends_s",
         "_started",
-        "_task",
         "_waited_s",
+        "_work",
     )
 
     def __init__(
@@ -150,14 +225,7 @@ class Call:
         self._waited_s = 0.0
         self._session_ends_s: float | None = None
         self._connected: tuple[str, Caller] | None = None
-        self._task: asyncio.Task[object] | None = None
-        self._interruption: OttlaError | None = None
-
-    def interrupt(self, error: OttlaError) -> None:
-        """Cancel the work, and end the call with ``error``."""
-        assert self._task is not None, "not being served"
-        self._interruption = error
-        self._task.cancel()
+        self._work = Interruptible(method, calls)
 
     def leave_out(self, seconds: float) -> None:
         """Do not count a wait that the client asked for."""
@@ -174,9 +242,7 @@ class Call:
                 await self._fail(refusal)
             finally:
                 self._calls.closed()
-        if not isinstance(self, StreamCall):
-            self._task = asyncio.current_task()
-            self._calls.interruptible.add(self)
+        self._work.begin(is_stream=isinstance(self, StreamCall))
         return self
 
     async def _unidentified(self) -> OttlaError | None:
@@ -211,13 +277,8 @@ class Call:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        self._calls.interruptible.discard(self)
-        if self._interruption is not None and isinstance(error, asyncio.CancelledError):
-            assert self._task is not None
-            if not self._task.uncancel():  # otherwise the client has cancelled it too
-                error = self._interruption
         try:
-            await self._end(error)
+            await self._end(self._work.end(error))
         finally:
             if self._calls.connections is not None and self._connected is not None:
                 self._calls.connections.ended(*self._connected)

@@ -20,6 +20,11 @@ class ProbesStub:
                 request_serializer=ottla_dot_v1_dot_probes__pb2.ProbeLinkRequest.SerializeToString,
                 response_deserializer=ottla_dot_v1_dot_probes__pb2.ProbeLinkResponse.FromString,
                 _registered_method=True)
+        self.GetStanding = channel.unary_unary(
+                '/ottla.v1.Probes/GetStanding',
+                request_serializer=ottla_dot_v1_dot_probes__pb2.GetStandingRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_probes__pb2.GetStandingResponse.FromString,
+                _registered_method=True)
 
 
 class ProbesServicer:
@@ -32,6 +37,13 @@ class ProbesServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def GetStanding(self, request, context):
+        """Returns a broker's state in the metadata of the one that is called.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_ProbesServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -39,6 +51,11 @@ def add_ProbesServicer_to_server(servicer, server):
                     servicer.ProbeLink,
                     request_deserializer=ottla_dot_v1_dot_probes__pb2.ProbeLinkRequest.FromString,
                     response_serializer=ottla_dot_v1_dot_probes__pb2.ProbeLinkResponse.SerializeToString,
+            ),
+            'GetStanding': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetStanding,
+                    request_deserializer=ottla_dot_v1_dot_probes__pb2.GetStandingRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_probes__pb2.GetStandingResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -68,6 +85,33 @@ class Probes:
             '/ottla.v1.Probes/ProbeLink',
             ottla_dot_v1_dot_probes__pb2.ProbeLinkRequest.SerializeToString,
             ottla_dot_v1_dot_probes__pb2.ProbeLinkResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetStanding(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.Probes/GetStanding',
+            ottla_dot_v1_dot_probes__pb2.GetStandingRequest.SerializeToString,
+            ottla_dot_v1_dot_probes__pb2.GetStandingResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -17,12 +17,14 @@ by an administrator, learns that from the metadata a moment later.
 
 from __future__ import annotations
 
+import asyncio
 from typing import Final
 
 from ottla.cluster.controller.broker_sessions import SessionAnswer
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.model.ids import NO_METADATA, MetadataOffset
 from ottla.runtime.clock import Clock
+from ottla.runtime.waiting import wait_for_event
 
 ENDED_SESSION_MS: Final = 100
 """Less than the grace in which the controller waits for another session."""
@@ -41,6 +43,9 @@ class Lease:
         self._duration_ms: Final = duration_ms
         self._until_ms: int | None = None
         self._fenced_at: MetadataOffset = NO_METADATA
+        self._latest_offset: MetadataOffset = NO_METADATA
+        self._answered_ms = clock.now_ms()
+        self._doubted = asyncio.Event()
 
     @property
     def is_held(self) -> bool:
@@ -49,6 +54,23 @@ class Lease:
             return False
         return self._metadata.image.metadata_offset >= self._fenced_at
 
+    def is_in_doubt(self, silence_ms: int) -> bool:
+        """Whether it is not held, the metadata lags, or the controller was silent for so long."""
+        is_silent = self._clock.now_ms() - self._answered_ms >= silence_ms
+        return is_silent or self._is_behind or not self.is_held
+
+    async def wait_doubt(self, silence_ms: int) -> None:
+        """Wait until :meth:`is_in_doubt`, or until a session ends."""
+        self._doubted.clear()
+        while not self.is_in_doubt(silence_ms):
+            left_ms = self._answered_ms + silence_ms - self._clock.now_ms()
+            if await wait_for_event(self._doubted, left_ms):
+                return
+
+    @property
+    def _is_behind(self) -> bool:
+        return self._metadata.image.metadata_offset < self._latest_offset
+
     def now_ms(self) -> int:
         """Return the time to give to :meth:`renew` if what is sent now is answered."""
         return self._clock.now_ms()
@@ -56,10 +78,14 @@ class Lease:
     def renew(self, sent_ms: int, answer: SessionAnswer) -> None:
         """Take the answer to a heartbeat which was sent then."""
         self._until_ms = max(self._until_ms or 0, sent_ms + self._duration_ms)
+        self._answered_ms, self._latest_offset = self._clock.now_ms(), answer.metadata_offset
+        if self._is_behind:
+            self._doubted.set()
         if answer.fenced:
             self._fenced_at = max(self._fenced_at, answer.metadata_offset)
 
     def session_ended(self) -> None:
         """Take note that the session broke, or that its controller was deposed."""
+        self._doubted.set()
         if self._until_ms is not None:
             self._until_ms = min(self._until_ms, self._clock.now_ms() + ENDED_SESSION_MS)

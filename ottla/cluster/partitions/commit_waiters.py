@@ -53,6 +53,8 @@ class CommitWaiters:
         self._first_deadline_ms = _NEVER_MS
         """No waiter has an earlier deadline."""
         self._pause_until_ms = 0
+        self.stale_reason: str | None = None
+        """Why no producer should begin to wait for followers: they may have another leader."""
 
     def __repr__(self) -> str:
         return f"<CommitWaiters {self._waiting}>"

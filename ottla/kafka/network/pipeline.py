@@ -390,7 +390,7 @@ class Pipeline:
         if request.time_rate is not None:
             response = request.throttle(response)
         if isinstance(response, Throttled):
-            self._mute_for(response.mute_ms / 1000)
+            self.mute_for(response.mute_ms / 1000)
             request.throttled(response.mute_ms / 1000)
             response = response.response
         if response is None:
@@ -399,7 +399,7 @@ class Pipeline:
             self._outlet.send(request.encode(response), request.reservation)
         self._outlet.finished(request.size)
 
-    def _mute_for(self, seconds: float) -> None:
+    def mute_for(self, seconds: float) -> None:
         """Begin no request for ``seconds``, nor before an earlier throttle time ends."""
         until = self._loop.time() + seconds
         if self._mute is not None:

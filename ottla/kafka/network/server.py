@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -65,8 +65,11 @@ class KafkaServer:
         machine: str,
         instruments: KafkaInstruments,
         memory: BrokerMemory | None = None,
+        yields_to_others: Callable[[], bool] = bool,
     ) -> None:
         """``machine`` is the name under which others reach this one.
+
+        While ``yields_to_others``, new connections get their first response late.
 
         Raises :exc:`InvalidConfigError` if the certificates cannot be used.
         """
@@ -76,6 +79,7 @@ class KafkaServer:
         self._limits = limits
         self._memory = memory or BrokerMemory(queued_bytes_max=limits.queued_bytes_max)
         self._machine = machine
+        self._yields_to_others = yields_to_others
         self._instruments = instruments
         self._connections_max = min(limits.connections_max, open_files_limit() // 2)
         self._admitted: dict[int, _Admitted] = {}
@@ -155,6 +159,7 @@ class KafkaServer:
                 gateway=default_gateway,
             ),
             users=ConnectedUsers(quotas),
+            yields_to_others=self._yields_to_others,
         )
         for listener in self._listeners:
             listener.listen()
