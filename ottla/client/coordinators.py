@@ -81,7 +81,10 @@ class Coordinator(ABC):
     ) -> Response:
         connection = self._connections.to(address)
         try:
-            return await call(method(connection), request, address=address, timeout_ms=timeout_ms)
+            async with self._metadata.explaining(address):
+                return await call(
+                    method(connection), request, address=address, timeout_ms=timeout_ms
+                )
         except (MetadataError, RequestTimedOutError):
             if self._address == address:
                 self._address = None

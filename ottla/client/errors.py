@@ -19,6 +19,7 @@ cross the wire:
         * :exc:`BrokerUnavailableError` -- one broker cannot be reached
     * :exc:`~ottla.model.errors.RetriableError`
         * :exc:`NoBrokersAvailableError` -- none can
+        * :exc:`NoResponseError` -- a call has timed out without the broker's response
 """
 
 from __future__ import annotations
@@ -35,6 +36,7 @@ from ottla.model.errors import (
     OffsetOutOfRangeError,
     OttlaError,
     RefusedError,
+    RequestTimedOutError,
     RetriableError,
     TopicAuthorizationError,
 )
@@ -155,6 +157,10 @@ class BrokerUnavailableError(MetadataError):
     """A broker was unreachable, or disconnected during a call."""
 
     name = "BROKER_UNAVAILABLE"
+
+
+class NoResponseError(RequestTimedOutError):
+    """A broker did not respond in time, not even with a timeout of its own."""
 
 
 class NoBrokersAvailableError(RetriableError):

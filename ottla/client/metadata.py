@@ -19,13 +19,14 @@ from __future__ import annotations
 import asyncio
 import math
 import time
-from collections.abc import Callable, Iterable, Mapping
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Final
 
 from ottla.client.addresses import Address, parse_addresses
 from ottla.client.backoff import Retries
+from ottla.client.broken_paths import BrokenPaths
 from ottla.client.brokers_time import BrokersTime
 from ottla.client.cluster_metadata import ClusterMetadata, TopicLeaders
 from ottla.client.connections import Connections
@@ -108,6 +109,7 @@ class MetadataCache:
             received=self._watched,
         )
         self._time = BrokersTime(now_ms=connections.now_ms, wall_ms=connections.wall_ms)
+        self.paths = BrokenPaths(connections.now_ms)
         self.snapshot = ClusterMetadata()
 
     async def connect(self, timeout_ms: int | None = None) -> None:
@@ -192,6 +194,31 @@ class MetadataCache:
         """Return the local time, corrected by :meth:`clock_error_ms`."""
         error_ms = await self.clock_error_ms()
         return self._connections.wall_ms() - error_ms
+
+    @asynccontextmanager
+    async def explaining(self, address: Address) -> AsyncIterator[None]:
+        """Wrap a call to one broker; its error says if only this client cannot reach that."""
+        began_ms = self._connections.now_ms()
+        try:
+            yield
+        except OttlaError as error:
+            took_ms = self._connections.now_ms() - began_ms
+            others = [each for each in self.snapshot.brokers.values() if each != address]
+            is_listed = len(others) < len(self.snapshot.brokers)
+            if is_listed and self.paths.failed(address, error, took_ms=took_ms) and others:
+                self._turn += 1
+                with suppress(OttlaError):
+                    other = others[self._turn % len(others)]
+                    self._take(await self._request_metadata(other, timeout_ms=PATIENCE_MS))
+            if (explained := self.paths.explained(address, error)) is error:
+                raise
+            raise explained from error
+
+    def stream_ended(self, address: Address, reason: OttlaError) -> OttlaError:
+        """Ask for a new snapshot; return ``reason``, explained as by :meth:`explaining`."""
+        self.request_refresh()
+        self.paths.failed(address, reason)
+        return self.paths.explained(address, reason)
 
     def addresses(self) -> list[Address]:
         """Return where a broker may be found: those known first, then the bootstrap addresses."""
@@ -334,7 +361,7 @@ class MetadataCache:
                 timeout_ms=timeout_ms,
             )
             self._time.received(described.now_ms)
-            return self.snapshot.with_cluster(described)
+            return self._reported(address, described, self.snapshot.with_cluster(described))
         if new := sorted(self._to_create & self._topics):
             # The flag applies to every topic of a request, so these need a request of their own.
             started_ms = self._connections.now_ms()
@@ -352,7 +379,18 @@ class MetadataCache:
             timeout_ms=timeout_ms,
         )
         self._time.received(answer.now_ms)
-        return self.snapshot.with_metadata(answer, wanted=self._topics)
+        snapshot = self.snapshot.with_metadata(answer, wanted=self._topics)
+        return self._reported(address, answer, snapshot)
+
+    def _reported(
+        self,
+        source: Address,
+        answer: cluster_pb2.GetMetadataResponse | cluster_pb2.DescribeClusterResponse,
+        snapshot: ClusterMetadata,
+    ) -> ClusterMetadata:
+        if answer.has_controller:
+            self.paths.reported(source, snapshot.brokers)
+        return snapshot
 
     def _watched(self, answer: cluster_pb2.WatchMetadataResponse) -> None:
         self._take(

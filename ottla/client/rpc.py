@@ -15,13 +15,12 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from google.protobuf.message import DecodeError
 
 from ottla.client.addresses import Address
-from ottla.client.errors import AccessDeniedError, BrokerUnavailableError
+from ottla.client.errors import AccessDeniedError, BrokerUnavailableError, NoResponseError
 from ottla.model.errors import (
     AuthenticationError,
     InvalidRequestError,
     MessageTooLargeError,
     OttlaError,
-    RequestTimedOutError,
     UnsupportedVersionError,
     error_for,
 )
@@ -128,7 +127,7 @@ def error_from_status(error: StatusError | grpc.aio.AioRpcError, address: Addres
         return described
     status = Status[error.code().name]
     if status is Status.DEADLINE_EXCEEDED:
-        return RequestTimedOutError(
+        return NoResponseError(
             f"{address} did not respond in time, and may still carry out the request; it hangs, or "
             "waits for a broker that hangs"
         )

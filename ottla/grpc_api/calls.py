@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import TracebackType
 from typing import Final, Self
@@ -134,6 +134,8 @@ class Calls:
         """The calls being served, except most streams, which watch the gate."""
         self.staleness: Staleness | None = None
         """Why this broker's metadata is stale."""
+        self.has_controller: Callable[[], bool] = bool
+        """Whether this broker's heartbeats get responses."""
         self._instruments = instruments
         self._under_way = 0
         self._idle = asyncio.Event()

@@ -70,27 +70,29 @@ class GetMetadataRequest(_message.Message):
     def __init__(self, topics: _Optional[_Iterable[str]] = ..., allow_auto_creation: _Optional[bool] = ...) -> None: ...
 
 class GetMetadataResponse(_message.Message):
-    __slots__ = ("cluster_id", "controller_id", "brokers", "topics", "metadata_offset", "now_ms")
+    __slots__ = ("cluster_id", "controller_id", "brokers", "topics", "metadata_offset", "now_ms", "has_controller")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     CONTROLLER_ID_FIELD_NUMBER: _ClassVar[int]
     BROKERS_FIELD_NUMBER: _ClassVar[int]
     TOPICS_FIELD_NUMBER: _ClassVar[int]
     METADATA_OFFSET_FIELD_NUMBER: _ClassVar[int]
     NOW_MS_FIELD_NUMBER: _ClassVar[int]
+    HAS_CONTROLLER_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     controller_id: int
     brokers: _containers.RepeatedCompositeFieldContainer[Broker]
     topics: _containers.RepeatedCompositeFieldContainer[_topics_pb2.DescribeTopicsResponse.Topic]
     metadata_offset: int
     now_ms: int
-    def __init__(self, cluster_id: _Optional[str] = ..., controller_id: _Optional[int] = ..., brokers: _Optional[_Iterable[_Union[Broker, _Mapping]]] = ..., topics: _Optional[_Iterable[_Union[_topics_pb2.DescribeTopicsResponse.Topic, _Mapping]]] = ..., metadata_offset: _Optional[int] = ..., now_ms: _Optional[int] = ...) -> None: ...
+    has_controller: bool
+    def __init__(self, cluster_id: _Optional[str] = ..., controller_id: _Optional[int] = ..., brokers: _Optional[_Iterable[_Union[Broker, _Mapping]]] = ..., topics: _Optional[_Iterable[_Union[_topics_pb2.DescribeTopicsResponse.Topic, _Mapping]]] = ..., metadata_offset: _Optional[int] = ..., now_ms: _Optional[int] = ..., has_controller: _Optional[bool] = ...) -> None: ...
 
 class DescribeClusterRequest(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class DescribeClusterResponse(_message.Message):
-    __slots__ = ("cluster_id", "controller_id", "brokers", "topics", "partitions", "under_replicated_partitions", "offline_partitions", "metadata_offset", "metadata_level", "latest_metadata_level", "now_ms")
+    __slots__ = ("cluster_id", "controller_id", "brokers", "topics", "partitions", "under_replicated_partitions", "offline_partitions", "metadata_offset", "metadata_level", "latest_metadata_level", "now_ms", "has_controller")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     CONTROLLER_ID_FIELD_NUMBER: _ClassVar[int]
     BROKERS_FIELD_NUMBER: _ClassVar[int]
@@ -102,6 +104,7 @@ class DescribeClusterResponse(_message.Message):
     METADATA_LEVEL_FIELD_NUMBER: _ClassVar[int]
     LATEST_METADATA_LEVEL_FIELD_NUMBER: _ClassVar[int]
     NOW_MS_FIELD_NUMBER: _ClassVar[int]
+    HAS_CONTROLLER_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     controller_id: int
     brokers: _containers.RepeatedCompositeFieldContainer[Broker]
@@ -113,7 +116,8 @@ class DescribeClusterResponse(_message.Message):
     metadata_level: int
     latest_metadata_level: int
     now_ms: int
-    def __init__(self, cluster_id: _Optional[str] = ..., controller_id: _Optional[int] = ..., brokers: _Optional[_Iterable[_Union[Broker, _Mapping]]] = ..., topics: _Optional[int] = ..., partitions: _Optional[int] = ..., under_replicated_partitions: _Optional[int] = ..., offline_partitions: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., metadata_level: _Optional[int] = ..., latest_metadata_level: _Optional[int] = ..., now_ms: _Optional[int] = ...) -> None: ...
+    has_controller: bool
+    def __init__(self, cluster_id: _Optional[str] = ..., controller_id: _Optional[int] = ..., brokers: _Optional[_Iterable[_Union[Broker, _Mapping]]] = ..., topics: _Optional[int] = ..., partitions: _Optional[int] = ..., under_replicated_partitions: _Optional[int] = ..., offline_partitions: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., metadata_level: _Optional[int] = ..., latest_metadata_level: _Optional[int] = ..., now_ms: _Optional[int] = ..., has_controller: _Optional[bool] = ...) -> None: ...
 
 class DescribeBrokerRequest(_message.Message):
     __slots__ = ("without_partitions", "with_history")

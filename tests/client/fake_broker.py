@@ -167,6 +167,7 @@ class FakeCluster:
         self.fetch_requests: list[log_pb2.FetchStreamRequest] = []
         self.readings: list[Reading] = []
         self.bytes_sent = 0
+        self.has_controller = False
         self.can_watch = True
         """Whether brokers know ``WatchMetadata``; those of earlier versions do not."""
         self.metadata_offset = 1
@@ -268,6 +269,7 @@ class FakeCluster:
         return cluster_pb2.GetMetadataResponse(
             cluster_id="fake",
             controller_id=1,
+            has_controller=self.has_controller,
             brokers=self.describe_brokers(),
             topics=topics,
             metadata_offset=self.metadata_offset,

@@ -28,7 +28,6 @@ from ottla.client.offset_lookup import (
     question_message,
 )
 from ottla.client.routing import ask_leaders, no_leader
-from ottla.client.rpc import call
 from ottla.model.errors import (
     InvalidRequestError,
     InvalidTopicError,
@@ -229,9 +228,10 @@ class Logs:
     ) -> Sequence[_Response]:
         session = session_of(self._admin)
         request = log_pb2.ListOffsetsRequest(partitions=[requests[each] for each in partitions])
-        method = session.connections.to(address).log.ListOffsets
         try:
-            response = await call(method, request, address=address, timeout_ms=RESPONSE_TIMEOUT_MS)
+            response = await session.call_at(
+                address, lambda to: to.log.ListOffsets, request, timeout_ms=RESPONSE_TIMEOUT_MS
+            )
         except OttlaError as error:
             is_count = request.partitions[0].HasField("count_until")
             if is_count and isinstance(error, InvalidRequestError):  # a broker of 0.1.0

@@ -15,7 +15,7 @@ from ottla.client.admin.topics import TopicAdmin
 from ottla.client.backoff import Retries
 from ottla.client.coordinators import GroupCoordinator
 from ottla.client.routing import ask_leaders, no_leader
-from ottla.client.rpc import call, error_from_message
+from ottla.client.rpc import error_from_message
 from ottla.model.errors import OttlaError, Result
 from ottla.model.ids import TopicPartition
 from ottla.v1 import share_groups_pb2
@@ -115,8 +115,9 @@ async def _ask_leader(
     request = share_groups_pb2.DescribeDeliveryRequest(group_id=group)
     for topic, number in partitions:
         request.partitions.add(topic=topic, partition=number)
-    method = session.connections.to(address).share_groups.DescribeDelivery
-    response = await call(method, request, address=address, timeout_ms=LEADER_TIMEOUT_MS)
+    response = await session.call_at(
+        address, lambda to: to.share_groups.DescribeDelivery, request, timeout_ms=LEADER_TIMEOUT_MS
+    )
     return response.partitions
 
 

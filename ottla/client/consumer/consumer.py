@@ -720,12 +720,14 @@ class Consumer:
                         await fetcher.wait_for_updates()
                         self._usable()
         except TimeoutError:
-            missing = ", ".join(
-                str(each.topic_partition) for each in readers if each.position is None
+            missing = [each.topic_partition for each in readers if each.position is None]
+            advice = next(
+                filter(None, map(fetcher.hint_about_leader, missing)),
+                "; check that the brokers that lead these partitions are reachable",
             )
             raise RequestTimedOutError(
-                f"no leader returned a position of {missing} within {timeout_ms / 1000:g} s; check "
-                "that the brokers that lead these partitions are reachable"
+                f"no leader returned a position of {', '.join(map(str, missing))} within "
+                f"{timeout_ms / 1000:g} s{advice}"
             ) from None
         return readers
 

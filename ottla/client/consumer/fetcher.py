@@ -124,6 +124,8 @@ class Fetcher:
         self._damaged: dict[PartitionReader, int] = {}
         self._disk_failures: dict[PartitionReader, tuple[float, float]] = {}
         # When the leader first reported that, and last, monotonic.
+        self._unreachable: set[int] = set()
+        """The brokers that only this client cannot reach, once it has warned of that."""
         self._broker_failures: dict[int, int] = {}
         self._timers: dict[PartitionReader, asyncio.TimerHandle] = {}
         self._replicas = ReadReplicas(lease_ms=settings.metadata_max_age_ms)
@@ -465,7 +467,12 @@ class Fetcher:
             return
         failures = 0 if stream.has_received else self._broker_failures.get(broker_id, 0)
         self._broker_failures[broker_id] = failures + 1
-        self._metadata.request_refresh()
+        explained = self._metadata.stream_ended(stream.address, reason)
+        if not failures:
+            self._unreachable.discard(broker_id)
+        if explained is not reason and broker_id not in self._unreachable:
+            self._unreachable.add(broker_id)
+            _log.warning("cannot read from broker %d: %s", broker_id, explained)
         for reader in readers:
             if reader.follower is None:
                 self._back_off(reader, failures)
@@ -620,6 +627,12 @@ class Fetcher:
 
     def _now_ms(self) -> float:
         return self._loop.time() * 1000
+
+    def hint_about_leader(self, partition: TopicPartition) -> str:
+        """Return what to add to an error, if only this client cannot reach the leader."""
+        snapshot = self._metadata.snapshot
+        leader = snapshot.leader_of(partition)
+        return self._metadata.paths.hint(snapshot.brokers[leader.broker_id]) if leader else ""
 
     def _leader_epoch_of(self, partition: TopicPartition) -> int | None:
         leader = self._metadata.snapshot.leader_of(partition)

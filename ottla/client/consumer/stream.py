@@ -76,6 +76,7 @@ class FetchStream:
         self._new_credit_bytes = 0
         self._wake = asyncio.Event()
         self._active_ms = 0.0
+        self.address = connection.address
         self._tasks = StreamTasks(connection.address)
 
     def can_serve(self, reader: PartitionReader) -> bool:

@@ -25,6 +25,7 @@ import logging
 import random
 from typing import Any, Final
 
+from ottla.client.addresses import Address
 from ottla.client.backoff import backoff_delay_ms
 from ottla.client.connections import Connections
 from ottla.client.metadata import MetadataCache
@@ -228,8 +229,9 @@ class Sender:
             self._route_now(queue)
 
     def _open_stream(self, broker_id: int) -> ProduceStream:
+        address = self._metadata.snapshot.brokers[broker_id]
         stream = ProduceStream(
-            self._connections.to(self._metadata.snapshot.brokers[broker_id]),
+            self._connections.to(address),
             self._settings,
             lock=self._accumulator.lock,
             shared_round=self._shared_round,
@@ -238,18 +240,18 @@ class Sender:
             cautious_requests=self._cautious_requests.pop(broker_id, 0),
         )
         self._streams[broker_id] = stream
-        self.tasks.spawn(self._run_stream(broker_id, stream), name=f"ottla-produce-{broker_id}")
+        running = self._run_stream(broker_id, address, stream)
+        self.tasks.spawn(running, name=f"ottla-produce-{broker_id}")
         return stream
 
-    async def _run_stream(self, broker_id: int, stream: ProduceStream) -> None:
-        reason = await stream.run()
+    async def _run_stream(self, broker_id: int, address: Address, stream: ProduceStream) -> None:
+        reason = self._metadata.stream_ended(address, await stream.run())
         _log.info(PRODUCE_STREAM_ENDED, extra={"broker_id": broker_id, "reason": str(reason)})
         del self._streams[broker_id]
         if stream.answered_count:
             self._broker_failures[broker_id] = 0
         failures = self._broker_failures.get(broker_id, 0)
         self._broker_failures[broker_id] = failures + 1
-        self._metadata.request_refresh()
         with self._accumulator.lock:
             queues = self._take_back(broker_id, stream, reason)
             for queue in queues:

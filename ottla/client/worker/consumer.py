@@ -294,7 +294,7 @@ class ShareConsumer:
             del self._streams[stream]
             self._move(stream.locks.take_all())
         if stream.partitions:
-            self._partition_failed(error)
+            self._partition_failed(self._metadata.stream_ended(stream.address, error))
         self.send()
 
     def _dropped(self, error: OttlaError, deliveries: list[Delivery]) -> None:
