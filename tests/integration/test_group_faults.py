@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -129,8 +130,10 @@ def test_a_coordinator_that_is_cut_off_answers_no_client_once_it_was_replaced() 
         wait_until(
             lambda: any(commit(broker, topic, 20) == 0 for broker in others), "nobody took over"
         )
-        assert committed(old, topic)[0] == NotCoordinatorError.code
-        assert commit(old, topic, 15) == CoordinatorNotAvailableError.code
+        with suppress(ConnectionError):  # It also disconnects its clients.
+            assert committed(old, topic)[0] == NotCoordinatorError.code
+        with suppress(ConnectionError):
+            assert commit(old, topic, 15) == CoordinatorNotAvailableError.code
 
         sandbox.heal()
         wait_until(lambda: committed(sandbox.coordinator_of(GROUP), topic) == (0, 20), "not healed")
