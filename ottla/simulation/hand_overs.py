@@ -158,6 +158,9 @@ class _Worker(CoroutineClient):
     def request_refresh(self) -> None:
         self.ask_metadata()
 
+    def stream_ended(self, _: Address, reason: OttlaError) -> OttlaError:
+        return reason
+
     def _snapshot(self) -> ClusterMetadata:
         image = self._image
         if (topic := image.topics.get(QUEUE)) is None:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import nullcontext
+from types import SimpleNamespace
 from typing import Any, cast
 
 import grpc
@@ -28,7 +30,8 @@ class Known(Coordinator):
     def __init__(self) -> None:
         options = {"request_timeout_ms": 3_000}
         settings = read_settings(ConnectionSettings, "127.0.0.1:1", options)
-        super().__init__(cast("Any", Connections()), cast("Any", None), settings)
+        metadata = SimpleNamespace(explaining=nullcontext)
+        super().__init__(cast("Any", Connections()), cast("Any", metadata), settings)
 
     async def _find(self) -> groups_pb2.FindCoordinatorResponse:
         return groups_pb2.FindCoordinatorResponse(host="127.0.0.1", port=1)

@@ -1,6 +1,7 @@
 """A lookup of offsets is not disturbed by metadata that changes while it runs."""
 
 import asyncio
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 from ottla.client.addresses import Address
@@ -19,7 +20,8 @@ async def test_leader_that_leaves_the_metadata_meanwhile_is_still_asked(cluster)
         brokers={broker.id: Address("127.0.0.1", broker.port)},
         topics={"web": TopicLeaders((PartitionLeader(broker.id, 0),), None)},
     )
-    metadata, settings = SimpleNamespace(snapshot=known), ConnectionSettings()
+    metadata = SimpleNamespace(snapshot=known, explaining=nullcontext)
+    settings = ConnectionSettings()
     connections = Connections(settings)
     asyncio.get_running_loop().call_soon(setattr, metadata, "snapshot", ClusterMetadata())
 

@@ -56,7 +56,11 @@ class Line:
         self.sender = Sender(
             self.accumulator,
             SimpleNamespace(to=lambda _: SimpleNamespace(address=address, log=log)),
-            SimpleNamespace(snapshot=snapshot, request_refresh=lambda: None),
+            SimpleNamespace(
+                snapshot=snapshot,
+                request_refresh=lambda: None,
+                stream_ended=lambda _, reason: reason,
+            ),
             settings,
         )
         self.topic = self.accumulator.update_topic("web", partition_count=4, available=range(4))
