@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from contextlib import suppress
 
 import pytest
@@ -95,6 +96,7 @@ async def rebuild_with_too_little_space(cluster):
     (disk,) = cluster.disks
     await cluster.stop(0)
     for file in disk.directory.glob(f"{TOPIC}-0/key-index.sqlite*"):
+        os.truncate(file, 0)  # xfs frees the blocks of an unlinked file later, in the background
         file.unlink()
     disk.fill(leave_bytes=RESERVE_BYTES + 14 * MIB)
     free_bytes = []
