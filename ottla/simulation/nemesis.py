@@ -588,8 +588,7 @@ class Nemesis:
             self._later((50, 5_000), self._resuming(process))
 
     def _slow_disk(self) -> None:
-        machine = self._one(self._machines)
-        assert machine is not None
+        machine = self._world.random.choice(self._machines)
         self._count("slow disks", f"slows the disk of broker {machine.id}")
         machine.disk_slow_ms = self._world.between(20, 800)
 
@@ -609,8 +608,7 @@ class Nemesis:
             self._later(HANG_MS, self._killing(machine) if never_returns else process.disk_hang.end)
 
     def _slow_network(self) -> None:
-        machine = self._one(self._machines)
-        assert machine is not None
+        machine = self._world.random.choice(self._machines)
         self._count("slow networks", f"slows the messages of broker {machine.id}")
         slowest_ms = 3_000 if self._world.chance(1 / 5) else 400
         self._network.slow_ms[machine.id] = self._world.between(10, slowest_ms)
