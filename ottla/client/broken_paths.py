@@ -80,9 +80,9 @@ class BrokenPaths:
         return type(error)(f"{error}{hint}") if hint else error
 
 
-def names_broken_path(error: OttlaError) -> bool:
+def names_broken_path(error: OttlaError | str) -> bool:
     """Return whether an error says that only this client cannot reach a broker."""
-    return str(error).endswith(_REMEDY)
+    return _REMEDY in str(error)
 
 
 def _is_unanswered(error: OttlaError) -> bool:
