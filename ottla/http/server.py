@@ -7,7 +7,7 @@
   or stops, and while it reaches no majority of the voters. A load balancer waits for what is not
   ready.
 * ``/syncedz``: like ``/readyz``, but after a start also 503 until the broker's replicas are in
-  sync. A rolling restart waits for it.
+  sync. A rolling restart waits for it, or for ``/syncedz?strict``, which considers all brokers.
 * A path with the prefix of an API goes to that application, and all others go to the pages. Each
   application is created on its first request.
 
@@ -104,6 +104,7 @@ class HttpServer:
         health: Probe,
         readiness: Probe,
         synced: Probe,
+        strictly_synced: Probe | None = None,
         restriction: Probe = lambda: None,
         pages: Callable[[], Application] | None = None,
         apis: Mapping[bytes, Callable[[], Application]] | None = None,
@@ -122,6 +123,7 @@ class HttpServer:
         self._pages = None if pages is None else cache(partial(created_in_thread, pages))
         self._apis = {prefix: cache(create) for prefix, create in (apis or {}).items()}
         self._probes = {b"/healthz": health, b"/readyz": readiness, b"/syncedz": synced}
+        self._probes[b"/syncedz?strict"] = strictly_synced or synced
         self._restriction = restriction
         self._api_error = api_error
         self._tls = tls
@@ -210,7 +212,7 @@ class HttpServer:
 
     async def _serve_other(self, connection: Connection, request: h11.Request, path: bytes) -> None:
         pool = self._metrics_requests if path == _METRICS else self._page_requests
-        if (probe := self._probes.get(path)) is not None:
+        if (probe := self._probes.get(request.target) or self._probes.get(path)) is not None:
             await _read_body(connection, body_max=0)
             reason = probe()
             restriction = None if path == b"/healthz" else self._restriction()

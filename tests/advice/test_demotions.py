@@ -103,3 +103,22 @@ def test_overview_shows_the_demotion(user, shared, admin):
     user.run("cluster", "demote", 2)
 
     assert "Broker 2 was demoted by an operator at" in page(shared.brokers[0], "/")
+
+
+def test_no_broker_invites_a_restart_while_one_is_demoted(user, shared, admin):
+    def synced(broker_id, status):
+        listen = f"http.listen=127.0.0.1:{shared.brokers[broker_id].http_port}"
+        return user.run("health", "--synced", "--set", listen, status=status)
+
+    eventually(lambda: all(synced(each, None) == "ok\n" for each in range(3)))
+    page(shared.brokers[0], "/syncedz")
+    user.run("cluster", "demote", 2)
+    shared.brokers[2].stop()
+    shared.brokers[2].start()
+
+    for broker_id in range(3):
+        assert "Broker 2 (demoted by an operator) is out of sync" in synced(broker_id, 1)
+    assert page(shared.brokers[0], "/syncedz") == "ok\n"  # its pod stays ready
+
+    user.run("cluster", "reinstate", 2)
+    eventually(lambda: all(synced(each, None) == "ok\n" for each in range(3)))

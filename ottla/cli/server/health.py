@@ -38,8 +38,9 @@ REASON_BYTES_MAX: Final = 1_000
 @click.option(
     "--synced",
     is_flag=True,
-    help="Request /syncedz, which after a start also fails until the broker's replicas are in "
-    "sync. Wait for it before you restart the next broker.",
+    help="Also fail until the broker's replicas are in sync after its start, and while another "
+    "restart could stop writes, because a broker is down, demoted or full. "
+    "Wait for it before you restart the next broker.",
 )
 def health(
     *,
@@ -64,7 +65,8 @@ def health(
         raise CommandError(
             "http.listen has port 0, so the broker's port is unknown; set a fixed port"
         )
-    status, reason = _read_health(_reached(http_address), "/syncedz" if synced else "/readyz")
+    path = "/syncedz?strict" if synced else "/readyz"
+    status, reason = _read_health(_reached(http_address), path)
     if status != http.client.OK:
         raise CommandError(reason)
     print(reason)
