@@ -188,8 +188,9 @@ def _note_stall(history: _History, now_ms: int, *, loses_session: bool) -> None:
 
 
 def _wrong_clock(broker_id: BrokerId, reports: Mapping[BrokerId, Delays]) -> Symptom | None:
-    report = reports.get(broker_id)
-    if report is None or abs(report.clock_ahead_ms) < WRONG_CLOCK_MS:
+    """If most clocks have jumped, it is the cluster's time that is about to change."""
+    wrong = [key for key, each in reports.items() if abs(each.clock_ahead_ms) >= WRONG_CLOCK_MS]
+    if broker_id not in wrong or 2 * len(wrong) > len(reports):
         return None
     return Symptom((broker_id,), DemotionCause.CLOCK, 0)
 

@@ -134,6 +134,7 @@ def test_a_slow_disk_is_demoted_while_another_broker_is_down():
         {0: {"loop_ms": 200, "is_busy": True}, 2: {"loop_ms": 100}},
         {2: {"disk_ms": 200, "written_bytes_per_second": 50 * MIB}},
         {2: {"clock_ahead_ms": 10_000}},
+        {each: {"clock_ahead_ms": 36_000_000} for each in range(3)},
     ],
     ids=[
         "below the floor",
@@ -145,6 +146,7 @@ def test_a_slow_disk_is_demoted_while_another_broker_is_down():
         "beside a busy one",
         "writes much more",
         "a clock that is near",
+        "all clocks have jumped",
     ],
 )
 def test_load_and_a_slow_cluster_demote_nobody(delays):
