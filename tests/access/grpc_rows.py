@@ -59,6 +59,7 @@ BETWEEN_BROKERS = {
     "Forwarding.Forward",
     "Disks.MeasureDisk",
     "Lags.MeasureLags",
+    "Probes.GetStanding",
     "Probes.ProbeLink",
     "Quorum.Link",
     "Replication.Follow",

@@ -56,6 +56,7 @@ IN_THE_BACKGROUND = {
     "scheduled records": "due records are delivered",
     "session": "the controller hears from this broker",
     "share delivery": "locks expire, and dead letters are written",
+    "stale watch": "a broker that is cut off sends its clients away",
     "subscriptions": "idle subscriptions end",
     "transactions": "what a producer left open is aborted",
     "verification": "damage is found before it is read",
