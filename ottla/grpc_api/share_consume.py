@@ -137,6 +137,7 @@ class _ConsumeStream:
     async def run(self, first: pb.ShareConsumeRequest, end: StreamEnd) -> None:
         """Serve until the client's acknowledgements are all confirmed, or something fails."""
         self._session.limit_records_held(0)
+        self._await_quotas_of(first)  # Delivery may be scheduled before the request is applied.
         tasks = [
             start_scheduled(self._read(first), Work.CONTROL),
             start_scheduled(self._deliver(structured=first.structured), Work.READ),
@@ -203,8 +204,7 @@ class _ConsumeStream:
                 [PartitionToShare(TopicPartition(one.topic, one.partition)) for one in request.add],
                 [TopicPartition(one.topic, one.partition) for one in request.remove],
             )
-            if len(self._topics) < PARTITIONS_PER_REQUEST_MAX:
-                self._topics |= dict.fromkeys(one.topic for one in request.add)
+            self._await_quotas_of(request)
         if not request.acknowledgements:
             return None
         partitions = [
@@ -216,6 +216,10 @@ class _ConsumeStream:
             for each in request.acknowledgements
         ]
         return request.correlation_id, request.may_linger, session.acknowledge(partitions)
+
+    def _await_quotas_of(self, request: pb.ShareConsumeRequest) -> None:
+        if len(self._topics) < PARTITIONS_PER_REQUEST_MAX:
+            self._topics |= dict.fromkeys(one.topic for one in request.add)
 
     async def _confirm(self) -> None:
         """Gather the results in order, and write them unless all of them may linger."""
