@@ -133,12 +133,14 @@ class DisasterWorkload:
         """Name an archive whose description is outdated."""
         source = self._source(self._archives.store.copy(self._world))
         topics = source.description.topics if source and source.description else ()
-        described = {
+        listed = {
             TopicPartition(topic.name, number): archive
             for topic in topics
             for number, archive in enumerate(topic.archives)
-            if archive and not archive.is_empty
         }
+        if deleted := [name for name in listed if name not in self._archives.partitions]:
+            return f"{deleted[0]} was deleted, and is still described"
+        described = {name: each for name, each in listed.items() if each and not each.is_empty}
         current = {
             name: known.archive
             for name, known in self._archives.partitions.items()
