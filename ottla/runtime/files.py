@@ -139,3 +139,6 @@ class FileSystem(Protocol):
 
     def usable_bytes(self, path: Path) -> tuple[int, int]:
         """Return (free for us, total) bytes of the disk that holds ``path``."""
+
+    def release_preallocations(self, directory: Path) -> None:
+        """On a nearly full disk, free the space beyond the ends of files that nobody writes to."""

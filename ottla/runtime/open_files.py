@@ -258,6 +258,9 @@ class OpenFiles:
     def usable_bytes(self, path: Path) -> tuple[int, int]:
         return self._status(path, self._file_system.usable_bytes)
 
+    def release_preallocations(self, directory: Path) -> None:
+        self._file_system.release_preallocations(directory)  # With many files, slow is no stall.
+
     def _status(self, path: Path, call: Callable[[Path], Result]) -> Result:
         return self.calls.run("reading a file's status", path, partial(call, path))
 

@@ -30,7 +30,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from ottla.runtime.files import Buffer
-from ottla.runtime.preallocation import GrowingFile, Preallocations
+from ottla.runtime.preallocation import GrowingFile, Preallocations, release_preallocations
 
 if TYPE_CHECKING:
     from _typeshed import WriteableBuffer
@@ -354,6 +354,9 @@ class PosixFileSystem:
 
     def usable_bytes(self, path: Path) -> tuple[int, int]:
         return self._preallocations.usable_bytes(path)
+
+    def release_preallocations(self, directory: Path) -> None:
+        release_preallocations(directory)
 
 
 def raise_open_files_limit() -> int:

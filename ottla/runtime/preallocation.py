@@ -5,16 +5,19 @@ used, although xfs gives it back after some minutes, and at once when a write ne
 would believe that its reserve is gone.
 
 ``ftruncate`` would release it, but waits until the file is written back, and the next append
-preallocates again. So it is only counted.
+preallocates again. So it is only counted. After a crash, xfs no longer gives it back by itself, so
+a broker that starts releases it.
 """
 
 from __future__ import annotations
 
 import ctypes
 import os
+import stat
 import struct
 import sys
 import threading
+from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
 from typing import Final, Protocol
@@ -49,7 +52,7 @@ class Preallocations:
         """Return the free and total bytes of the disk that holds ``path``."""
         disk = os.statvfs(path)
         free_bytes, total_bytes = disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize
-        if free_bytes * _LOW_SHARE >= total_bytes or not _is_xfs(path):
+        if not _is_low_xfs(path, disk):
             return free_bytes, total_bytes
         with self._lock:
             if self.grown or self._counted_at != (path, free_bytes):
@@ -63,9 +66,33 @@ class Preallocations:
         files, self._holding = grown.union(self._holding), {}
         for file in files:
             if (status := file.status()) is not None and status.st_dev == device:
-                extra_bytes = status.st_blocks * _STAT_BLOCK_BYTES - status.st_size
+                extra_bytes = _extra_bytes(status)
                 if extra_bytes >= block_bytes:
                     self._holding[file] = extra_bytes - extra_bytes % block_bytes
+
+
+def release_preallocations(directory: Path) -> None:
+    """See :meth:`ottla.runtime.files.FileSystem.release_preallocations`."""
+    disk = os.statvfs(directory)
+    if not _is_low_xfs(directory, disk):
+        return
+    for parent, _, names in os.walk(directory):
+        for path in (Path(parent, name) for name in names):
+            with suppress(OSError):  # The file is intact, and keeps its space.
+                status = path.lstat()
+                # Someone else may be appending through another link.
+                is_own = stat.S_ISREG(status.st_mode) and status.st_nlink == 1
+                if is_own and _extra_bytes(status) >= disk.f_frsize:
+                    os.truncate(path, status.st_size)
+                    os.utime(path, ns=(status.st_atime_ns, status.st_mtime_ns))
+
+
+def _extra_bytes(status: os.stat_result) -> int:
+    return status.st_blocks * _STAT_BLOCK_BYTES - status.st_size
+
+
+def _is_low_xfs(path: Path, disk: os.statvfs_result) -> bool:
+    return disk.f_bavail * _LOW_SHARE < disk.f_blocks and _is_xfs(path)
 
 
 @lru_cache(maxsize=16)

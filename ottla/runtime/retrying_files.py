@@ -123,5 +123,8 @@ class RetryingFileSystem:
     def usable_bytes(self, path: Path) -> tuple[int, int]:
         return self._file_system.usable_bytes(path)
 
+    def release_preallocations(self, directory: Path) -> None:
+        self._file_system.release_preallocations(directory)
+
     def _do(self, work: Callable[[], Result]) -> Result:
         return _until_done(work, self._wait)

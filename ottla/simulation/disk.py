@@ -305,6 +305,9 @@ class SimulatedDisk:
         self.identity(path)  # fails as that does
         return 1
 
+    def release_preallocations(self, directory: Path) -> None:
+        """Do nothing: a simulated file takes exactly its size."""
+
     def usable_bytes(self, path: Path) -> tuple[int, int]:
         with self._mutex:
             self._refuse_after_crash()

@@ -70,3 +70,24 @@ def test_group_commits_while_most_of_the_reserve_is_preallocated(disk):
         admin.alter_group_offsets("billing", {web: 1})
 
         assert admin.group_offsets("billing")[web].offset == 1
+
+
+def test_start_releases_what_a_power_cut_left_preallocated(disk):
+    data = disk.directory / "data"
+    with BrokerProcess(data_directory=data) as broker:
+        with Admin(broker.grpc_address) as admin, Producer(broker.grpc_address) as producer:
+            admin.create_topics([NewTopic("web", 1)])
+            producer.send_and_wait("web", b"first")
+            (segment,) = data.glob("**/web-0/*.log")
+            grow(segment, lambda content: producer.send_and_wait("web", content))
+        disk.fill(leave_bytes=3 * MIB)
+        disk.cut_power()
+        broker.kill()
+        disk.restore_power()
+        before = segment.stat()
+        assert before.st_blocks * 512 - before.st_size >= PREALLOCATED_BYTES
+
+        broker.start()
+
+        assert disk.free_bytes >= PREALLOCATED_BYTES
+        assert segment.stat().st_size == before.st_size

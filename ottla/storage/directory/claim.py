@@ -87,6 +87,7 @@ def claim_directory(
                 f"{node_id}; give it another data directory, or correct its node id"
             )
         with _as_directory_error(directory):
+            file_system.release_preallocations(directory)
             if is_copy(directory, present, file_system=file_system):
                 present = as_copy(directory, present, new_directory_id, file_system=file_system)
             elif not present.original_file:
