@@ -10,7 +10,7 @@ from typing import Final
 import grpc
 
 from ottla.client import Admin
-from ottla.model.errors import ElectionNotNeededError
+from ottla.model.errors import ElectionNotNeededError, PreferredLeaderNotAvailableError
 from ottla.model.ids import TopicPartition
 from ottla.record.builder import BatchBuilder
 from ottla.v1 import log_pb2, log_pb2_grpc, types_pb2
@@ -67,7 +67,8 @@ async def have_lead(admin: Admin, topic: str, leader: int, *, partition: int = 0
             if replicas[0] == leader:
                 return
             await admin.reassign({place: (leader, *(r for r in replicas if r != leader))})
-            with suppress(ElectionNotNeededError):  # the controller may have been faster
+            # The controller may have been faster, or the broker may still be demoted.
+            with suppress(ElectionNotNeededError, PreferredLeaderNotAvailableError):
                 await admin.elect_leaders([place])
             await asyncio.sleep(0.05)
 

@@ -7,7 +7,7 @@ from pathlib import Path
 from threading import Thread
 
 import pytest
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from ottla.client.blocking import Admin
 from ottla.config.addresses import parse_address
@@ -17,6 +17,13 @@ from ottla.testing.cluster_queries import ClusterQueries
 pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(120)]
 
 PATIENCE_S = 30
+
+
+def may_know(producer: Producer, broker_id: int) -> bool:
+    try:
+        return broker_id in producer.list_topics(timeout=1).brokers
+    except KafkaException:  # librdkafka has chosen the dead broker, and waits for it
+        return True
 
 
 @pytest.mark.parametrize("comes_back", [False, True], ids=["killed", "restarted"])
@@ -44,7 +51,7 @@ def test_offsets_reach_the_next_coordinator(tmp_path: Path, *, comes_back: bool)
 
         commit(1)
         cluster.brokers[lost].kill()
-        while lost in producer.list_topics(timeout=PATIENCE_S).brokers:
+        while may_know(producer, lost):
             pass  # until it is fenced, and the producer has forgotten it
         if comes_back:
             cluster.brokers[lost].start()
