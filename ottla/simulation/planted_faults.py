@@ -255,7 +255,8 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "skipped-reads": PlantedFault(
         what="readers of committed records miss some of them",
         profile=replace(_TRANSACTIONS, machinery=Machinery(partition=HidesTooMuch)),
-        found_by=frozenset({"NothingUnseen", "ProcessedOnce"}),
+        # The abort of an empty transaction can end the longer range, which then hides too little.
+        found_by=frozenset({"NothingUnseen", "ProcessedOnce", "ReadsAreCommitted"}),
     ),
     "repeated-records": PlantedFault(
         what="a leader appends a batch again that was sent again",
