@@ -211,7 +211,7 @@ groups:
           summary: "Consumers of archived records wait, because the store or an object has failed."
           description: "The log event `archive.read_failed` gives the offsets and the reason."
       - alert: OttlaBrokerDemoted
-        expr: 'max by (job, broker, cause) (ottla_cluster_broker_is_demoted{job=~"ottla.*"}) > 0'
+        expr: 'max by (job, broker, cause) (ottla_cluster_broker_is_demoted{job=~"ottla.*"}) > 0 unless on (job, cause) label_replace(ottla_directory_is_full{job=~"ottla.*"} + ottla_directory_is_stalled{job=~"ottla.*"} + ottla_directory_has_failed{job=~"ottla.*"} > 0, "cause", "disk", "", "")'
         for: 1m
         labels:
           severity: warning

@@ -11,6 +11,12 @@ ONLY_DEMOTED_LAG: Final = (
     "sum by (job) (ottla_partitions_under_replicated_by_demotion{$job})"
 )
 
+_DISK_IS_UNWRITABLE: Final = (
+    "on (job, cause) label_replace(ottla_directory_is_full{$job} + "
+    "ottla_directory_is_stalled{$job} + ottla_directory_has_failed{$job} > 0, "
+    '"cause", "disk", "", "")'
+)
+
 
 def demoted_for(cause: str) -> str:
     """Return the ``unless`` of an alert about one broker that its demotion replaces."""
@@ -30,6 +36,7 @@ DEGRADATION_SIGNALS: Final = (
             "a broker is [demoted](degraded-machines.md); the label `cause` is `disk`, `link`, "
             "`processor`, `clock` or `operator`",
             "`ottla doctor` has the measurement; repair the machine, and restart no other broker",
+            _DISK_IS_UNWRITABLE,
         ),
     ),
     Signal("Delay of a disk sync", "ottla_disk_delay_seconds{$job}", unit="s"),

@@ -8,6 +8,7 @@ from ottla.broker.control_wiring import ControlParts
 from ottla.broker.wiring import address_of
 from ottla.cluster.degradation.demoter import Demoter
 from ottla.cluster.degradation.prober import Prober
+from ottla.cluster.partitions.commit_waiters import CommitWaiters
 from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.cluster.rpc.probes import probe_link
 from ottla.config.broker_config import BrokerConfig
@@ -23,6 +24,7 @@ class DegradationParts:
         config: BrokerConfig,
         control: ControlParts,
         directory: DataDirectory,
+        commits: CommitWaiters,
     ) -> None:
         surroundings, applied = control.surroundings, control.applied
         self._thread = surroundings.threads("ottla-disk-probe", 1)
@@ -35,7 +37,8 @@ class DegradationParts:
             # large packets, the controller loses its votes instead of fencing healthy brokers.
             probe_link=lambda peer: probe_link(control.quorum_channels, address_of(config, peer)),
             probe_disk=lambda: asyncio.get_running_loop().run_in_executor(self._thread, write),
-            written_bytes=lambda: directory.written_bytes,
+            directory=directory,
+            waiting_writers=commits.foremost,
             processor_times=surroundings.processor_times,
         )
         self.demoter = Demoter(

@@ -7,7 +7,8 @@ A broker is demoted
 
 * if it is a suspect (:mod:`ottla.controller.suspects`), or its clock is wrong, in most of its
   recent reports. A single pause spoils few reports, because a paused broker makes none;
-* if it *stalls*, for a second or until it is fenced, and did so before within a minute.
+* if it *stalls*, for a second or until it is fenced, and did so before within a minute;
+* if its disk is full or has failed, unless most are.
 
 It returns when it has been healthy for its probation, which doubles with each relapse. At most one
 rack is demoted or, without racks, a minority of the brokers.
@@ -34,6 +35,10 @@ REPORTS_KEPT: Final = 10
 BAD_REPORTS_MIN: Final = 6
 """Of those that are kept. By default that takes three seconds, as long as fencing does."""
 
+BAD_REPORTS_BEFORE_SILENCE: Final = 4
+"""Suffice if no more arrive. A controller that resigns has seen more of its own reports than its
+successor, and a slow disk keeps it from learning who that is."""
+
 STALL_MS: Final = 1_000
 STALLS_WITHIN_MS: Final = 60_000
 REPORTS_BETWEEN_STALLS: Final = 4
@@ -59,6 +64,8 @@ class _History(Struct):
     healthy_since_ms: int
     last: Delays = field(default_factory=Delays)
     is_bad: deque[bool] = field(default_factory=partial(deque, maxlen=REPORTS_KEPT))
+    suspicion: Demotion | None = None
+    """What its last report showed."""
     cause: DemotionCause = DemotionCause.LINK
     """Of its last symptom that was a stall."""
     has_served: bool = False
@@ -92,9 +99,12 @@ class Degradation:
             if broker.demotion is not None:
                 symptoms = symptoms_of(reports, judged | {broker_id})
                 found |= stand_out([broker_id], symptoms, by=STILL_SLOWER_BY)
-            symptom = found.get(broker_id) or _wrong_clock(broker_id, reports)
-            _note(self._histories[broker_id], broker, reports.get(broker_id), symptom, now_ms)
-            if change := self._change(image, broker, symptom, reports, now_ms):
+            symptom = _lasting_fault(broker_id, reports) or found.get(broker_id)
+            history, report = self._histories[broker_id], reports.get(broker_id)
+            _note(history, broker, report, symptom, now_ms)
+            if report is not None:
+                history.suspicion = _suspicion(broker_id, symptom, reports) if symptom else None
+            if change := self._change(image, broker, now_ms, is_silent=report is None):
                 due.append(change)
         return max(due, key=partial(self._urgency, image), default=None)
 
@@ -105,12 +115,7 @@ class Degradation:
         return _History(broker.broker_epoch, healthy_since_ms=now_ms)
 
     def _change(
-        self,
-        image: ClusterImage,
-        broker: BrokerImage,
-        symptom: Symptom | None,
-        reports: Mapping[BrokerId, Delays],
-        now_ms: int,
+        self, image: ClusterImage, broker: BrokerImage, now_ms: int, *, is_silent: bool
     ) -> SetDemotion | None:
         broker_id, history = broker.broker_id, self._histories[broker.broker_id]
         if (demotion := broker.demotion) is not None:
@@ -121,8 +126,8 @@ class Degradation:
                 return None
             return SetDemotion(broker_id=broker_id, demotion=None, is_automatic=True)
         history.healthy_since_ms = now_ms
-        if symptom is not None and sum(history.is_bad) >= BAD_REPORTS_MIN:
-            cause, reason = symptom.cause, _reason(broker_id, symptom, reports)
+        if history.suspicion is not None and _is_proven(history, is_silent=is_silent):
+            cause, reason = history.suspicion.cause, history.suspicion.reason
         elif history.stalls_again:
             within = duration(STALLS_WITHIN_MS)
             cause, reason = history.cause, f"broker {broker_id} stalled twice within {within}"
@@ -187,12 +192,26 @@ def _note_stall(history: _History, now_ms: int, *, loses_session: bool) -> None:
         history.fenced_at_ms = now_ms
 
 
-def _wrong_clock(broker_id: BrokerId, reports: Mapping[BrokerId, Delays]) -> Symptom | None:
-    """If most clocks have jumped, it is the cluster's time that is about to change."""
-    wrong = [key for key, each in reports.items() if abs(each.clock_ahead_ms) >= WRONG_CLOCK_MS]
-    if broker_id not in wrong or 2 * len(wrong) > len(reports):
-        return None
-    return Symptom((broker_id,), DemotionCause.CLOCK, 0)
+def _is_proven(history: _History, *, is_silent: bool) -> bool:
+    needed = BAD_REPORTS_BEFORE_SILENCE if is_silent else BAD_REPORTS_MIN
+    return sum(history.is_bad) >= needed or _is_unwritable(history.last)
+
+
+def _lasting_fault(broker_id: BrokerId, reports: Mapping[BrokerId, Delays]) -> Symptom | None:
+    """Return a fault that is no delay, unless most brokers have it and so are no better."""
+    for cause, has_it in ((DemotionCause.DISK, _is_unwritable), (DemotionCause.CLOCK, _is_off)):
+        affected = [key for key, each in reports.items() if has_it(each)]
+        if broker_id in affected and 2 * len(affected) <= len(reports):
+            return Symptom((broker_id,), cause, 0)
+    return None
+
+
+def _is_unwritable(report: Delays) -> bool:
+    return report.is_disk_full or report.has_disk_failed
+
+
+def _is_off(report: Delays) -> bool:
+    return abs(report.clock_ahead_ms) >= WRONG_CLOCK_MS
 
 
 def _may_demote(image: ClusterImage, more: Collection[BrokerId]) -> bool:
@@ -203,10 +222,20 @@ def _may_demote(image: ClusterImage, more: Collection[BrokerId]) -> bool:
     return 2 * len(demoted) < len(brokers)
 
 
+def _suspicion(
+    broker_id: BrokerId, symptom: Symptom, reports: Mapping[BrokerId, Delays]
+) -> Demotion:
+    return Demotion(cause=symptom.cause, reason=_reason(broker_id, symptom, reports))
+
+
 def _reason(broker_id: BrokerId, symptom: Symptom, reports: Mapping[BrokerId, Delays]) -> str:
     name = f"broker {broker_id}"
     others = [each for key, each in reports.items() if key != broker_id]
     match symptom.cause:
+        case DemotionCause.DISK if reports[broker_id].has_disk_failed:
+            return f"{name}'s disk failed"
+        case DemotionCause.DISK if reports[broker_id].is_disk_full:
+            return f"{name}'s disk filled up"
         case DemotionCause.DISK:
             usual = _time(max((each.disk_ms for each in others), default=0))
             own = _time(reports[broker_id].disk_ms)

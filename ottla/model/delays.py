@@ -23,3 +23,5 @@ class Delays:
     written_bytes_per_second: int = 0
     clock_ahead_ms: int = 0
     """How far its machine's clock is ahead of the cluster's time."""
+    is_disk_full: bool = False
+    has_disk_failed: bool = False

@@ -173,15 +173,6 @@ import would look like a trend.
 DISK_GROWTH_INTERVAL_MS: Final = 60_000
 """The interval between samples of disk use. One day of samples is kept."""
 
-DISK_ROOM_STEADY_MS: Final = 5_000
-"""How long a disk that was full or stalled must work before its broker leads again, the first time.
-"""
-
-DISK_ROOM_STEADY_MAX_MS: Final = 5 * 60_000
-"""The longest time that a recovered disk must work before its broker leads again; the time doubles
-from ``DISK_ROOM_STEADY_MS``.
-"""
-
 LEAVE_TIMEOUT_MS: Final = 5_000
 """How long a broker waits for others to take over its partitions: long enough for several quorum
 elections.

@@ -598,7 +598,7 @@ class Nemesis:
         self._later((200, 5_000), mend)
 
     def _hanging_disk(self) -> None:
-        """Once per process at most: after each further stall, a broker stays away for longer."""
+        """Once per process at most: after each further stall, its probation is longer."""
         machine = self._one(self._running())
         process = None if machine is None else machine.process
         if machine and process and process.is_serving and not process.disk_hang.has_happened:

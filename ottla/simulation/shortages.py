@@ -247,6 +247,7 @@ class ShortageWorkload:
     def start(self, site: Site) -> None:
         """Write what must be there before the shortage, then leave little space, and fill that."""
         self._site = site
+        self._plan.invariants.demotions.allow(each.id for each in self._plan.machines)
         self._transaction = self._run(_OpenTransaction(site))
         senders = [self._run(_Sender(site, NOTES, 10, limit=10))]
         if self._ballast:

@@ -275,3 +275,36 @@ def test_an_operators_demotion_does_not_end_by_itself():
     cluster.metadata.demote(2, DemotionCause.OPERATOR)
     cluster.reports({}, 60_000)
     assert cluster.changes == []
+
+
+FULL = {"is_disk_full": True}
+
+
+@pytest.mark.parametrize(
+    ("report", "reason"),
+    [(FULL, "broker 2's disk filled up"), ({"has_disk_failed": True}, "broker 2's disk failed")],
+)
+def test_a_broker_that_cannot_write_is_demoted_at_its_first_report(report, reason):
+    cluster = Cluster()
+    cluster.reports({2: report}, BEAT_MS)
+    assert (cluster.demotion(2).cause, cluster.demotion(2).reason) == (DemotionCause.DISK, reason)
+
+
+def test_nobody_is_demoted_if_most_disks_are_full():
+    assert Cluster().reports({1: FULL, 2: FULL}) == set()
+
+
+def test_a_disk_that_keeps_filling_up_has_a_longer_probation_each_time():
+    cluster, probations_ms = Cluster(), []
+    for _ in range(3):
+        cluster.reports({2: FULL})
+        probations_ms.append(cluster.demotion(2).probation_ms)
+        cluster.reports({}, probations_ms[-1] + BEAT_MS)
+    assert probations_ms == [PROBATION_FIRST_MS * each for each in (1, 2, 4)]
+
+
+def test_a_suspect_that_falls_silent_is_demoted_for_what_it_reported_last():
+    cluster = Cluster()
+    assert cluster.reports(SLOW_DISK, STEADY_MS - 2 * BEAT_MS) == set()
+    cluster.reports({2: SILENT}, BEAT_MS)
+    assert "disk takes 210 ms" in cluster.demotion(2).reason

@@ -63,17 +63,19 @@ def test_slow_disk_moves_nothing(cluster):
     assert cluster.image.partition(web) == before
 
 
-def test_broker_stays_away_longer_after_a_second_stall(cluster):
-    machine, away_ms = cluster.choose(controller=False), []
-    for _ in range(2):
-        machine.stall(LOGS_ONLY, for_ms=TIMEOUT_MS + 5_000)
-        cluster.produce(cluster.led_by(machine, "lone")[0])
-        cluster.wait(TIMEOUT_MS + 5_000)
-        cluster.until(lambda: cluster.led_by(machine, "lone"), 15_000)
-        away_ms.append(cluster.world.now_ms - machine.stalled_until_ms)
-        cluster.wait(500)
+def test_broker_is_demoted_for_longer_after_a_second_stall():
+    with running_cluster(demotes=True) as cluster:
+        machine, away_ms = cluster.choose(controller=False), []
+        cluster.watcher.demotions.allow([machine.id])
+        for _ in range(2):
+            machine.stall((*WHOLE_DISK, "ottla-disk-probe"), for_ms=TIMEOUT_MS + 5_000)
+            cluster.produce(cluster.led_by(machine)[0])
+            cluster.wait(TIMEOUT_MS + 5_000)
+            cluster.until(lambda: cluster.led_by(machine), 40_000)
+            away_ms.append(cluster.world.now_ms - machine.stalled_until_ms)
+            cluster.wait(500)
 
-    assert 4_000 <= away_ms[0] < 8_000 < away_ms[1]
+    assert 10_000 <= away_ms[0] < 20_000 <= away_ms[1]
 
 
 def test_stop_ends_although_the_disk_never_responds(cluster):

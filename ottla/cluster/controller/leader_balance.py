@@ -7,6 +7,9 @@ partitions, and keep them after it returns. So the controller elects the preferr
   until all replicas on serving brokers are in sync or a time limit is reached;
 * periodically, at a long interval, regardless of the cause.
 
+A broker that was fenced without a restart has hung, and may do so again. It is in sync at once, but
+leads only after the shortest probation of a demoted broker: its clients would hang with it.
+
 Each election interrupts a partition for a few milliseconds; several elections share one decision.
 """
 
@@ -18,10 +21,11 @@ from typing import Final
 
 from ottla.cluster.controller.driver import ControllerDriver
 from ottla.cluster.metadata_cache import MetadataCache
+from ottla.controller.degradation import PROBATION_FIRST_MS
 from ottla.controller.elections import available_brokers
 from ottla.controller.requests import ElectLeaders
 from ottla.model.errors import OttlaError
-from ottla.model.ids import BrokerId, ControllerEpoch, TopicPartition
+from ottla.model.ids import BrokerEpoch, BrokerId, ControllerEpoch, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.waiting import wait_for_event
@@ -59,6 +63,10 @@ class LeaderBalance:
         self._settling_ms = 0
         """How long it is still worth looking often."""
         self._serving = _serving(metadata.image)
+        self._image = metadata.image
+        self._served_in: dict[BrokerId, BrokerEpoch] = {}
+        self._has_hung = False
+        """Whether a broker that hung has come back since the last interval passed."""
         self._woken = asyncio.Event()
         controller.subscribe(self._active_changed)
         metadata.subscribe(self._image_applied)
@@ -76,7 +84,10 @@ class LeaderBalance:
         """Wait for the interval; false if something happened that changes it."""
         settling = self._settling_ms > 0
         interval_ms = SETTLING_INTERVAL_MS if settling else self._interval_ms
+        if self._has_hung:
+            interval_ms = PROBATION_FIRST_MS
         if not await wait_for_event(self._woken, interval_ms):
+            self._has_hung = False
             if settling:
                 self._settling_ms = max(0, self._settling_ms - interval_ms)
                 if _all_in_sync(self._metadata.image):
@@ -104,7 +115,11 @@ class LeaderBalance:
 
     def _image_applied(self, image: ClusterImage) -> None:
         before, self._serving = self._serving, _serving(image)
-        if self._serving - before:
+        earlier, self._image = self._image, image
+        self._served_in |= {key: earlier.brokers[key].broker_epoch for key in before}
+        for key in self._serving - before:
+            is_same_run = self._served_in.get(key) == image.brokers[key].broker_epoch
+            self._has_hung |= self._is_active and is_same_run and earlier.brokers[key].fenced
             self._settle()
 
     def _settle(self) -> None:

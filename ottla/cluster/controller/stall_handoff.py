@@ -9,9 +9,9 @@ is, or that others lead by now. It therefore behaves like a broker that has died
   cannot write that decision, the other voters elect a controller that can.
 * It turns clients away, because its metadata would send them back to itself.
 
-When the disk has responded for some time, the broker opens a session again and is unfenced like any
-other. That time doubles with each stall that soon follows another, so that an unreliable disk does
-not move leaderships back and forth.
+When the disk responds, the broker opens a session again and is unfenced like any other. It was
+demoted in the first seconds of the stall, so it leads again only after its probation
+(:mod:`ottla.controller.degradation`).
 """
 
 from __future__ import annotations
@@ -21,8 +21,6 @@ from collections.abc import Awaitable, Callable, Coroutine
 
 from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.model.errors import DiskStalledError
-from ottla.model.limits import DISK_ROOM_STEADY_MAX_MS, DISK_ROOM_STEADY_MS
-from ottla.runtime.backoff import Backoff
 from ottla.runtime.futures import may_go_unretrieved
 
 
@@ -50,14 +48,9 @@ class StallHandoff:
 
     async def run(self) -> None:
         """Leave and rejoin the cluster, until cancelled; raises what the session raises."""
-        now_s = asyncio.get_running_loop().time
-        backoff = Backoff(DISK_ROOM_STEADY_MS, DISK_ROOM_STEADY_MAX_MS)
         while True:
-            joined_s = now_s()
             self._suspend(await self._keep_session_until_stalled())
-            if (now_s() - joined_s) * 1000 > DISK_ROOM_STEADY_MAX_MS:
-                backoff.succeeded()
-            await self._wait_responsive_for(backoff.next_delay_ms())
+            await self._directory.wait_responsive()
             self._resume()
 
     async def _keep_session_until_stalled(self) -> DiskStalledError:
@@ -76,12 +69,3 @@ class StallHandoff:
         if self._wait_needed is not None:
             await self._wait_needed()
         return await self._directory.wait_stalled()
-
-    async def _wait_responsive_for(self, steady_ms: float) -> None:
-        while True:
-            await self._directory.wait_responsive()
-            try:
-                async with asyncio.timeout(steady_ms / 1000):
-                    await self._directory.wait_stalled()
-            except TimeoutError:
-                return

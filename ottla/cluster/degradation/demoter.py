@@ -79,8 +79,9 @@ class Demoter:
         self._due = None
         if self._is_judging:
             reports = {each.broker_id: each.delays for each in answer.views if each.delays}
-            if automatic or any(map(_is_noticeable, reports.values())):
-                self._prober.keep_probing()
+            is_slow = any(map(_is_noticeable, reports.values()))
+            if automatic or is_slow:
+                self._prober.keep_probing(closely=is_slow)
             self._due = self._judge.step(self._applied.image, reports, now_ms=self._clock.now_ms())
         elif automatic:
             self._due = SetDemotion(broker_id=automatic[0], demotion=None, is_automatic=True)

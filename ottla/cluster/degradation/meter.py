@@ -18,6 +18,7 @@ class DelayMeter:
     def __init__(self) -> None:
         self._began_ms: int | None = None
         self._durations_ms: list[int] = []
+        self._last_ms = 0
 
     @property
     def is_waiting(self) -> bool:
@@ -34,11 +35,13 @@ class DelayMeter:
         assert self._began_ms is not None, "no probe has begun"
         duration_ms, self._began_ms = max(0, now_ms - self._began_ms), None
         self._durations_ms = [*self._durations_ms[-_PROBES_MAX:], duration_ms]
+        self._last_ms = duration_ms
         return duration_ms
 
     def take(self, now_ms: int) -> int:
-        """Return the delay since the previous call."""
-        durations_ms, self._durations_ms = self._durations_ms, []
-        if self._began_ms is not None:
-            durations_ms.append(max(0, now_ms - self._began_ms))
+        """Return the delay since the previous call. If no probe has ended, the last one counts."""
+        age_ms = 0 if self._began_ms is None else max(0, now_ms - self._began_ms)
+        if not self._durations_ms:
+            return max(self._last_ms, age_ms)
+        durations_ms, self._durations_ms = [*self._durations_ms, age_ms], []
         return sum(each * each for each in durations_ms) // max(1, sum(durations_ms))

@@ -2,7 +2,9 @@
 
 Probes do not depend on the workload, so they compare brokers that lead, follow or are demoted, and
 cost the write path nothing. They run only while delays would matter: while records are written, a
-broker reports a delay or is demoted, or a link's usual round trip is not known yet.
+broker reports a delay or is demoted, or a link's usual round trip is not known yet. And since a
+probe can delay a write, they are rare until a broker reports a delay, or a writer waits for a whole
+tick. Then they are *close*: they begin at every tick.
 
 A link is compared with its own past, so a broker that has been far away from the start is not slow.
 """
@@ -12,6 +14,8 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable
+from collections.abc import Set as AbstractSet
+from itertools import count
 from typing import Final
 
 from msgspec import Struct, field
@@ -19,17 +23,25 @@ from msgspec import Struct, field
 from ottla.cluster.agreement.clock import ClusterClock
 from ottla.cluster.degradation.meter import DelayMeter
 from ottla.cluster.metadata_cache import MetadataCache
+from ottla.cluster.partitions.data_directory import DataDirectory
+from ottla.controller.suspects import NOTICEABLE_MS
 from ottla.metrics.load import ThreadTimes
 from ottla.model.delays import Delays
 from ottla.model.ids import BrokerId
 from ottla.model.image import BrokerImage
 
-PROBE_INTERVAL_MS: Final = 250
-LINKS_PER_INTERVAL: Final = 2
-"""In a large cluster, the links take turns."""
+TICK_MS: Final = 250
+TICKS_PER_RARE_PROBE: Final = 5
+"""Of the disk, and of one link."""
+
+LINKS_PER_CLOSE_TICK: Final = 4
+"""In a large cluster, the links take turns. Slow ones are probed in addition."""
 
 ACTIVE_MS: Final = 10_000
 """How long probes continue after the last reason for them."""
+
+CLOSE_MS: Final = 5_000
+"""The same for close probes: as long as the judge remembers reports."""
 
 FIRST_PROBES: Final = 4
 """Of a link, before its shortest round trip is believed. The first also makes the connection."""
@@ -49,6 +61,8 @@ class _Link(Struct):
     is_probing: bool = False
     probes: int = 0
     shortest_ms: int = 0
+    delay_ms: int = 0
+    """As last reported."""
 
 
 class _Totals(Struct, frozen=True):
@@ -68,7 +82,8 @@ class Prober:
         clock: ClusterClock,
         probe_link: Callable[[BrokerImage], Awaitable[bool]],
         probe_disk: Callable[[], Awaitable[object]],
-        written_bytes: Callable[[], int],
+        directory: DataDirectory,
+        waiting_writers: Callable[[], AbstractSet[object]],
         processor_times: Callable[[], ThreadTimes],
     ) -> None:
         """``probe_link`` returns, within a bounded time, whether the peer has responded."""
@@ -77,26 +92,26 @@ class Prober:
         self._clock = clock
         self._probe_link = probe_link
         self._probe_disk = probe_disk
-        self._written_bytes = written_bytes
+        self._directory = directory
+        self._waiting_writers = waiting_writers
         self._processor_times = processor_times
         self._loop, self._disk = DelayMeter(), DelayMeter()
         self._links: dict[BrokerId, _Link] = {}
         self._turns: deque[BrokerId] = deque()
         self._totals = self._read_totals()
-        self._active_until_ms = 0
+        self._active_until_ms = self._close_until_ms = 0
         self._woken = asyncio.Event()
         self.latest = Delays()
         """The last report."""
 
     def report(self) -> Delays:
-        """Return the delays since the previous report."""
+        """Return the delays since the previous report, or that report if it is a moment old."""
+        if self._clock.now_ms() - self._totals.at_ms < TICK_MS:
+            return self.latest  # The first heartbeats of a session are no separate evidence.
         before, now = self._totals, self._read_totals()
         self._totals = now
         self._follow_brokers()
-        links = self._serving_links().values()
-        if now.written_bytes != before.written_bytes or any(
-            each.probes < FIRST_PROBES for each in links
-        ):
+        if now.written_bytes != before.written_bytes or self._has_new_link():
             self.keep_probing()
         elapsed_s = max(1, now.at_ms - before.at_ms) / 1000
         running = (now.times.running_s - before.times.running_s) / elapsed_s
@@ -109,28 +124,42 @@ class Prober:
             is_busy=running >= RUNNING_SHARE and running + waiting >= BUSY_SHARE,
             written_bytes_per_second=int((now.written_bytes - before.written_bytes) / elapsed_s),
             clock_ahead_ms=self._clock.ahead_ms or 0,
+            is_disk_full=self._directory.is_full,
+            has_disk_failed=self._directory.failure is not None,
         )
         return self.latest
 
-    def keep_probing(self) -> None:
+    def keep_probing(self, *, closely: bool = False) -> None:
         """Probe for some more seconds."""
+        if closely:
+            self._close_until_ms = self._clock.now_ms() + CLOSE_MS
         self._active_until_ms = self._clock.now_ms() + ACTIVE_MS
         self._woken.set()
 
     async def run(self) -> None:
         """Probe whenever that is wanted, until cancelled."""
+        writers: AbstractSet[object] = frozenset()
         async with asyncio.TaskGroup() as probes:
-            while True:
+            for tick in count():
                 if self._clock.now_ms() >= self._active_until_ms:
                     self._woken.clear()
                     await self._woken.wait()
-                self._begin_probes(probes)
-                self._loop.begin(self._clock.now_ms() + PROBE_INTERVAL_MS)
-                await asyncio.sleep(PROBE_INTERVAL_MS / 1000)
+                earlier, writers = writers, self._waiting_writers()
+                if not writers.isdisjoint(earlier):
+                    self.keep_probing(closely=True)
+                if self._clock.now_ms() < self._close_until_ms or self._has_new_link():
+                    self._begin_probes(probes, turns=LINKS_PER_CLOSE_TICK)
+                elif tick % TICKS_PER_RARE_PROBE == 0:
+                    self._begin_probes(probes, turns=1)
+                self._loop.begin(self._clock.now_ms() + TICK_MS)
+                await asyncio.sleep(TICK_MS / 1000)
                 self._loop.end(self._clock.now_ms())
 
     def _read_totals(self) -> _Totals:
-        return _Totals(self._clock.now_ms(), self._processor_times(), self._written_bytes())
+        return _Totals(self._clock.now_ms(), self._processor_times(), self._directory.written_bytes)
+
+    def _has_new_link(self) -> bool:
+        return any(each.probes < FIRST_PROBES for each in self._serving_links().values())
 
     def _follow_brokers(self) -> None:
         """Keep each link's past for as long as its peer has the same host."""
@@ -154,20 +183,22 @@ class Prober:
         for key, link in self._links.items():
             if key not in serving and not link.is_probing:
                 link.meter = DelayMeter()  # Its absence is no delay once it is back.
-            delay_ms = link.meter.take(now_ms) - 2 * link.shortest_ms
-            if key in serving and delay_ms >= REPORTED_MIN_MS:
-                delays_ms[int(key)] = delay_ms
+            link.delay_ms = link.meter.take(now_ms) - 2 * link.shortest_ms
+            if key in serving and link.delay_ms >= REPORTED_MIN_MS:
+                delays_ms[int(key)] = link.delay_ms
         return delays_ms
 
-    def _begin_probes(self, probes: asyncio.TaskGroup) -> None:
+    def _begin_probes(self, probes: asyncio.TaskGroup, *, turns: int) -> None:
         if not self._disk.is_waiting:
             self._disk.begin(self._clock.now_ms())
             probes.create_task(self._measure_disk())
         serving = self._serving_links()
-        for _ in range(min(LINKS_PER_INTERVAL, len(serving))):
+        due = [peer for peer, link in serving.items() if link.delay_ms > NOTICEABLE_MS]
+        for _ in range(min(turns, len(serving))):
             if not self._turns:
                 self._turns.extend(serving)
-            peer = self._turns.popleft()
+            due.append(self._turns.popleft())
+        for peer in due:
             if peer in serving and not serving[peer].is_probing:
                 serving[peer].is_probing = True
                 probes.create_task(self._measure(serving[peer], self._applied.image.brokers[peer]))

@@ -50,4 +50,6 @@ class RecentDelays:
             is_busy=2 * sum(each.is_busy for each in reports) >= len(reports),
             written_bytes_per_second=median_low(each.written_bytes_per_second for each in reports),
             clock_ahead_ms=reports[-1].clock_ahead_ms,
+            is_disk_full=reports[-1].is_disk_full,
+            has_disk_failed=reports[-1].has_disk_failed,
         )

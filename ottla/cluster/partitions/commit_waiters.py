@@ -62,6 +62,10 @@ class CommitWaiters:
     def __len__(self) -> int:
         return self._waiting
 
+    def foremost(self) -> set[tuple[TopicPartition, int]]:
+        """Return the end offset that each partition's first waiter waits for."""
+        return {(key, queue[0][0]) for key, queue in self._queues.items() if queue}
+
     def check_capacity(self, count: int) -> None:
         """Raise :exc:`ThrottlingQuotaExceededError` unless ``count`` more may :meth:`watch`."""
         if self._waiting + count > self._waiters_max:

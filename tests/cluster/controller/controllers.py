@@ -171,7 +171,6 @@ class Node:
             controller=self.client,
             applied=self.metadata,
             metadata=self.metadata,
-            clock=self.clock,
         )
         self.lease = Lease(self.clock, self.metadata, duration_ms=SESSION_TIMEOUT_MS)
         agreed = AgreedTime(settle_ms=SESSION_TIMEOUT_MS // 2, jump_delay_ms=JUMP_DELAY_MS)

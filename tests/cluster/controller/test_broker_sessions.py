@@ -299,22 +299,6 @@ def test_fenced_broker_catches_up_before_it_serves_again() -> None:
     with_cluster(scenario)
 
 
-def test_broker_that_hangs_again_and_again_comes_back_less_and_less_often() -> None:
-    async def scenario(cluster: Cluster) -> list[int]:
-        await cluster.start(leader=0)
-        took_ms = []
-        for _ in range(5):
-            thaw = cluster[1].freeze()
-            await eventually(lambda: cluster[0].fenced == {1})
-            thaw.set()
-            took_ms.append(await eventually(lambda: cluster[0].fenced == set(), within_ms=60_000))
-        return took_ms
-
-    took_ms = with_cluster(scenario)
-    assert took_ms[0] <= HEARTBEAT_MS + 100
-    assert took_ms[-1] >= 4_000
-
-
 def test_leaders_move_when_a_broker_hangs_and_it_leads_nothing_until_it_is_back() -> None:
     async def scenario(cluster: Cluster) -> None:
         await cluster.start(leader=0)

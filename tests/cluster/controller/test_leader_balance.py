@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from ottla.cluster.controller.leader_balance import SETTLING_INTERVAL_MS, SETTLING_MAX_MS
+from ottla.controller.degradation import PROBATION_FIRST_MS
 from ottla.controller.requests import CreateTopics, NewTopic
 from ottla.model.ids import BrokerId, TopicPartition
 from ottla.simulation.loop import let_pass
@@ -44,7 +45,7 @@ async def catch_up(cluster: Cluster) -> None:
         await propose_isr(cluster, TopicPartition("web", number), 0, 1, 2)
 
 
-def test_broker_that_caught_up_leads_again_within_seconds() -> None:
+def test_broker_that_hung_and_caught_up_leads_again_after_a_probation() -> None:
     async def scenario(cluster: Cluster) -> None:
         await balanced_cluster(cluster)
         await restart(cluster, 1)
@@ -54,7 +55,7 @@ def test_broker_that_caught_up_leads_again_within_seconds() -> None:
         took_ms = await eventually(lambda: imbalance(cluster) == 0)
 
         assert before == 1
-        assert took_ms <= SETTLING_INTERVAL_MS + 50
+        assert PROBATION_FIRST_MS - 500 <= took_ms <= PROBATION_FIRST_MS + 50
 
     with_cluster(scenario)
 
@@ -79,7 +80,7 @@ def test_broker_that_has_not_caught_up_leads_nothing() -> None:
         await balanced_cluster(cluster)
         await restart(cluster, 1)
 
-        await let_pass(4 * SETTLING_INTERVAL_MS)
+        await let_pass(PROBATION_FIRST_MS + 4 * SETTLING_INTERVAL_MS)
 
         assert imbalance(cluster) == 1
 

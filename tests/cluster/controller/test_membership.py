@@ -23,7 +23,6 @@ from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
 from tests.cluster.controller.controllers import (
     LONG_MS,
     Cluster,
-    VirtualClock,
     eventually,
     propose_isr,
     with_cluster,
@@ -62,7 +61,6 @@ def test_broker_registers_before_it_carries_anything_out_and_serves_after() -> N
             controller=node.client,
             applied=node.metadata,
             metadata=carried_out,
-            clock=node.clock,
         )
         await membership.register(registration(1), timeout_ms=LONG_MS)
         unfencing = asyncio.create_task(membership.unfence(timeout_ms=LONG_MS))
@@ -121,7 +119,6 @@ def test_broker_says_its_level_to_every_new_controller_until_the_upgrade_is_fini
             controller=controllers,
             applied=metadata,
             metadata=metadata,
-            clock=VirtualClock(),
         )
         await membership.register(registration(1), timeout_ms=LONG_MS)
         staying = asyncio.create_task(membership.stay_known())

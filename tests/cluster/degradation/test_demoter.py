@@ -26,8 +26,8 @@ class CountingProber:
     def report(self):
         return Delays()
 
-    def keep_probing(self):
-        self.wakings += 1
+    def keep_probing(self, *, closely=False):
+        self.wakings += closely
 
 
 class Judging:

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+from pathlib import Path
 
 from ottla.cluster.agreement.clock import ClusterClock
 from ottla.cluster.degradation.meter import DelayMeter
 from ottla.cluster.degradation.prober import ACTIVE_MS, Prober
 from ottla.cluster.metadata_cache import MetadataCache
+from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.controller.agreement import AgreedTime
 from ottla.metrics.load import ThreadTimes
+from ottla.model.errors import DiskFullError
 from ottla.simulation.loop import let_pass, run_in_virtual_time
 from tests.cluster.controller.controllers import VirtualClock
 from tests.controller.metadata import Metadata
@@ -26,7 +29,8 @@ class Machine:
         self.clock = VirtualClock()
         self.sync_ms, self.round_trips_ms = 2, {2: 1, 3: 1}
         """A round trip of ``None`` fails."""
-        self.probes = self.written_bytes = 0
+        self.probes, self.writers = 0, set()
+        self.directory = DataDirectory(Path("data"))
         self.times = ThreadTimes(0, 0)
         self.prober = Prober(
             broker_id=1,
@@ -34,7 +38,8 @@ class Machine:
             clock=ClusterClock(self.clock, AgreedTime(settle_ms=0, jump_delay_ms=0)),
             probe_link=self._probe_link,
             probe_disk=lambda: let_pass(self.sync_ms),
-            written_bytes=lambda: self.written_bytes,
+            directory=self.directory,
+            waiting_writers=lambda: self.writers,
             processor_times=lambda: self.times,
         )
 
@@ -46,7 +51,7 @@ class Machine:
 
     async def report_after(self, duration_ms, *, writes=True):
         for _ in range(duration_ms // BEAT_MS):
-            self.written_bytes += 1_000 * writes
+            self.directory.written_bytes += 1_000 * writes
             await let_pass(BEAT_MS)
             report = self.prober.report()
         return report
@@ -75,7 +80,53 @@ def test_long_probes_weigh_more_than_short_ones():
     for began_ms, ended_ms in ((0, 10), (10, 100)):
         meter.begin(began_ms)
         meter.end(ended_ms)
-    assert (meter.take(100), meter.take(200)) == (82, 0)
+    assert meter.take(100) == 82
+
+
+def test_the_last_probe_stands_for_an_interval_without_one():
+    meter = DelayMeter()
+    meter.begin(0)
+    meter.end(7)
+    assert (meter.take(100), meter.take(200)) == (7, 7)
+
+
+def probes_in_five_seconds(change):
+    async def scenario(machine):
+        machine.probes = 0
+        change(machine)
+        await machine.report_after(5_000)
+        return machine.probes
+
+    return on_machine(scenario)
+
+
+def test_probes_are_rare_while_nothing_is_slow():
+    assert probes_in_five_seconds(lambda machine: None) == 4
+
+
+def test_probes_are_close_while_a_writer_waits():
+    assert probes_in_five_seconds(lambda machine: machine.writers.add("a write")) >= 36
+
+
+def test_probes_are_close_on_request():
+    assert probes_in_five_seconds(lambda machine: machine.prober.keep_probing(closely=True)) >= 36
+
+
+def test_heartbeats_in_quick_succession_carry_one_report():
+    async def scenario(machine):
+        before = machine.prober.latest
+        await let_pass(25)
+        return machine.prober.report().number - before.number
+
+    assert on_machine(scenario) == 0
+
+
+def test_a_full_disk_is_reported():
+    async def scenario(machine):
+        machine.directory.fail(DiskFullError("no space is left"))
+        return await machine.report_after(BEAT_MS)
+
+    assert on_machine(scenario).is_disk_full
 
 
 def test_a_healthy_machine_reports_its_sync_and_no_link():
@@ -86,6 +137,7 @@ def test_a_healthy_machine_reports_its_sync_and_no_link():
 def test_a_sync_that_hangs_counts_with_its_age():
     async def scenario(machine):
         machine.sync_ms = 60_000
+        machine.writers.add("a write")
         return await machine.report_after(5_000)
 
     assert 4_500 <= on_machine(scenario).disk_ms <= 5_000
@@ -94,7 +146,7 @@ def test_a_sync_that_hangs_counts_with_its_age():
 def test_a_link_is_compared_with_its_own_past():
     async def scenario(machine):
         machine.round_trips_ms[2] = 200
-        return await machine.report_after(2_000)
+        return await machine.report_after(4_000)
 
     assert on_machine(scenario, round_trips_ms={2: 10, 3: 200}).links_ms == {2: 180}
 
@@ -102,6 +154,7 @@ def test_a_link_is_compared_with_its_own_past():
 def test_the_delay_of_a_broken_link_grows_although_each_probe_fails_at_once():
     async def scenario(machine):
         machine.round_trips_ms[3] = None
+        machine.writers.add("a write")
         return await machine.report_after(5_000)
 
     assert on_machine(scenario).links_ms[3] >= 4_500
@@ -134,7 +187,7 @@ def test_an_idle_broker_stops_probing_and_resumes_with_the_next_write():
         machine.probes = 0
         await machine.report_after(60_000, writes=False)
         idle = machine.probes
-        await machine.report_after(2 * BEAT_MS)
+        await machine.report_after(4 * BEAT_MS)
         return idle, machine.probes > 0
 
     assert on_machine(scenario) == (0, True)
