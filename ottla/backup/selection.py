@@ -13,7 +13,7 @@ from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.metadata import decode_metadata
 from ottla.backup.store import BackupStore
-from ottla.config.key_index_rules import check_key_index
+from ottla.config.key_index_rules import ExistingTopic, check_key_index, missing_defaults
 from ottla.config.settings import SETTINGS
 from ottla.config.topic_settings import TopicSettings, canonical_values, resolve_topic_settings
 from ottla.model.replacing import replace
@@ -89,8 +89,11 @@ class Selection:
             configs["cleanup.policy"] = "compact"  # it was in the files of the source's brokers
         if topic.name in INTERNAL_TOPICS:
             return configs
-        check_key_index(topic.name, configs | self._configs, before=configs)
-        return configs | self._configs
+        configs |= self._configs
+        configs |= missing_defaults(configs)
+        before = ExistingTopic.of(topic.name, self.metadata.image)
+        check_key_index(topic.name, configs, before=before)
+        return configs
 
     def settings_of(self, topic: TopicBackup) -> TopicSettings:
         """Return those settings together with the source's defaults, as far as they are known."""

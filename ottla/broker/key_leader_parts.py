@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from ottla.broker.control_wiring import ControlParts
+from ottla.cluster.partitions.maintenance import Maintenance
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.partitions.shared import Waiters
@@ -35,6 +36,7 @@ class KeyLeaderParts:
         waiters: Waiters,
         *,
         readers: Executor,
+        maintenance: Maintenance,
     ) -> None:
         self._control = control
         self._replicas = replicas
@@ -42,6 +44,7 @@ class KeyLeaderParts:
         self._confirmations = streams.confirmations
         self._waiters = waiters
         self._readers = readers
+        self._remove_later = maintenance.remove_later
         self._failures: asyncio.Queue[BaseException] = asyncio.Queue()
         self._tasks = TaskSupervisor(lambda _name, error: self._failures.put_nowait(error))
         self.produce = BrokerProduceService(
@@ -66,6 +69,7 @@ class KeyLeaderParts:
             waiters=self._waiters,
             clock=surroundings.clock,
             readers=self._readers,
+            remove_later=self._remove_later,
             tasks=self._tasks,
         )
 

@@ -10,7 +10,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ottla.config.demotion_settings import DEMOTION_ENABLE
-from ottla.config.topic_settings import ARCHIVE_KEYS, KEY_INDEX, MAX_TOPIC_BYTES, TOPIC_SETTINGS
+from ottla.config.topic_settings import (
+    ARCHIVE_KEYS,
+    KEY_INDEX,
+    KEY_TTL,
+    MAX_TOPIC_BYTES,
+    TOPIC_SETTINGS,
+)
 from ottla.controller.recent_responses import RecentResponses
 from ottla.controller.records import level_needed
 from ottla.controller.snapshot import encode_snapshot
@@ -23,6 +29,7 @@ from ottla.model.metadata_levels import (
     DEAD_LETTER_AUTHORS,
     DEMOTIONS,
     KEPT_JOBS,
+    KEY_EXPIRY,
     KEY_INDEXES,
     METADATA_FEATURE,
     SIZE_LIMITS,
@@ -74,8 +81,9 @@ def _features_of(image: ClusterImage) -> Iterator[tuple[int, str]]:
         TOPIC_SETTINGS[key].synonym in defaults for key in ARCHIVE_KEYS
     ):
         yield ARCHIVE, "the archive"
-    if any(KEY_INDEX.key in topic.configs for topic in image.topics.values()):
-        yield KEY_INDEXES, f"the topic setting {KEY_INDEX.key}"
+    for key, level in ((KEY_INDEX.key, KEY_INDEXES), (KEY_TTL.key, KEY_EXPIRY)):
+        if any(key in topic.configs for topic in image.topics.values()):
+            yield level, f"the topic setting {key}"
     if TOPIC_SETTINGS[MAX_TOPIC_BYTES].synonym in defaults or any(
         MAX_TOPIC_BYTES in topic.configs for topic in image.topics.values()
     ):

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 
 from ottla.config.archive_settings import ARCHIVE_LOCATION
-from ottla.config.key_index_rules import check_key_index
+from ottla.config.key_index_rules import ExistingTopic, check_key_index
 from ottla.config.setting_rules import RULED_KEYS, Conflict, topic_conflicts
 from ottla.model.errors import InvalidConfigError
 from ottla.model.ids import BrokerId
@@ -26,8 +26,7 @@ def check_topic_settings(
     configured: Mapping[str, str],
 ) -> None:
     """Raise :exc:`InvalidConfigError` for a conflict of one of the ``altered`` settings."""
-    topic = image.topics.get(name)
-    check_key_index(name, configs, before=None if topic is None else topic.configs)
+    check_key_index(name, configs, before=ExistingTopic.of(name, image))
     for owner in _owners(image, altered):
         inherited = image.settings_of_broker(owner, configured)
         for conflict in _conflicts(image, name, configs, inherited):

@@ -40,6 +40,7 @@ _METHODS: Final = {
         "Cluster/WatchMetadata",
         "Groups/FindCoordinator",
         "Groups/FetchOffsets",
+        "Keys/ListKeys",
         "Keys/ReadHistory",
         "Log/ListOffsets",
         "Transactions/FindCoordinator",

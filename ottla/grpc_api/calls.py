@@ -55,7 +55,7 @@ ROUTED: Final = frozenset(
         *("WatchMetadata", "Publish", "PublishStream", "http.Publish", "http.PublishBatch"),
         *("ReadKeys", "WaitForKeys", "ReadHistory", "AppendIf", "KeyStream"),
         *("http.GetKey", "http.HeadKey", "http.GetKeys", "http.GetKeyHistory"),
-        *("http.PutKey", "http.DeleteKey"),
+        *("http.PutKey", "http.DeleteKey", "ListKeys"),
     }
 )
 """Requests that are useless without the current leaders; stale metadata ends and rejects them."""

@@ -1,4 +1,4 @@
-"""Translates the four requests of ``ottla.v1.Keys``, for unary calls and streams alike."""
+"""Translates the requests of ``ottla.v1.Keys``, for unary calls and streams alike."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from ottla.model.keys import (
     ANY_INCARNATION,
     HISTORY_RECORDS_DEFAULT,
     KEYS_PER_REQUEST_MAX,
+    LISTED_KEYS_DEFAULT,
     UNPACED_ITEMS,
     is_permanent,
     shown_key,
@@ -61,6 +62,15 @@ async def history(
             await give_way()
         _fill(response.records.add(), record)
     return response
+
+
+async def list_keys(
+    keys: KeysService, request: pb.ListKeysRequest, memory: Reservation
+) -> pb.ListKeysResponse:
+    """Serve ``ListKeys``."""
+    topic = KeyTopic(request.topic, "", request.timeout_ms, memory)
+    page = await keys.list_keys(topic, request.cursor, request.limit or LISTED_KEYS_DEFAULT)
+    return pb.ListKeysResponse(keys=page.keys, cursor=page.cursor)
 
 
 async def append(

@@ -83,6 +83,10 @@ class KeysServicer(pb_grpc.KeysServicer):
         async with self._calls.call("ReadHistory", context):
             return await self._serve(key_calls.history, request, context)
 
+    async def ListKeys(self, request: pb.ListKeysRequest, context: Context) -> pb.ListKeysResponse:
+        async with self._calls.call("ListKeys", context):
+            return await self._serve(key_calls.list_keys, request, context)
+
     async def AppendIf(self, request: pb.AppendIfRequest, context: Context) -> pb.AppendIfResponse:
         async with self._calls.call("AppendIf", context):
             return await self._serve(key_calls.append, request, context)

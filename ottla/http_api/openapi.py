@@ -31,6 +31,7 @@ _BODIES: Final = (
     messages.ErrorResponse,
     keys.KeyWritten,
     keys.KeyRecords,
+    keys.KeyList,
     keys.HistoryPage,
 )
 _ERRORS: Final = {
@@ -163,10 +164,10 @@ _OPERATIONS: Final = {
         response=_json(keys.HistoryPage),
     ),
     "http.GetKeys": _Operation(
-        summary="Read the last record of several keys",
+        summary="Read the last record of several keys; without `key`, list a page of all keys",
         query=keys.ManyKeysQuery,
         headers=[_CLIENT_ID],
-        response=_json(keys.KeyRecords),
+        response={JSON: {"oneOf": [_json(each)[JSON] for each in (keys.KeyRecords, keys.KeyList)]}},
     ),
 }
 
@@ -237,7 +238,7 @@ def _in_query(kind: type[Struct] | None) -> list[Json]:
     query = msgspec.json.schema(kind)["$defs"][kind.__name__]
     return [
         {"name": name, "in": "query", "description": schema.pop("description"), "schema": schema}
-        | {"required": name in query["required"]}
+        | {"required": name in query.get("required", ())}
         for name, schema in query["properties"].items()
     ]
 

@@ -45,6 +45,13 @@ HISTORY_RECORDS_DEFAULT: Final = 100
 HISTORY_RECORDS_MAX: Final = 1_000
 """Records in one page of a key's history. Each may need its own read of the log."""
 
+LISTED_KEYS_DEFAULT: Final = 1_000
+LISTED_KEYS_MAX: Final = 10_000
+"""Keys in one page of a listing. A larger page reads each batch of the log less often."""
+
+LISTING_WORK_MAX_MS: Final = 2_000
+"""A page of a listing ends after about this long, or after half of its request's timeout."""
+
 KEY_WAIT_MAX_MS: Final = 300_000
 """How long one request may wait for a change."""
 

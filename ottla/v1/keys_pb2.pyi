@@ -92,6 +92,26 @@ class ReadHistoryResponse(_message.Message):
     has_more: bool
     def __init__(self, incarnation: _Optional[str] = ..., partition: _Optional[int] = ..., records: _Optional[_Iterable[_Union[_types_pb2.Record, _Mapping]]] = ..., has_more: _Optional[bool] = ...) -> None: ...
 
+class ListKeysRequest(_message.Message):
+    __slots__ = ("topic", "timeout_ms", "cursor", "limit")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
+    CURSOR_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    timeout_ms: int
+    cursor: str
+    limit: int
+    def __init__(self, topic: _Optional[str] = ..., timeout_ms: _Optional[int] = ..., cursor: _Optional[str] = ..., limit: _Optional[int] = ...) -> None: ...
+
+class ListKeysResponse(_message.Message):
+    __slots__ = ("keys", "cursor")
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    CURSOR_FIELD_NUMBER: _ClassVar[int]
+    keys: _containers.RepeatedScalarFieldContainer[bytes]
+    cursor: str
+    def __init__(self, keys: _Optional[_Iterable[bytes]] = ..., cursor: _Optional[str] = ...) -> None: ...
+
 class AppendIfRequest(_message.Message):
     __slots__ = ("topic", "incarnation", "timeout_ms", "records", "conditions", "publisher", "sequence")
     TOPIC_FIELD_NUMBER: _ClassVar[int]

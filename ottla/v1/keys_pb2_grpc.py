@@ -13,7 +13,7 @@ class KeysStub:
     RESOURCE_EXHAUSTED. FAILED_PRECONDITION: the topic has no index (POLICY_VIOLATION), or another
     incarnation (TOPIC_REPLACED).
 
-    All requests have these two fields:
+    Requests have these two fields, except that a listing's incarnation is part of its cursor:
 
     `incarnation`: a topic that is recreated or restored uses its offsets again. So a request with
     offsets must have the incarnation of the response that they came from, or "any" to skip the check.
@@ -42,6 +42,11 @@ class KeysStub:
                 request_serializer=ottla_dot_v1_dot_keys__pb2.ReadHistoryRequest.SerializeToString,
                 response_deserializer=ottla_dot_v1_dot_keys__pb2.ReadHistoryResponse.FromString,
                 _registered_method=True)
+        self.ListKeys = channel.unary_unary(
+                '/ottla.v1.Keys/ListKeys',
+                request_serializer=ottla_dot_v1_dot_keys__pb2.ListKeysRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_keys__pb2.ListKeysResponse.FromString,
+                _registered_method=True)
         self.AppendIf = channel.unary_unary(
                 '/ottla.v1.Keys/AppendIf',
                 request_serializer=ottla_dot_v1_dot_keys__pb2.AppendIfRequest.SerializeToString,
@@ -61,7 +66,7 @@ class KeysServicer:
     RESOURCE_EXHAUSTED. FAILED_PRECONDITION: the topic has no index (POLICY_VIOLATION), or another
     incarnation (TOPIC_REPLACED).
 
-    All requests have these two fields:
+    Requests have these two fields, except that a listing's incarnation is part of its cursor:
 
     `incarnation`: a topic that is recreated or restored uses its offsets again. So a request with
     offsets must have the incarnation of the response that they came from, or "any" to skip the check.
@@ -85,6 +90,14 @@ class KeysServicer:
 
     def ReadHistory(self, request, context):
         """Return one page of a key's records, including deletions. Compacted topics have no history.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListKeys(self, request, context):
+        """Return one page of the keys that have a value, in no promised order. A key that exists throughout
+        a listing is in exactly one page, and no key is in two.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -128,6 +141,11 @@ def add_KeysServicer_to_server(servicer, server):
                     request_deserializer=ottla_dot_v1_dot_keys__pb2.ReadHistoryRequest.FromString,
                     response_serializer=ottla_dot_v1_dot_keys__pb2.ReadHistoryResponse.SerializeToString,
             ),
+            'ListKeys': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListKeys,
+                    request_deserializer=ottla_dot_v1_dot_keys__pb2.ListKeysRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_keys__pb2.ListKeysResponse.SerializeToString,
+            ),
             'AppendIf': grpc.unary_unary_rpc_method_handler(
                     servicer.AppendIf,
                     request_deserializer=ottla_dot_v1_dot_keys__pb2.AppendIfRequest.FromString,
@@ -153,7 +171,7 @@ class Keys:
     RESOURCE_EXHAUSTED. FAILED_PRECONDITION: the topic has no index (POLICY_VIOLATION), or another
     incarnation (TOPIC_REPLACED).
 
-    All requests have these two fields:
+    Requests have these two fields, except that a listing's incarnation is part of its cursor:
 
     `incarnation`: a topic that is recreated or restored uses its offsets again. So a request with
     offsets must have the incarnation of the response that they came from, or "any" to skip the check.
@@ -232,6 +250,33 @@ class Keys:
             '/ottla.v1.Keys/ReadHistory',
             ottla_dot_v1_dot_keys__pb2.ReadHistoryRequest.SerializeToString,
             ottla_dot_v1_dot_keys__pb2.ReadHistoryResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListKeys(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.Keys/ListKeys',
+            ottla_dot_v1_dot_keys__pb2.ListKeysRequest.SerializeToString,
+            ottla_dot_v1_dot_keys__pb2.ListKeysResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -33,7 +33,7 @@ class KeysStub:
     RESOURCE_EXHAUSTED. FAILED_PRECONDITION: the topic has no index (POLICY_VIOLATION), or another
     incarnation (TOPIC_REPLACED).
 
-    All requests have these two fields:
+    Requests have these two fields, except that a listing's incarnation is part of its cursor:
 
     `incarnation`: a topic that is recreated or restored uses its offsets again. So a request with
     offsets must have the incarnation of the response that they came from, or "any" to skip the check.
@@ -51,6 +51,10 @@ class KeysStub:
     """Return the keys that have changed, as soon as one has; none if `wait_ms` passes first."""
     ReadHistory: _grpc.UnaryUnaryMultiCallable[_keys_pb2.ReadHistoryRequest, _keys_pb2.ReadHistoryResponse]
     """Return one page of a key's records, including deletions. Compacted topics have no history."""
+    ListKeys: _grpc.UnaryUnaryMultiCallable[_keys_pb2.ListKeysRequest, _keys_pb2.ListKeysResponse]
+    """Return one page of the keys that have a value, in no promised order. A key that exists throughout
+    a listing is in exactly one page, and no key is in two.
+    """
     AppendIf: _grpc.UnaryUnaryMultiCallable[_keys_pb2.AppendIfRequest, _keys_pb2.AppendIfResponse]
     """Append records of one partition atomically, if all conditions hold.
 
@@ -72,7 +76,7 @@ class KeysAsyncStub(KeysStub):
     RESOURCE_EXHAUSTED. FAILED_PRECONDITION: the topic has no index (POLICY_VIOLATION), or another
     incarnation (TOPIC_REPLACED).
 
-    All requests have these two fields:
+    Requests have these two fields, except that a listing's incarnation is part of its cursor:
 
     `incarnation`: a topic that is recreated or restored uses its offsets again. So a request with
     offsets must have the incarnation of the response that they came from, or "any" to skip the check.
@@ -87,6 +91,10 @@ class KeysAsyncStub(KeysStub):
     """Return the keys that have changed, as soon as one has; none if `wait_ms` passes first."""
     ReadHistory: _aio.UnaryUnaryMultiCallable[_keys_pb2.ReadHistoryRequest, _keys_pb2.ReadHistoryResponse]  # type: ignore[assignment]
     """Return one page of a key's records, including deletions. Compacted topics have no history."""
+    ListKeys: _aio.UnaryUnaryMultiCallable[_keys_pb2.ListKeysRequest, _keys_pb2.ListKeysResponse]  # type: ignore[assignment]
+    """Return one page of the keys that have a value, in no promised order. A key that exists throughout
+    a listing is in exactly one page, and no key is in two.
+    """
     AppendIf: _aio.UnaryUnaryMultiCallable[_keys_pb2.AppendIfRequest, _keys_pb2.AppendIfResponse]  # type: ignore[assignment]
     """Append records of one partition atomically, if all conditions hold.
 
@@ -107,7 +115,7 @@ class KeysServicer(metaclass=_abc_1.ABCMeta):
     RESOURCE_EXHAUSTED. FAILED_PRECONDITION: the topic has no index (POLICY_VIOLATION), or another
     incarnation (TOPIC_REPLACED).
 
-    All requests have these two fields:
+    Requests have these two fields, except that a listing's incarnation is part of its cursor:
 
     `incarnation`: a topic that is recreated or restored uses its offsets again. So a request with
     offsets must have the incarnation of the response that they came from, or "any" to skip the check.
@@ -138,6 +146,16 @@ class KeysServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_keys_pb2.ReadHistoryResponse, _abc.Awaitable[_keys_pb2.ReadHistoryResponse]]:
         """Return one page of a key's records, including deletions. Compacted topics have no history."""
+
+    @_abc_1.abstractmethod
+    def ListKeys(
+        self,
+        request: _keys_pb2.ListKeysRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_keys_pb2.ListKeysResponse, _abc.Awaitable[_keys_pb2.ListKeysResponse]]:
+        """Return one page of the keys that have a value, in no promised order. A key that exists throughout
+        a listing is in exactly one page, and no key is in two.
+        """
 
     @_abc_1.abstractmethod
     def AppendIf(

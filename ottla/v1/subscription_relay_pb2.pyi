@@ -16,7 +16,7 @@ class RelayMessage(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ..., relayed: _Optional[_Iterable[_Union[Relayed, _Mapping]]] = ...) -> None: ...
 
 class Relayed(_message.Message):
-    __slots__ = ("number", "is_cancelled", "error", "done", "partition_read", "read_partition", "offsets", "find_offset", "open_share", "acquired", "acquire", "unsettled", "settle", "close_share", "assigned", "reconcile", "await_change", "join_classic", "stay_classic", "stay_shared", "leave", "fetch_committed", "commit", "polled", "poll", "expired", "acknowledge", "unsubscribe", "key_records", "get_keys", "await_keys", "get_history", "append_outcome", "append_if")
+    __slots__ = ("number", "is_cancelled", "error", "done", "partition_read", "read_partition", "offsets", "find_offset", "open_share", "acquired", "acquire", "unsettled", "settle", "close_share", "assigned", "reconcile", "await_change", "join_classic", "stay_classic", "stay_shared", "leave", "fetch_committed", "commit", "polled", "poll", "expired", "acknowledge", "unsubscribe", "key_records", "get_keys", "await_keys", "get_history", "append_outcome", "append_if", "listed_keys", "list_keys")
     class Acknowledgement(_message.Message):
         __slots__ = ("first_offset", "end_offset", "type", "retry_after_ms", "reason", "traceback", "reclaim")
         FIRST_OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -418,6 +418,26 @@ class Relayed(_message.Message):
         limit: int
         max_bytes: int
         def __init__(self, at: _Optional[_Union[Relayed.KeyPartition, _Mapping]] = ..., key: _Optional[bytes] = ..., after: _Optional[int] = ..., before: _Optional[int] = ..., newest_first: _Optional[bool] = ..., limit: _Optional[int] = ..., max_bytes: _Optional[int] = ...) -> None: ...
+    class ListedKeys(_message.Message):
+        __slots__ = ("keys", "end")
+        KEYS_FIELD_NUMBER: _ClassVar[int]
+        END_FIELD_NUMBER: _ClassVar[int]
+        keys: _containers.RepeatedScalarFieldContainer[bytes]
+        end: bytes
+        def __init__(self, keys: _Optional[_Iterable[bytes]] = ..., end: _Optional[bytes] = ...) -> None: ...
+    class ListKeys(_message.Message):
+        __slots__ = ("at", "start", "limit", "max_bytes", "work_ms")
+        AT_FIELD_NUMBER: _ClassVar[int]
+        START_FIELD_NUMBER: _ClassVar[int]
+        LIMIT_FIELD_NUMBER: _ClassVar[int]
+        MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
+        WORK_MS_FIELD_NUMBER: _ClassVar[int]
+        at: Relayed.KeyPartition
+        start: bytes
+        limit: int
+        max_bytes: int
+        work_ms: int
+        def __init__(self, at: _Optional[_Union[Relayed.KeyPartition, _Mapping]] = ..., start: _Optional[bytes] = ..., limit: _Optional[int] = ..., max_bytes: _Optional[int] = ..., work_ms: _Optional[int] = ...) -> None: ...
     class AppendOutcome(_message.Message):
         __slots__ = ("offset", "is_repeat", "conflicting_key")
         OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -472,6 +492,8 @@ class Relayed(_message.Message):
     GET_HISTORY_FIELD_NUMBER: _ClassVar[int]
     APPEND_OUTCOME_FIELD_NUMBER: _ClassVar[int]
     APPEND_IF_FIELD_NUMBER: _ClassVar[int]
+    LISTED_KEYS_FIELD_NUMBER: _ClassVar[int]
+    LIST_KEYS_FIELD_NUMBER: _ClassVar[int]
     number: int
     is_cancelled: bool
     error: _types_pb2.Error
@@ -506,4 +528,6 @@ class Relayed(_message.Message):
     get_history: Relayed.GetHistory
     append_outcome: Relayed.AppendOutcome
     append_if: Relayed.AppendIf
-    def __init__(self, number: _Optional[int] = ..., is_cancelled: _Optional[bool] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., done: _Optional[_Union[Relayed.Done, _Mapping]] = ..., partition_read: _Optional[_Union[Relayed.PartitionRead, _Mapping]] = ..., read_partition: _Optional[_Union[Relayed.ReadPartition, _Mapping]] = ..., offsets: _Optional[_Union[Relayed.Offsets, _Mapping]] = ..., find_offset: _Optional[_Union[Relayed.FindOffset, _Mapping]] = ..., open_share: _Optional[_Union[Relayed.OpenShare, _Mapping]] = ..., acquired: _Optional[_Union[Relayed.Acquired, _Mapping]] = ..., acquire: _Optional[_Union[Relayed.Acquire, _Mapping]] = ..., unsettled: _Optional[_Union[Relayed.Unsettled, _Mapping]] = ..., settle: _Optional[_Union[Relayed.Settle, _Mapping]] = ..., close_share: _Optional[_Union[Relayed.CloseShare, _Mapping]] = ..., assigned: _Optional[_Union[Relayed.Assigned, _Mapping]] = ..., reconcile: _Optional[_Union[Relayed.Reconcile, _Mapping]] = ..., await_change: _Optional[_Union[Relayed.AwaitChange, _Mapping]] = ..., join_classic: _Optional[_Union[Relayed.JoinClassic, _Mapping]] = ..., stay_classic: _Optional[_Union[Relayed.StayClassic, _Mapping]] = ..., stay_shared: _Optional[_Union[Relayed.StayShared, _Mapping]] = ..., leave: _Optional[_Union[Relayed.Leave, _Mapping]] = ..., fetch_committed: _Optional[_Union[Relayed.FetchCommitted, _Mapping]] = ..., commit: _Optional[_Union[Relayed.Commit, _Mapping]] = ..., polled: _Optional[_Union[Relayed.Polled, _Mapping]] = ..., poll: _Optional[_Union[Relayed.Poll, _Mapping]] = ..., expired: _Optional[_Union[Relayed.Expired, _Mapping]] = ..., acknowledge: _Optional[_Union[Relayed.Acknowledge, _Mapping]] = ..., unsubscribe: _Optional[_Union[Relayed.Unsubscribe, _Mapping]] = ..., key_records: _Optional[_Union[Relayed.KeyRecords, _Mapping]] = ..., get_keys: _Optional[_Union[Relayed.GetKeys, _Mapping]] = ..., await_keys: _Optional[_Union[Relayed.AwaitKeys, _Mapping]] = ..., get_history: _Optional[_Union[Relayed.GetHistory, _Mapping]] = ..., append_outcome: _Optional[_Union[Relayed.AppendOutcome, _Mapping]] = ..., append_if: _Optional[_Union[Relayed.AppendIf, _Mapping]] = ...) -> None: ...
+    listed_keys: Relayed.ListedKeys
+    list_keys: Relayed.ListKeys
+    def __init__(self, number: _Optional[int] = ..., is_cancelled: _Optional[bool] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., done: _Optional[_Union[Relayed.Done, _Mapping]] = ..., partition_read: _Optional[_Union[Relayed.PartitionRead, _Mapping]] = ..., read_partition: _Optional[_Union[Relayed.ReadPartition, _Mapping]] = ..., offsets: _Optional[_Union[Relayed.Offsets, _Mapping]] = ..., find_offset: _Optional[_Union[Relayed.FindOffset, _Mapping]] = ..., open_share: _Optional[_Union[Relayed.OpenShare, _Mapping]] = ..., acquired: _Optional[_Union[Relayed.Acquired, _Mapping]] = ..., acquire: _Optional[_Union[Relayed.Acquire, _Mapping]] = ..., unsettled: _Optional[_Union[Relayed.Unsettled, _Mapping]] = ..., settle: _Optional[_Union[Relayed.Settle, _Mapping]] = ..., close_share: _Optional[_Union[Relayed.CloseShare, _Mapping]] = ..., assigned: _Optional[_Union[Relayed.Assigned, _Mapping]] = ..., reconcile: _Optional[_Union[Relayed.Reconcile, _Mapping]] = ..., await_change: _Optional[_Union[Relayed.AwaitChange, _Mapping]] = ..., join_classic: _Optional[_Union[Relayed.JoinClassic, _Mapping]] = ..., stay_classic: _Optional[_Union[Relayed.StayClassic, _Mapping]] = ..., stay_shared: _Optional[_Union[Relayed.StayShared, _Mapping]] = ..., leave: _Optional[_Union[Relayed.Leave, _Mapping]] = ..., fetch_committed: _Optional[_Union[Relayed.FetchCommitted, _Mapping]] = ..., commit: _Optional[_Union[Relayed.Commit, _Mapping]] = ..., polled: _Optional[_Union[Relayed.Polled, _Mapping]] = ..., poll: _Optional[_Union[Relayed.Poll, _Mapping]] = ..., expired: _Optional[_Union[Relayed.Expired, _Mapping]] = ..., acknowledge: _Optional[_Union[Relayed.Acknowledge, _Mapping]] = ..., unsubscribe: _Optional[_Union[Relayed.Unsubscribe, _Mapping]] = ..., key_records: _Optional[_Union[Relayed.KeyRecords, _Mapping]] = ..., get_keys: _Optional[_Union[Relayed.GetKeys, _Mapping]] = ..., await_keys: _Optional[_Union[Relayed.AwaitKeys, _Mapping]] = ..., get_history: _Optional[_Union[Relayed.GetHistory, _Mapping]] = ..., append_outcome: _Optional[_Union[Relayed.AppendOutcome, _Mapping]] = ..., append_if: _Optional[_Union[Relayed.AppendIf, _Mapping]] = ..., listed_keys: _Optional[_Union[Relayed.ListedKeys, _Mapping]] = ..., list_keys: _Optional[_Union[Relayed.ListKeys, _Mapping]] = ...) -> None: ...

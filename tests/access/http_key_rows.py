@@ -42,11 +42,17 @@ def status_row(method, requires, served, **headers):
     return row(f"{method} {ONE}", requires, is_served, "".join(headers), entrance=entrance)
 
 
+async def lists(broker):
+    path = KEYS.format(topic=await broker.topic_like(TOPIC, INDEXED))
+    return f'"key":"{KEY.decode()}"' in (await http(broker, "GET", path))[1]
+
+
 HTTP_KEY_ROWS = [
     *writer(f"PUT {ONE}", put, *too_large(put, INDEXED), topic_configs=INDEXED),
     key_reader(ONE),
     key_reader(f"{ONE}/history"),
     key_reader(KEYS, "?key={key}"),
+    row(f"GET {KEYS}", "read topic", lists, "lists"),
     status_row("HEAD", "read topic", 404),
     status_row("DELETE", "write topic", 200),
     status_row("DELETE", "write topic and read topic", 412, if_match="*"),

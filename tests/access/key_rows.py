@@ -1,5 +1,6 @@
 """The entrances of ``ottla.v1.Keys``. A condition needs the right to read, as it reveals state."""
 
+from contextlib import aclosing
 from functools import partial
 
 from tests.access.record_rows import (
@@ -10,13 +11,14 @@ from tests.access.record_rows import (
     record,
     records_of,
     rejection,
+    responses,
     row,
     too_large,
     writer,
 )
 from tests.access.secured_broker import INDEXED, KEY, TOPIC
 
-STREAM = "Keys.KeyStream"
+STREAM, LIST = "Keys.KeyStream", "Keys.ListKeys"
 READS = {
     "read": {"keys": [KEY]},
     "wait": {"after": [{"key": KEY, "absent": True}]},
@@ -55,7 +57,18 @@ def key_reader(name, kind, oversized):
     return reader(name, partial(read, name, kind), oversized, topic_configs=INDEXED)
 
 
+async def lists(broker):
+    topic = await broker.topic_like(TOPIC, INDEXED)
+    return f'keys: "{KEY.decode()}"' in await listing(broker, topic)
+
+
+async def listing(broker, topic):
+    async with aclosing(responses(broker, LIST, encoded(LIST, topic=topic))) as all_responses:
+        return str(await anext(all_responses))
+
+
 KEY_ROWS = [
+    row(LIST, "read topic", lists),
     *appender("Keys.AppendIf", ""),
     *appender(STREAM, "calls.append."),
     key_reader("Keys.ReadKeys", "read", grpc_items("Keys.ReadKeys", "keys")),

@@ -48,7 +48,7 @@ def test_restored_cluster_and_restored_topic_are_read_by_key(user, tmp_path):
     data, backups, new = (tmp_path / name for name in ("data", "backups", "new"))
     with BrokerProcess(data_directory=data) as broker:
         fill(user, broker, data)
-        user.run("topic", "create", "plain")
+        user.run("topic", "create", "plain", "--partitions=2")
         user.run("backup", "create", backups)
         user.run("restore", backups, "--topic=orders", "--as=copy")
         check(broker, "copy")

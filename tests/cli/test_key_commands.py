@@ -140,3 +140,21 @@ def test_schemas_encode_and_decode_alike_here_and_over_http(key, cluster, tmp_pa
     with pytest.raises(HTTPError, match="406") as undecodable:
         http("GET", "ann")
     undecodable.value.close()
+
+
+def test_list_prints_current_keys_and_continues_from_its_cursor(key):
+    for name in "abc":
+        key("put", name, "1")
+    key("delete", "b")
+
+    first = key("list", "--max", 1)
+    rest = key("list", "--cursor", key.errors.split()[-1].decode())
+
+    assert sorted((first + rest).split()) == [b"a", b"c"]
+
+
+def test_list_prints_binary_keys_in_hexadecimal_or_base64(key):
+    key("put", "ff0a", "1", "--hex")
+
+    assert key("list", "--hex") == b"ff0a\n"
+    assert json.loads(key("list", "--json")) == {"key_base64": "/wo="}

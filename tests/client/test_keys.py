@@ -13,6 +13,8 @@ from ottla.client import (
     ABSENT,
     Admin,
     ClientClosedError,
+    ConfigChange,
+    ConfigResource,
     ConflictError,
     DeserializationError,
     Keys,
@@ -449,3 +451,51 @@ async def test_half_closed_stream_replies_to_every_call_that_was_not_cancelled(c
     replies = [reply async for message in stream for reply in message.replies]
 
     assert {each.number: each.WhichOneof("response") for each in replies} == {2: "error", 3: "read"}
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def listed(cluster):
+    """A topic with the keys 0 to 19, in partitions of both brokers."""
+    await cluster.create("listed", partitions=5)
+    async with Keys("listed", cluster.address, key_type=int) as keys:
+        await asyncio.gather(*(keys.put(number, "v") for number in range(21)))
+        await keys.delete(20)
+        yield keys
+
+
+async def test_pages_are_filled_from_all_partitions(listed):
+    first = await listed.list_keys(limit=15)
+    rest = await listed.list_keys(cursor=first.cursor)
+
+    assert (len(first.keys), rest.cursor) == (15, None)
+    assert sorted(first.keys + rest.keys) == list(range(20))
+
+
+async def test_both_clients_iterate_over_all_keys(cluster, listed):
+    def iterate():
+        with blocking.Keys("listed", cluster.address, key_type=int) as keys:
+            return sorted(keys.iter_keys())
+
+    assert sorted([key async for key in listed.iter_keys()]) == list(range(20))
+    assert await asyncio.to_thread(iterate) == list(range(20))
+
+
+async def test_cursor_is_valid_only_unchanged_and_for_its_topic(keys, listed):
+    cursor = (await listed.list_keys(limit=1)).cursor
+
+    with pytest.raises(TopicReplacedError, match="without a cursor"):
+        await keys.list_keys(cursor=cursor)
+    with pytest.raises(InvalidRequestError, match="is not valid"):
+        await listed.list_keys(cursor=cursor[:-1])
+
+
+async def test_existing_topic_gets_an_index_and_then_compaction(cluster):
+    await cluster.create("later", configs={})
+    async with Producer(cluster.address) as producer:
+        for key, value in (("a", "1"), (None, "2"), ("b", "3"), ("b", None)):
+            await producer.send_and_wait("later", value, key=key)
+
+    for change in (ConfigChange("key.index", "true"), ConfigChange("cleanup.policy", "compact")):
+        await cluster.admin.alter_configs({ConfigResource.topic("later"): [change]})
+        async with Keys("later", cluster.address) as keys:
+            assert (await keys.list_keys()).keys == [b"a"]

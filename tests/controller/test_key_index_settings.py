@@ -3,16 +3,18 @@
 import pytest
 
 from ottla.cluster.partitions.settings import PartitionSettings
+from ottla.config.key_index_rules import ExistingTopic, check_key_index
 from ottla.controller.export import exported_snapshot
 from ottla.controller.requests import ConfigChanges
 from ottla.controller.topic_rules import ElectionRules, TopicRules
 from ottla.model.administration import ConfigChange, ConfigOperation
-from ottla.model.errors import PolicyViolationError
-from ottla.model.metadata_levels import KEY_INDEXES
+from ottla.model.errors import InvalidConfigError, PolicyViolationError
+from ottla.model.metadata_levels import KEY_INDEXES, LATEST_LEVEL
 from ottla.model.topic_names import INTERNAL_TOPICS
 from tests.controller.metadata import Metadata
 
 INDEXED = {"key.index": "true"}
+EXPIRING = {**INDEXED, "key.ttl.ms": "5"}
 UNSUPPORTED = (
     "errors.deadletterqueue.group.enable",
     "remote.storage.enable",
@@ -81,21 +83,72 @@ def test_defaults_of_brokers_never_apply(metadata, change):
     assert ElectionRules(metadata.machine.image, HOSTILE_DEFAULTS).of(topic) == TopicRules()
 
 
-def test_index_cannot_be_enabled_or_disabled_later(metadata):
-    metadata.create("plain")
+def test_index_can_be_enabled_later_only_with_one_partition(metadata):
+    for name in ("one", "two"):
+        metadata.create(name)
+    metadata.grow("two", 2)
 
-    assert "cannot be enabled" in str(replaced(metadata, "plain", INDEXED).error)
+    assert "ottla topic copy two" in str(replaced(metadata, "two", INDEXED).error)
+    assert not replaced(metadata, "one", INDEXED).error
+    assert metadata.topic("one").configs == metadata.topic("events").configs
+
+
+def test_index_cannot_be_disabled(metadata):
     assert "cannot be disabled" in str(replaced(metadata, "events", {}).error)
     for change in (removal("key.index"), ConfigChange("key.index", "false")):
         assert "cannot be disabled" in str(metadata.alter("events", change).error)
 
 
-def test_compaction_cannot_be_added_or_removed(metadata):
-    for name, change in (
-        ("events", ConfigChange("cleanup.policy", "compact", ConfigOperation.APPEND)),
-        ("table", removal("cleanup.policy")),
-    ):
-        assert "compact cannot be added to or removed" in str(metadata.alter(name, change).error)
+def test_compaction_can_be_added_but_not_removed(metadata):
+    assert not metadata.alter("events", ConfigChange("cleanup.policy", "compact")).error
+    assert "cannot be removed" in str(metadata.alter("table", removal("cleanup.policy")).error)
+
+
+@pytest.mark.parametrize(
+    ("before", "change"), [({}, INDEXED), (INDEXED, {"cleanup.policy": "compact"})]
+)
+def test_later_index_and_compaction_need_a_finished_upgrade(before, change):
+    topic = ExistingTopic(before, 1, KEY_INDEXES, has_archived_records=False)
+
+    with pytest.raises(InvalidConfigError, match="below metadata level 6"):
+        check_key_index("old", before | change, before=topic)
+
+
+def test_archived_records_prevent_a_later_index():
+    topic = ExistingTopic({}, 1, LATEST_LEVEL, has_archived_records=True)
+
+    with pytest.raises(InvalidConfigError, match="with archived records"):
+        check_key_index("old", INDEXED, before=topic)
+
+
+def test_ttl_makes_leaders_stamp_the_records(metadata):
+    assert not metadata.alter("table", ConfigChange("key.ttl.ms", "5")).error
+    assert metadata.topic("table").configs["message.timestamp.type"] == "LogAppendTime"
+
+
+@pytest.mark.parametrize(
+    ("configs", "reason"),
+    [
+        ({"key.index": "false"}, "needs a key index"),
+        ({"key.ttl.ms": "0"}, "cannot be 0"),
+        ({"message.timestamp.type": "CreateTime"}, "timestamps of producers"),
+    ],
+)
+def test_ttl_that_could_not_be_kept_is_rejected(metadata, configs, reason):
+    assert reason in str(metadata.create("new", configs={**EXPIRING, **configs}).error)
+
+
+def test_ttl_needs_a_finished_upgrade():
+    old = Metadata(brokers=1, of_first_version=True)
+
+    assert "needs Ottla 0.6.0" in str(old.create("new", configs={"key.ttl.ms": "5"}).error)
+
+
+def test_older_backup_command_is_rejected_while_a_topic_has_a_ttl(metadata):
+    metadata.create("codes", configs=EXPIRING)
+
+    with pytest.raises(PolicyViolationError, match=r"key\.ttl\.ms, .* upgrade the command"):
+        exported_snapshot(metadata.machine.state, KEY_INDEXES)
 
 
 def test_table_can_be_given_a_retention(metadata):

@@ -28,4 +28,5 @@ def test_commands_and_curl_write_on_conditions():
             text=True,
         )
 
-    assert re.search(r'(?s)"value": "ann".*0\tfree\n1\tann\n.*ETag: ".*\n\nbob\Z', printed), printed
+    assert re.search(r'(?s)"value": "ann".*0\tfree\n1\tann\n.*ETag: ".*\n\nbob', printed), printed
+    assert printed.splitlines()[-1].startswith("copied 4 records"), printed

@@ -237,3 +237,31 @@ async def test_topic_without_an_index_is_not_reported_as_an_absent_key(api):
 
     assert reply.status == 409
     assert "key.index" in reply.problem
+
+
+async def test_wait_with_the_tag_of_a_deletion_lasts_until_a_later_record(api, key):
+    await api.ok("DELETE", key)
+    (deletion,) = (await api.request("GET", f"{key}/history")).json["records"]
+    async with connected(api.port) as client:
+        client.send("GET", f"{key}?wait_ms=60000", if_none_match=deletion["etag"])
+        assert (await api.request("GET", f"{key}?wait_ms=20")).status == 404
+        await put(api, key, b"7")
+        assert (await client.reply()).json == 7
+
+
+async def test_keys_are_listed_in_pages_as_text_or_base64(api):
+    await api.admin.create_topics([NewTopic("listed", 2, configs=INDEXED)])
+    path = "/v1/topics/listed/keys"
+    for key in ("a", "%FF"):
+        await put(api, f"{path}/{key}")
+
+    first = (await api.request("GET", f"{path}?max_keys=1")).json
+    rest = (await api.request("GET", f"{path}?cursor={first['cursor']}")).json
+
+    assert sorted(first["keys"] + rest["keys"], key=str) == [{"key": "a"}, {"key_base64": "/w=="}]
+    assert rest["cursor"] is None
+
+
+@pytest.mark.parametrize("query", ["cursor=x", "max_keys=0", "key=a&cursor=x", "key=a&max_keys=1"])
+async def test_invalid_listing_is_rejected(api, query):
+    assert (await api.request("GET", f"{KEYS}?{query}")).status == 400

@@ -157,7 +157,7 @@ Exit status:
   6  no change was seen within --timeout""",
 )
 def key_group() -> None:
-    """Read and write single keys of a topic that was created with key.index=true."""
+    """Read, write and list the keys of a topic that has key.index=true."""
 
 
 @key_group.command
@@ -171,6 +171,38 @@ def get(command: KeyCommand, *, keys: Sequence[str], printer: Printer) -> int:
     Exits with 3 if one is absent.
     """
     return command.run(command.get(keys, printer))
+
+
+@key_group.command("list")
+@click.argument("topic")
+@click.option("--max", "limit", type=click.IntRange(min=1), metavar="N", help="Print at most N.")
+@click.option("--cursor", metavar="TEXT", help="Continue where an earlier run with --max ended.")
+@click.option("--hex", "is_hex", is_flag=True, help="Print the bytes in hexadecimal.")
+@click.option("--raw", is_flag=True, help="Do not decode keys that have a schema.")
+@click.option("--json", "as_json", is_flag=True, help="Print each key as JSON.")
+@schema_registry_option
+@connection_options
+def list_keys(
+    *,
+    topic: str,
+    limit: int | None,
+    cursor: str | None,
+    connection: Connection,
+    **form: Any,  # noqa: ANN401 -- click's
+) -> int:
+    """Print the keys that have a value, one per line, in no promised order.
+
+    A key that exists while the command runs is printed once. With --max, the cursor of the
+    remaining keys is printed on standard error.
+    """
+    if form["is_hex"] and form["as_json"]:
+        raise click.UsageError("--hex and --json cannot be combined")
+    from ottla.cli.key.printing import KeyPrinter  # noqa: PLC0415 -- brings gRPC along
+    from ottla.cli.key.run import KeyCommand  # noqa: PLC0415
+
+    command = KeyCommand(connection, topic, None, is_hex=False, has_fields=False)
+    printer = KeyPrinter(connection, **form)
+    return command.run(command.list_keys(printer, cursor=cursor, limit=limit))
 
 
 @key_group.command
@@ -193,7 +225,7 @@ def history(command: KeyCommand, **options: Any) -> int:  # noqa: ANN401 -- clic
 @key_group.command
 @click.argument("topic")
 @click.argument("key")
-@_offset_option("--after", "Wait until the key has a record after this offset, or is deleted.")
+@_offset_option("--after", "Wait until the key is written or deleted after this offset.")
 @click.option(
     "--timeout",
     "timeout_ms",
@@ -206,7 +238,7 @@ def history(command: KeyCommand, **options: Any) -> int:  # noqa: ANN401 -- clic
 def wait(command: KeyCommand, **options: Any) -> int:  # noqa: ANN401 -- click's
     """Wait until KEY exists or changes, and print its value.
 
-    Exits with 3 if it was deleted.
+    Exits with 3 if it was deleted, or has expired.
     """
     return command.run(command.wait(**options))
 

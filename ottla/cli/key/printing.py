@@ -1,16 +1,20 @@
-"""Prints the records of keys in the formats of ``ottla consume``."""
+"""Prints keys and their records in the formats of ``ottla consume``."""
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 
 from ottla.cli.connection import Connection
 from ottla.cli.output import write_output
 from ottla.cli.records.decoding import Decoding
 from ottla.cli.records.format import Decodings, Template, json_writer
+from ottla.cli.records.record_json import encode_fields
 from ottla.client import KeyRecord
 from ottla.client.consumer.record import ConsumerRecord
+from ottla.model.keys import shown_key
 from ottla.record.batch import TimestampType
+from ottla.record.records import Record
 
 
 class Printer:
@@ -50,3 +54,36 @@ class Printer:
             else:
                 line = self._template([record], decoded)
             write_output(line if self._ends_line else line.removesuffix(b"\n"))
+
+
+class KeyPrinter:
+    """Prints each key on a line."""
+
+    def __init__(
+        self,
+        connection: Connection,
+        *,
+        schema_registry: str | None,
+        is_hex: bool,
+        raw: bool,
+        as_json: bool,
+    ) -> None:
+        self._is_hex = is_hex
+        self._as_json = as_json
+        self._decoding = None if raw or is_hex else Decoding(connection, schema_registry)
+
+    async def print(self, keys: Sequence[bytes]) -> None:
+        """Write the keys to standard output."""
+        decoded: list[bytes | None] = [None] * len(keys)
+        if self._decoding is not None:
+            records = [Record(0, 0, key, None, ()) for key in keys]
+            found = await self._decoding.decode_list(records, lambda it: shown_key(it.key or b""))
+            decoded = [each.key.json if each.key else None for each in found]
+        write_output(b"".join(map(self._line, keys, decoded)))
+
+    def _line(self, key: bytes, decoded: bytes | None) -> bytes:
+        if not self._as_json:
+            return (key.hex().encode() if self._is_hex else decoded or key) + b"\n"
+        fields = {k: v for k, v in encode_fields(key, None, ()).items() if k.startswith("key")}
+        line = json.dumps(fields, ensure_ascii=False).encode()
+        return b'%b, "key_decoded": %b}\n' % (line[:-1], decoded) if decoded else line + b"\n"

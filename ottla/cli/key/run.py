@@ -15,7 +15,7 @@ from ottla.cli.client_loop import in_words_of_the_command_line, run_client
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.key.fields import fields_of, key_like
-from ottla.cli.key.printing import Printer
+from ottla.cli.key.printing import KeyPrinter, Printer
 from ottla.cli.output import print_json, say
 from ottla.cli.records.record_json import InputRecord
 from ottla.cli.records.schema_choice import SchemaChoice
@@ -23,7 +23,7 @@ from ottla.cli.records.schema_encoding import load_encoding
 from ottla.client import ANY, Admin, Keys
 from ottla.client.admin.key_sample import recent_record
 from ottla.model.errors import ConflictError, OttlaError, OutcomeUnknownError, TopicReplacedError
-from ottla.model.keys import ABSENT, HISTORY_RECORDS_DEFAULT, shown_key
+from ottla.model.keys import ABSENT, HISTORY_RECORDS_DEFAULT, LISTED_KEYS_MAX, shown_key
 from ottla.model.wording import duration
 from ottla.record.builder import Headers
 from ottla.record.records import Record
@@ -106,6 +106,18 @@ class KeyCommand:
         say(f"ottla: topic {self._topic} has no record with the key {key!r}")
         await self._explain_spelling(wanted.key)
         return IS_ABSENT
+
+    async def list_keys(self, printer: KeyPrinter, *, cursor: str | None, limit: int | None) -> int:
+        """Print the current keys, a page at a time."""
+        left = limit or sys.maxsize
+        while left:
+            page = await self._keys.list_keys(cursor=cursor, limit=min(left, LISTED_KEYS_MAX))
+            await printer.print(page.keys)
+            left, cursor = left - len(page.keys), page.cursor
+            if cursor is None:
+                return 0
+        say(f"note: more keys may follow; continue with --cursor {cursor}")
+        return 0
 
     async def wait(
         self, key: str, printer: Printer, *, after: int | None, timeout_ms: int | None

@@ -13,6 +13,7 @@ from ottla.cli.records.line_records import BadLineError, LineRecords
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.emptying import RETENTION_SETTINGS, retention_limit
 from ottla.client.settings import REQUEST_RECORDS_BYTES_MAX
+from ottla.config.topic_settings import KEY_INDEX, has_key_index
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import OttlaError, UnknownTopicOrPartitionError
 from ottla.model.limits import KIB, MIB
@@ -29,6 +30,7 @@ SIZE_SETTING: Final = "max.message.bytes"
 
 _SETTINGS: Final = (
     SIZE_SETTING,
+    KEY_INDEX.key,
     *RETENTION_SETTINGS,
     "message.timestamp.type",
     "message.timestamp.before.max.ms",
@@ -73,6 +75,12 @@ class InputTopic:
         self._keeps_timestamps = keeps_timestamps
         self._settings: dict[str, str] | None = None
         self._has_warned_of_age = False
+        self.ignores_partitions = False
+        """Whether the partitions in the lines are not used."""
+
+    async def has_key_index(self) -> bool:
+        """Return whether the topic is known to accept only keys that are placed by murmur2."""
+        return has_key_index(await self._ask_settings())
 
     def check_partition(self, partition: int) -> None:
         """Raise :exc:`CommandError` unless there is one of this number."""
@@ -82,7 +90,7 @@ class InputTopic:
     async def check(self, lines: LineRecords) -> None:
         """Raise :exc:`BadLineError` if a line demands what the topic does not have."""
         partition, number = lines.partition
-        if partition >= self._partitions:
+        if partition >= self._partitions and not self.ignores_partitions:
             raise BadLineError(
                 number,
                 f"cannot be sent: {self._without(partition)}; add partitions with 'ottla "

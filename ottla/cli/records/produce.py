@@ -237,6 +237,12 @@ def _parse_time_zone(
     "that matches the topic's latest records, otherwise murmur2]",
 )
 @click.option(
+    "--ignore-partitions",
+    is_flag=True,
+    help="With --json: ignore the partition in each line, which otherwise overrides --partition "
+    "and --partitioner.",
+)
+@click.option(
     "--delay",
     "delay_ms",
     metavar="DURATION",
@@ -376,6 +382,7 @@ def produce(
     headers: Headers,
     partition: int | None,
     partitioner: str | None,
+    ignore_partitions: bool,
     delay_ms: int | None,
     acks: str,
     compression: str,
@@ -395,6 +402,7 @@ def produce(
         input_format=input_format,
         partition=partition,
         partitioner=partitioner,
+        ignores_partitions=ignore_partitions,
         headers=headers,
         delay_ms=delay_ms,
         acks=acks,

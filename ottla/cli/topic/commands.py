@@ -37,7 +37,7 @@ _config_option = click.option(
 
 @click.group
 def topic() -> None:
-    """Create, list, describe, alter, reassign, empty and delete topics."""
+    """Create, list, describe, alter, copy, reassign, empty and delete topics."""
 
 
 @topic.command
@@ -79,6 +79,82 @@ def create(
         configs={**configs, **size_limit},
         if_not_exists=if_not_exists,
         as_json=as_json,
+    )
+
+
+@topic.command
+@click.argument("source")
+@click.argument("target")
+@click.option("--key-index", is_flag=True, help="Give TARGET a key index, for reads by key.")
+@click.option("--compact", is_flag=True, help="Let TARGET keep only the last record of each key.")
+@click.option(
+    "--partitions",
+    type=click.IntRange(min=1),
+    metavar="N",
+    help="Number of partitions of TARGET.  [default: as in SOURCE]",
+)
+@click.option(
+    "--replication-factor",
+    type=click.IntRange(min=1),
+    metavar="N",
+    help="Number of replicas per partition of TARGET.  [default: as in SOURCE]",
+)
+@_config_option
+@click.option(
+    "--partitioner",
+    type=click.Choice(["murmur2", "crc32"]),
+    help="Hash keys like Java clients (murmur2) or like librdkafka (crc32).  [default: murmur2 "
+    "with a key index, otherwise as in SOURCE]",
+)
+@click.option("--skip-invalid", is_flag=True, help="Omit records whose keys TARGET would reject.")
+@click.option("--append", is_flag=True, help="Copy although TARGET already has other records.")
+@connection_options
+def copy(
+    source: str,
+    target: str,
+    *,
+    key_index: bool,
+    compact: bool,
+    partitions: int | None,
+    replication_factor: int | None,
+    configs: Mapping[str, str],
+    partitioner: str | None,
+    skip_invalid: bool,
+    append: bool,
+    connection: Connection,
+) -> None:
+    """Copy the committed records of SOURCE to TARGET, which is created if necessary.
+
+    Keys, values, tombstones, headers, timestamps and the order of each key are kept; offsets are
+    not. A new TARGET gets the retention, compaction and record size of SOURCE.
+
+    Repeat the command to continue after an interruption, or to add the records that SOURCE has
+    received since. It copies none twice. Its progress expires like the offsets of a consumer group.
+    """
+    if source == target:
+        raise click.UsageError("SOURCE and TARGET are the same topic; specify a new TARGET")
+    implied = {"key.index": "true"} if key_index else {}
+    implied |= {"cleanup.policy": "compact"} if compact else {}
+    if both := sorted(implied.keys() & configs.keys()):
+        raise click.UsageError(f"{both[0]} is set by --config and by another option; omit one")
+    from ottla.cli.topic import copying  # noqa: PLC0415 -- brings gRPC along
+    from ottla.cli.topic.copy_target import WantedTarget  # noqa: PLC0415
+
+    wanted = WantedTarget(
+        name=target,
+        partitions=partitions,
+        replication_factor=replication_factor,
+        configs={**implied, **configs},
+    )
+    copying.copy(
+        connection,
+        copying.Copy(
+            source=source,
+            target=wanted,
+            partitioner=partitioner,
+            appends=append,
+            skips_invalid=skip_invalid,
+        ),
     )
 
 

@@ -46,7 +46,7 @@ async def of_altering(
                 f"topic {name} is compacted, and with {partitions} partitions instead of "
                 f"{len(topic.partitions)} most keys map to another partition. Their old values "
                 "stay where they are: no later value or tombstone replaces them. To avoid that, "
-                "copy the records to a new topic."
+                f"run 'ottla topic copy {name} NEW_TOPIC --partitions {partitions}'."
             )
     return warnings
 

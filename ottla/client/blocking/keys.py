@@ -8,7 +8,7 @@ and no grpcio, and the client works under gevent and uWSGI, and on both sides of
 from __future__ import annotations
 
 import weakref
-from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
 from functools import partial, wraps
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar, Unpack
 
@@ -18,7 +18,7 @@ from ottla.client.keys.session import KeysSession
 from ottla.client.keys.settings import KeysOptions
 from ottla.client.settings import BOOTSTRAP_DEFAULT
 from ottla.client.sockets.local_client import LocalClient
-from ottla.model.keys import unknown_outcome
+from ottla.model.keys import LISTED_KEYS_MAX, unknown_outcome
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -89,11 +89,21 @@ class Keys:
     history = _blocking(AsyncKeys.history)
     wait = _blocking(AsyncKeys.wait)
     wait_any = _blocking(AsyncKeys.wait_any)
+    list_keys = _blocking(AsyncKeys.list_keys)
     partition_for = _blocking(AsyncKeys.partition_for)
     append = _blocking(AsyncKeys.append)
     put = _blocking(AsyncKeys.put)
     delete = _blocking(AsyncKeys.delete)
     append_many = _blocking(AsyncKeys.append_many)
+
+    def iter_keys(self) -> Iterator[Any]:
+        """Yield the keys of all pages of :meth:`list_keys`."""
+        cursor = None
+        while True:
+            page = self.list_keys(cursor=cursor, limit=LISTED_KEYS_MAX)
+            yield from page.keys
+            if (cursor := page.cursor) is None:
+                return
 
     def __enter__(self) -> Self:
         self.start()

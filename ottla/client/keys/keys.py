@@ -17,7 +17,7 @@ that is the first one that the object has seen.
 from __future__ import annotations
 
 import math
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Any, Self, TypeAlias, TypeVar, Unpack
 
@@ -26,7 +26,7 @@ from ottla.client.errors import ClientClosedError, DeserializationError
 from ottla.client.keys.arguments import checked_list, checked_offset, checked_timeout_s, in_requests
 from ottla.client.keys.session import KeysSession
 from ottla.client.keys.settings import KeysOptions, KeysSettings
-from ottla.client.keys.values import ANY, AnyOffset, Appended, KeyRecord
+from ottla.client.keys.values import ANY, AnyOffset, Appended, KeyPage, KeyRecord
 from ottla.client.producer.declaring import serialized
 from ottla.client.schemas.reading import SchemaPendingError, TypedRecords
 from ottla.client.serialization import GivenHeaders, checked_headers, deserializer_for, to_bytes
@@ -40,9 +40,12 @@ from ottla.model.keys import (
     HISTORY_RECORDS_MAX,
     KEYS_PER_REQUEST_MAX,
     KEYS_PER_RESPONSE_MAX,
+    LISTED_KEYS_DEFAULT,
+    LISTED_KEYS_MAX,
     shown_key,
 )
 from ottla.model.topic_names import check_topic_name
+from ottla.record.builder import Headers
 from ottla.v1 import keys_pb2 as pb
 from ottla.v1 import types_pb2
 
@@ -181,7 +184,8 @@ class Keys:
     ) -> KeyRecord | None:
         """Return the key's last record once it is beyond ``after``, or ``None`` once it is deleted.
 
-        By default, this waits until the key exists.
+        By default, this waits until the key exists. If ``after`` is the offset of a deletion, it
+        waits for a later record. After ``None`` for a key that has expired, pass ``ABSENT``.
 
         Raises:
             TimeoutError: no change was seen within ``timeout`` seconds.
@@ -209,6 +213,37 @@ class Keys:
         offsets = {raw: checked_offset("a key's offset", keys[key]) for raw, key in given.items()}
         changed = await self._wait(offsets, timeout, incarnation)
         return {given[raw]: record for raw, record in changed.items()}
+
+    async def list_keys(
+        self, *, cursor: str | None = None, limit: int = LISTED_KEYS_DEFAULT
+    ) -> KeyPage:
+        """Return the first page of the keys that have a value, or the one for a page's ``cursor``.
+
+        There is no promised order. A key that exists throughout a listing is in exactly one page,
+        and no key is in two. A page may have fewer than ``limit`` keys although more follow.
+
+        Raises:
+            TopicReplacedError: the topic was recreated or restored since the previous page.
+        """
+        if type(limit) is not int or limit < 1:
+            raise ValueError(f"limit is {limit!r}; pass a positive number of keys")
+        if not isinstance(cursor, str | None):
+            raise TypeError(f"cursor is {cursor!r:.80}; pass the cursor of the previous page")
+        while True:
+            request = pb.ListKeysRequest(cursor=cursor, limit=min(limit, LISTED_KEYS_MAX))
+            page = await self._run(KeysSession.call, request.cursor.encode(), request)
+            if not (cursor := page.cursor or None) or page.keys:
+                return KeyPage([await self._listed_key(each) for each in page.keys], cursor)
+
+    async def iter_keys(self) -> AsyncIterator[Any]:
+        """Yield the keys of all pages of :meth:`list_keys`."""
+        cursor = None
+        while True:
+            page = await self.list_keys(cursor=cursor, limit=LISTED_KEYS_MAX)
+            for key in page.keys:
+                yield key
+            if (cursor := page.cursor) is None:
+                return
 
     async def partition_for(self, key: object) -> int:
         """Return the partition of a key. One append can cover only the keys of one partition."""
@@ -399,20 +434,33 @@ class Keys:
     async def _record(self, found: types_pb2.Record, partition: int, seen: str) -> KeyRecord:
         topic, offset = self._topic, found.offset
         headers = tuple((each.key, _value_in(each)) for each in found.headers)
+        key, value = await self._converted(found.key, _value_in(found), headers, partition, offset)
+        return KeyRecord(topic, partition, offset, found.timestamp_ms, key, value, headers, seen)
+
+    async def _listed_key(self, key: bytes) -> object:
+        return (await self._converted(key, None, (), None, ABSENT))[0]
+
+    async def _converted(
+        self, key: bytes, value: bytes | None, headers: Headers, partition: int | None, offset: int
+    ) -> tuple[Any, Any]:
+        """Deserialize a record, or a listed key, which has no ``partition``."""
+        topic = self._topic
         while True:
             try:
-                key, value = self._reading.read(found.key, _value_in(found), headers, topic)
-                break
+                return self._reading.read(key, value, headers, topic)
             except SchemaPendingError as pending:
                 await self._run(lambda _, id_: self._reading.lookups.load(id_), pending.schema_id)
             except Exception as error:
+                what = f"the record of key {shown_key(key)} at offset {offset}"
+                if partition is None:
+                    what = f"key {shown_key(key)}"
+                    partition = await self._run(KeysSession.partition_for, key)
                 raise DeserializationError(
-                    f"the record of key {shown_key(found.key)} at offset {offset} of {topic}-"
-                    f"{partition} cannot be deserialized: {error}; check key_type and value_type",
+                    f"{what} of {topic}-{partition} cannot be deserialized: {error}; check "
+                    "key_type and value_type",
                     topic_partition=TopicPartition(topic, partition),
                     offset=offset,
                 ) from error
-        return KeyRecord(topic, partition, offset, found.timestamp_ms, key, value, headers, seen)
 
 
 def _value_in(message: types_pb2.Record | types_pb2.Header) -> bytes | None:

@@ -40,7 +40,11 @@ if TYPE_CHECKING:
     from ottla.client.schemas.writing import SchemaWriter
 
 Request: TypeAlias = (
-    pb.ReadKeysRequest | pb.WaitForKeysRequest | pb.ReadHistoryRequest | pb.AppendIfRequest
+    pb.ReadKeysRequest
+    | pb.WaitForKeysRequest
+    | pb.ReadHistoryRequest
+    | pb.ListKeysRequest
+    | pb.AppendIfRequest
 )
 
 ATTEMPT_MAX_MS: Final = 5_000
@@ -137,14 +141,13 @@ class KeysSession:
             if wait is not None:
                 wait.wait_ms = max(0, round(left_ms - timeout_ms))
             try:
-                return await self._attempt(self._broker(key, turn), request, left_ms + LAST_WORD_MS)
+                return await self._attempt(
+                    self._broker(key, turn), request, _patience_ms(request, left_ms, turn)
+                )
             except UnknownTopicOrPartitionError:
                 raise  # The broker has checked with the controller.
             except UnsupportedVersionError as error:
-                raise UnsupportedVersionError(
-                    f"the broker does not support requests by key ({error}); upgrade all brokers "
-                    "to a version after 0.4.0"
-                ) from None
+                raise _unsupported(request, error) from None
             except OttlaError as error:
                 if attempts is not None:
                     attempts.failed(error)
@@ -246,6 +249,8 @@ class KeysSession:
         return others[turn % len(others)]
 
     async def _attempt(self, address: Address, request: Request, timeout_ms: float) -> object:
+        if isinstance(request, pb.ListKeysRequest):  # A page would hold back a stream's calls.
+            return await self._unary(address, "ListKeys", request, timeout_ms)
         field, method = _METHODS[type(request)]
         if (size_bytes := request.ByteSize()) > MESSAGE_BYTES_MAX:
             return await self._unary(address, method, request, timeout_ms)
@@ -280,3 +285,19 @@ class KeysSession:
         self._failure = self._failure or error
         for stream in self._streams.values():
             stream.end(error)
+
+
+def _patience_ms(request: Request, left_ms: float, turn: int) -> float:
+    """Return how long an attempt awaits its response."""
+    if isinstance(request, pb.ListKeysRequest):  # It has no stream that would end with its broker.
+        left_ms = min(left_ms, request.timeout_ms * (turn + 1))
+    return left_ms + LAST_WORD_MS
+
+
+def _unsupported(request: Request, error: OttlaError) -> UnsupportedVersionError:
+    is_listing = isinstance(request, pb.ListKeysRequest)
+    what, last = ("listing keys", "0.5.0") if is_listing else ("requests by key", "0.4.0")
+    return UnsupportedVersionError(
+        f"the broker does not support {what} ({error}); upgrade all brokers to a version after "
+        f"{last}"
+    )

@@ -38,6 +38,16 @@ class KeyRecord:
 
 
 @dataclass(frozen=True, slots=True)
+class KeyPage:
+    """Some of a topic's current keys."""
+
+    keys: list[Any]
+    """``bytes``, or as ``key_type`` or ``key_deserializer`` specifies."""
+    cursor: str | None
+    """Pass it for the next page, at any time and in any process; ``None`` after the last page."""
+
+
+@dataclass(frozen=True, slots=True)
 class Appended:
     """Where the records of an append are committed. Their offsets are consecutive."""
 

@@ -68,6 +68,14 @@ class KeyHistory(Struct, frozen=True):
     has_more: bool
 
 
+class KeyPage(Struct, frozen=True):
+    """Some of a topic's current keys, or even none although more follow."""
+
+    keys: list[bytes]
+    cursor: str
+    """For the next page; empty after the last."""
+
+
 class KeyAppend(Struct, frozen=True):
     """Records of one partition, which are appended together if all conditions hold."""
 
@@ -111,6 +119,12 @@ class KeysService(Protocol):
 
     async def history(self, topic: KeyTopic, wanted: HistoryRange) -> KeyHistory:
         """Return one page."""
+
+    async def list_keys(self, topic: KeyTopic, cursor: str, limit: int) -> KeyPage:
+        """Return the first page, or the one that the previous page's ``cursor`` stands for.
+
+        A key that exists throughout a listing is in exactly one page, and no key is in two.
+        """
 
     async def append(self, topic: KeyTopic, append: KeyAppend) -> KeyAppended:
         """Return when the records are committed.
@@ -156,6 +170,11 @@ class KeyLeader(Protocol):
         self, at: KeyPartition, wanted: HistoryRange, *, max_bytes: int
     ) -> tuple[Sequence[Record], bool]:
         """Return one page, and whether more may follow; if so, the page is not empty."""
+
+    async def list_keys(
+        self, at: KeyPartition, start: bytes, *, limit: int, max_bytes: int, work_ms: int
+    ) -> tuple[Sequence[bytes], bytes | None]:
+        """Return the keys found in about ``work_ms`` from a digest on, and the next digest."""
 
     async def append(
         self, at: KeyPartition, batch: bytes, conditions: Mapping[bytes, int]

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from ottla.cluster.keys.tail import Entries
 from ottla.model.errors import ConflictError
-from ottla.model.keys import ABSENT
+from ottla.model.keys import ABSENT, has_changed
 
 
 class Observation(Struct):
@@ -20,6 +20,8 @@ class Observation(Struct):
     """Below this, a failover could lose a value or a deletion."""
     low_watermark: int = 0
     """Below this, a failover could revive a key that has expired."""
+    deletions: dict[bytes, int] = field(default_factory=dict)
+    """By absent key: the offset of its tombstone, if that is known."""
 
     @classmethod
     def of(cls, digests: Mapping[bytes, bytes], entries: Entries, start_offset: int) -> Observation:
@@ -31,9 +33,22 @@ class Observation(Struct):
                 seen.low_watermark = start_offset
                 continue
             seen.high_watermark = max(seen.high_watermark, entry.offset + 1)
-            if not entry.is_deleted:
-                seen.offsets[key] = entry.offset
+            (seen.deletions if entry.is_deleted else seen.offsets)[key] = entry.offset
         return seen
+
+    @property
+    def oldest_offset(self) -> int | None:
+        """Of the value that expires first."""
+        return min((each for each in self.offsets.values() if each != ABSENT), default=None)
+
+    def changes(self, after: Mapping[bytes, int]) -> dict[bytes, int]:
+        """Return the offsets of the keys that end a wait; a deletion must be after its offset."""
+        return {
+            key: offset
+            for key, offset in self.offsets.items()
+            if has_changed(offset, after=after[key])
+            and (key not in self.deletions or self.deletions[key] > after[key])
+        }
 
     def conflict(self, conditions: Mapping[bytes, int]) -> ConflictError | None:
         """Return the error for a condition that does not hold.

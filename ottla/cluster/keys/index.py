@@ -42,6 +42,7 @@ from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.storage.keys.entries import Entry
 from ottla.storage.keys.index_file import IndexFile
+from ottla.storage.keys.listing import Listed
 from ottla.storage.keys.merging import due_merge
 from ottla.storage.keys.runs import Checkpoint, DamagedIndexError
 from ottla.storage.segment.damage import DamagedLogError
@@ -101,7 +102,7 @@ class KeyIndex:
         self._rebuilt_at_ms: int | None = None
         self._compared_at_cuts: int | None = None
         """The log's count of truncations when the index was last found to match it."""
-        self._may_miss_tombstones = False
+        self._has_older_entries = False
         """Whether it has entries from before a restart or a truncation."""
         self._caught_up_under: PartitionLeader | None = None
         self._failures: dict[_Activity, _Failure] = {}
@@ -147,6 +148,13 @@ class KeyIndex:
             lambda store: store.history(digest, offsets, limit=limit, backwards=backwards)
         )
 
+    async def listed(self, start_digest: bytes, *, start_offset: int) -> Listed:
+        """Like :meth:`latest`, for the next few keys; no entry from ``start_offset`` is omitted."""
+        listed = await self._query(lambda store: store.listed(start_digest))
+        if self._store.start_offset > start_offset:
+            raise OffsetNotAvailableError(f"{self} was swept while it was being listed; retry")
+        return listed
+
     def rebuild(self, reason: str) -> None:
         """Discard the index, and index the log from its start."""
         if self._is_closed:
@@ -175,6 +183,10 @@ class KeyIndex:
             if store is self._store:
                 self._damaged(error)
         raise OffsetNotAvailableError(f"{self} is being rebuilt; retry")
+
+    @property
+    def _may_miss_tombstones(self) -> bool:
+        return self._has_older_entries and self.partition.settings.is_compacted
 
     async def _look_for_removals(self) -> None:
         """Scan all that compaction may have changed, once for each leadership."""
@@ -384,8 +396,7 @@ class KeyIndex:
             return
         self._compared_at_cuts, self._caught_up_under = log.cuts, None
         end_offset = store.indexed.end_offset
-        has_entries = end_offset > log.log_start_offset
-        self._may_miss_tombstones = has_entries and self.partition.settings.is_compacted
+        self._has_older_entries = has_entries = end_offset > log.log_start_offset
         if store.start_offset > log.log_start_offset or end_offset > log.log_end_offset:
             self.rebuild(
                 f"it covers offsets {store.start_offset} to {end_offset}, but the log covers "

@@ -27,6 +27,7 @@ from ottla.model.limits import MIB
 from ottla.runtime.scheduler import give_way, paced
 from ottla.storage.keys.entries import ALL_OFFSETS, ENTRY_BYTES, STEP_RECORDS, Entry, bounds
 from ottla.storage.keys.index_file import BLOCKS_PER_WRITE, IndexFile
+from ottla.storage.keys.listing import STEP_ENTRIES, Listed, digest_after, last_entries
 from ottla.storage.keys.memory import SortedEntries
 from ottla.storage.keys.merging import Merge, due_merge, entries_to_merge
 from ottla.storage.keys.runs import RUN_ID_BYTES, Checkpoint, Run, RunBuilder
@@ -120,6 +121,19 @@ class IndexStore:
                 partial(self.file.history, key_digest, flushed, limit=limit, backwards=backwards)
             )
         return [Entry.unpack(each).offset for each in sorted(entries, reverse=backwards)[:limit]]
+
+    async def listed(self, start_digest: bytes) -> Listed:
+        """Return the last entries of the next few keys."""
+        start, _ = bounds(start_digest, ALL_OFFSETS)
+        unflushed = self._unflushed  # A flush may replace it after the file was read.
+        runs = await self._on_thread(partial(self.file.blocks_of_all_runs, start))
+        await give_way()
+        in_memory = unflushed.following(start, limit=STEP_ENTRIES)
+        entries, last = last_entries(start, in_memory, runs, end_offset=self.indexed.end_offset)
+        if last is None:
+            return Listed(entries, None)
+        (entry,) = await self.latest([last])  # which skips the rest of a long history
+        return Listed(entries if entry is None else entries | {last: entry}, digest_after(last))
 
     def _in_memory(
         self, key_digest: bytes, offsets: range, *, limit: int, backwards: bool

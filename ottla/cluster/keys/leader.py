@@ -6,7 +6,8 @@ A new leader needs no other rule, because its log has everything that was ever c
 
 **An append** first gathers the state of its keys. Then, without waiting in between, it checks for a
 repeat, compares and appends. It needs no confirmation, because its commit is one. A conflict is a
-read. **A wait** is a read that is repeated whenever one of its keys has a new record.
+read. **A wait** is a read that is repeated whenever one of its keys has a new record, or expires.
+**A listing** is a read of the whole log's end, after which the index alone has every key.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ import asyncio
 import sys
 from collections.abc import (
     AsyncIterator,
+    Callable,
     Collection,
     Iterable,
     Mapping,
@@ -22,19 +24,23 @@ from collections.abc import (
 )
 from concurrent.futures import Executor
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from typing import Final
 
 from msgspec import Struct
 
 from ottla.cluster.api.keys import HistoryRange, KeyPartition
 from ottla.cluster.api.services import PartitionToAppend
+from ottla.cluster.deadline import Deadline
 from ottla.cluster.forwarding.leader import addressed_partition
 from ottla.cluster.forwarding.repeats import confirm_repeat
 from ottla.cluster.keys.conditions import Observation
+from ottla.cluster.keys.expiry import KeyExpiry
 from ottla.cluster.keys.indexes import KeyIndexes
 from ottla.cluster.keys.leader_call import Awaited, LeaderCall
 from ottla.cluster.keys.leader_partition import LeaderContext, LedKeys
 from ottla.cluster.keys.records import RecordReader
+from ottla.cluster.keys.requests import no_history
 from ottla.cluster.keys.tail import KeyTail, TailLookup
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
@@ -42,6 +48,7 @@ from ottla.cluster.partitions.settings import incomplete_restore
 from ottla.cluster.partitions.shared import Waiters
 from ottla.cluster.replication.confirmations import Confirmations
 from ottla.cluster.services.produce import BrokerProduceService
+from ottla.config.share_settings import keeps_unfinished
 from ottla.model.errors import (
     OffsetNotAvailableError,
     OttlaError,
@@ -51,16 +58,17 @@ from ottla.model.errors import (
     StorageError,
     ThrottlingQuotaExceededError,
 )
-from ottla.model.keys import ABSENT, has_changed
+from ottla.model.keys import ABSENT
 from ottla.model.limits import PRODUCE_TIMEOUT_MAX_MS
 from ottla.record.batch import RecordBatch
 from ottla.record.records import Record
 from ottla.replication.leader import ACKS_ALL, PartitionLeader
-from ottla.runtime.clock import Clock
+from ottla.runtime.clock import BrokerClock
 from ottla.runtime.scheduler import give_way
 from ottla.runtime.tasks import TaskSupervisor
 from ottla.storage.keys.entries import STEP_RECORDS, digest
 from ottla.storage.log.producer_state import Duplicate
+from ottla.storage.log.removal import RemovedSegments
 
 READ_ATTEMPTS_MAX: Final = 5
 """How often a read looks for a record that compaction or retention removes meanwhile."""
@@ -91,8 +99,9 @@ class LocalKeys:
         produce: BrokerProduceService,
         confirmations: Confirmations,
         waiters: Waiters,
-        clock: Clock,
+        clock: BrokerClock,
         readers: Executor,
+        remove_later: Callable[[RemovedSegments, int], None],
         tasks: TaskSupervisor,
         limits: LeaderLimits | None = None,
     ) -> None:
@@ -110,6 +119,8 @@ class LocalKeys:
             clock=clock,
             reader=RecordReader(readers),
             tasks=tasks,
+            expiry_of=partial(KeyExpiry, clock=clock, readers=readers, is_queue=self._is_queue),
+            remove_later=remove_later,
             tail_records_max=self._tail_records_max,
             look_in_tail=self.look_in_tail,
         )
@@ -136,7 +147,8 @@ class LocalKeys:
         self, at: KeyPartition, keys: Sequence[bytes], *, max_bytes: int
     ) -> Mapping[bytes, Record | None]:
         async with self._call(at, keys) as (led, call, digests):
-            return await self._read(led, call, digests, None, max_bytes)
+            found, _ = await self._read(led, call, digests, None, max_bytes)
+            return found
 
     async def wait(
         self, at: KeyPartition, after: Mapping[bytes, int], *, wait_ms: int, max_bytes: int
@@ -145,14 +157,13 @@ class LocalKeys:
         self._check_capacity(self._limits.keys_max * 3 // 4)
         async with self._call(at, after) as (led, call, digests):
             with led.waiters.watching(digests.values()) as changed:
-                found = await self._read(led, call, digests, after, max_bytes)
+                found, seen = await self._read(led, call, digests, after, max_bytes)
                 call.lift_deadline()
                 with suppress(TimeoutError):
                     async with asyncio.timeout_at(end_s):
                         while not found:
-                            await changed.wait()
-                            changed.clear()
-                            found = await self._read(led, call, digests, after, max_bytes)
+                            await led.wait_for_change(changed, seen)
+                            found, seen = await self._read(led, call, digests, after, max_bytes)
                 return found
 
     async def _read(
@@ -162,18 +173,19 @@ class LocalKeys:
         digests: Mapping[bytes, bytes],
         after: Mapping[bytes, int] | None,
         max_bytes: int,
-    ) -> dict[bytes, Record | None]:
+    ) -> tuple[dict[bytes, Record | None], Observation]:
         """Return the last records of the keys; with ``after``, of those that have changed."""
         unreadable = None
         for _ in range(READ_ATTEMPTS_MAX):
-            offsets = (await self._confirmed(led, call, digests)).offsets
+            seen = await self._confirmed(led, call, digests)
             if after is not None:
-                offsets = {k: at for k, at in offsets.items() if has_changed(at, after=after[k])}
+                await led.find_deletions(seen, after)
+            offsets = seen.offsets if after is None else seen.changes(after)
             keys = {at: key for key, at in offsets.items() if at != ABSENT}
             records = await self._records(led, call, sorted(keys), max_bytes)
             if records is not None and all(keys[each.offset] == each.key for each in records):
                 absent = dict.fromkeys(key for key, at in offsets.items() if at == ABSENT)
-                return absent | {keys[each.offset]: each for each in records}
+                return absent | {keys[each.offset]: each for each in records}, seen
             if keys == unreadable:  # Neither a later record nor the log start explains it.
                 led.index.rebuild("it has a record that is not in the log")
                 break
@@ -185,12 +197,12 @@ class LocalKeys:
     ) -> tuple[Sequence[Record], bool]:
         async with self._call(at, [wanted.key]) as (led, call, digests):
             for _ in range(READ_ATTEMPTS_MAX):
+                start = led.partition.start_offset
                 end = (await self._confirmed(led, call, digests)).high_watermark
                 end = end if wanted.before is None else min(end, wanted.before)
-                start = led.partition.start_offset
                 first = start if wanted.after is None else max(start, wanted.after + 1)
                 await led.wait_deleted(call, start)
-                if first >= end:
+                if first >= end and start == led.partition.start_offset:
                     return [], False
                 await led.wait_indexed(call, end)
                 offsets = await led.index.history(
@@ -199,12 +211,40 @@ class LocalKeys:
                     limit=wanted.limit + 1,
                     backwards=wanted.newest_first,
                 )
+                if led.partition.settings.is_compacted:  # since the request was admitted
+                    raise no_history(at.topic_partition.topic)
+                await led.expire(call, min(offsets, default=None))
                 if start != led.partition.start_offset:  # The index may have swept some.
                     continue
                 records = await self._records(led, call, offsets[: wanted.limit], max_bytes)
                 if records is not None and all(each.key == wanted.key for each in records):
                     return records, len(records) < len(offsets)
             raise _vanished(led.partition)
+
+    async def list_keys(
+        self, at: KeyPartition, start: bytes, *, limit: int, max_bytes: int, work_ms: int
+    ) -> tuple[Sequence[bytes], bytes | None]:
+        until, missing_offset = Deadline(work_ms), None
+        async with self._call(at, ()) as (led, call, _):
+            partition = led.partition
+            for _ in range(READ_ATTEMPTS_MAX):
+                await led.wait_committed(call, partition.log.log_end_offset)
+                await led.expire(call, partition.start_offset)
+                start_offset, end_offset = partition.start_offset, partition.log.log_end_offset
+                await self._confirmed(led, call, {}, Observation({}, end_offset, start_offset))
+                await led.wait_indexed(call, end_offset)
+                call.awaited = Awaited.LOG
+                page = await led.listing.page(
+                    start, start_offset=start_offset, limit=limit, max_bytes=max_bytes, until=until
+                )
+                led.check_leads()
+                if page.keys or page.missing_offset is None:
+                    return page.keys, page.end
+                if page.missing_offset == missing_offset:
+                    led.index.rebuild("it has a record that is not in the log")
+                    break
+                missing_offset = page.missing_offset
+            raise _vanished(partition)
 
     async def _confirmed(
         self,
@@ -345,6 +385,9 @@ class LocalKeys:
     async def _serve(self, led: LedKeys) -> None:
         await led.run()
         del self._led[led.leader]
+
+    def _is_queue(self, topic: str) -> bool:
+        return keeps_unfinished(self._partitions.image.group_configs.get(topic, {}))
 
     def _tail_records_max(self) -> int:
         limits = self._limits

@@ -13,8 +13,10 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.cluster.keys.conditions import Observation
+from ottla.cluster.keys.expiry import KeyExpiry
 from ottla.cluster.keys.index import KeyIndex
 from ottla.cluster.keys.leader_call import Awaited, LeaderCall
+from ottla.cluster.keys.listing import KeyListing
 from ottla.cluster.keys.records import RecordReader
 from ottla.cluster.keys.shared_lookups import SharedLookups
 from ottla.cluster.keys.tail import IndexLookup, KeyTail, TailLookup
@@ -24,11 +26,15 @@ from ottla.cluster.partitions.readers import Watch, Watchlist
 from ottla.cluster.partitions.shared import Waiters
 from ottla.cluster.replication.confirmations import leadership_ended
 from ottla.model.errors import OttlaError
+from ottla.model.ids import Offset
+from ottla.model.keys import ABSENT
 from ottla.runtime.clock import Clock
+from ottla.runtime.scheduler import give_way
 from ottla.runtime.tasks import TaskSupervisor
+from ottla.storage.log.removal import RemovedSegments
 
 IDLE_MS: Final = 1_000
-"""How long a tail outlasts the last call, and how late a waiting request sees its key expire."""
+"""How long a tail outlasts the last call, and how late a waiting request sees retention."""
 
 WATERMARK_WAIT_MS: Final = 5_000
 """A call renews its wait for a watermark after this long, so that a cancelled one leaves none."""
@@ -43,6 +49,8 @@ class LeaderContext(Struct, frozen=True, kw_only=True):
     clock: Clock
     reader: RecordReader
     tasks: TaskSupervisor
+    expiry_of: Callable[[Partition], KeyExpiry]
+    remove_later: Callable[[RemovedSegments, int], None]
     tail_records_max: Callable[[], int]
     look_in_tail: Callable[[Partition, KeyTail, Iterable[bytes]], TailLookup]
 
@@ -59,6 +67,8 @@ class LedKeys:
         self._context = context
         self.scan: Final = TailScan(partition, index, context.reader, context.tail_records_max)
         self.waiters: Final = self.scan.waiters
+        self.listing: Final = KeyListing(partition, index, context.reader)
+        self._expiry = context.expiry_of(partition)
         self._lookups = SharedLookups(index, context.tasks)
         self._committed = asyncio.Event()
         """Pulsed when the high watermark may have advanced."""
@@ -84,7 +94,7 @@ class LedKeys:
                 self._committed.clear()
                 if start_offset != partition.start_offset:
                     start_offset = partition.start_offset
-                    self.waiters.wake_all()
+                    self.waiters.wake_before(start_offset)
                 if self.waiters:
                     await self.scan.catch_up()
                 await watchlist.wait(deadline_ms=clock.now_ms() + IDLE_MS)
@@ -96,20 +106,67 @@ class LedKeys:
 
     async def observe(self, call: LeaderCall, digests: Mapping[bytes, bytes]) -> Observation:
         """Return a state that each key had in the log during this call; ``digests`` is by key."""
+        start_offset = self.partition.start_offset
         lookup, stored = await self._look_in_tail(call, digests), _NOT_ASKED
         while (entries := stored.completed(lookup)) is None:
             stored = await self._look_in_index(call, lookup)
-        return Observation.of(digests, entries, self.partition.start_offset)
+        seen = Observation.of(digests, entries, start_offset)
+        if self._may_have_expired(seen):
+            await self.expire(call, seen.oldest_offset)
+        if start_offset == self.partition.start_offset:
+            return seen
+        # A key may have been written again before the record that was found expired.
+        return await self.observe_at_end(call, digests)
 
     async def observe_at_end(self, call: LeaderCall, digests: Mapping[bytes, bytes]) -> Observation:
         """Return the state at the log's end, which holds until the caller next waits."""
-        stored = _NOT_ASKED
+        stored, checked_offset = _NOT_ASKED, None
         while True:
             lookup = await self._look_in_tail(call, digests)
             if (entries := stored.completed(lookup)) is None:
                 stored = await self._look_in_index(call, lookup)
             elif self.scan.tail.end_offset == self.partition.log.log_end_offset:
-                return Observation.of(digests, entries, self.partition.start_offset)
+                seen = Observation.of(digests, entries, self.partition.start_offset)
+                if not self._may_have_expired(seen) or seen.oldest_offset == checked_offset:
+                    return seen
+                await self.expire(call, checked_offset := seen.oldest_offset)
+
+    def _may_have_expired(self, seen: Observation) -> bool:
+        if self.partition.settings.key_ttl_ms is None:
+            return False
+        return (offset := seen.oldest_offset) is not None and self._expiry.may_be_due(offset)
+
+    async def expire(self, call: LeaderCall, offset: int | None) -> None:
+        """If the record at ``offset`` has outlived ``key.ttl.ms``, delete all that have."""
+        partition = self.partition
+        is_record = offset is not None and offset < partition.log.log_end_offset
+        if offset is None or not is_record or not self._expiry.may_be_due(offset):
+            return
+        await self.wait_committed(call, offset + 1)
+        call.awaited = Awaited.LOG
+        end_offset = await self._expiry.due_before(offset)
+        self.check_leads()
+        if end_offset > partition.start_offset:
+            removed = partition.delete_records_before(Offset(end_offset))
+            self._context.remove_later(removed, partition.log.config.file_delete_delay_ms)
+
+    async def wait_for_change(self, changed: asyncio.Event, seen: Observation) -> None:
+        """Wait until keys that were just ``seen`` may have been written, or may have expired."""
+        offset = seen.oldest_offset
+        left_ms = None if offset is None else await self._expiry.left_ms(offset)
+        await self.waiters.wait(changed, offset, left_ms)
+
+    async def find_deletions(self, seen: Observation, after: Mapping[bytes, int]) -> None:
+        """Add the tombstones at these offsets, which the index of a compacted topic may lack."""
+        partition = self.partition
+        for key, offset in after.items() if partition.settings.is_compacted else ():
+            is_unexplained = seen.offsets[key] == ABSENT and key not in seen.deletions
+            if is_unexplained and partition.start_offset <= offset < partition.high_watermark:
+                await give_way()
+                found = await self._context.reader.records_at(partition, [offset], max_bytes=1)
+                self.check_leads()
+                if found and (found[0].key, found[0].value) == (key, None):
+                    seen.deletions[key] = offset
 
     async def _look_in_tail(self, call: LeaderCall, digests: Mapping[bytes, bytes]) -> TailLookup:
         call.awaited = Awaited.LOG

@@ -9,7 +9,12 @@ from ottla.cluster.api.keys import HistoryRange, KeyAppend
 from ottla.cluster.api.publish import PUBLISH_HEADERS_MAX
 from ottla.cluster.partitions.settings import PartitionSettings
 from ottla.cluster.publish.plan import fill
-from ottla.model.errors import InvalidRecordError, InvalidRequestError, MessageTooLargeError
+from ottla.model.errors import (
+    InvalidRecordError,
+    InvalidRequestError,
+    MessageTooLargeError,
+    PolicyViolationError,
+)
 from ottla.model.image import TopicImage
 from ottla.model.keys import (
     ABSENT,
@@ -48,6 +53,14 @@ def check_history(wanted: HistoryRange) -> None:
     """Raise :exc:`InvalidRequestError` if a field is out of range."""
     check_range("limit", wanted.limit, 1, HISTORY_RECORDS_MAX)
     check_offsets((wanted.after, wanted.before))
+
+
+def no_history(topic: str) -> PolicyViolationError:
+    """Return the error for the history of a key in a compacted topic."""
+    return PolicyViolationError(
+        f"topic {topic!r} is compacted, so its keys have no history; get the last record, or use "
+        "a topic with cleanup.policy=delete"
+    )
 
 
 def checked_key_bytes(keys: Collection[bytes]) -> int:

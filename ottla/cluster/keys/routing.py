@@ -45,6 +45,7 @@ class LeaderCalls:
             calls.GetKeys: self._get,
             calls.AwaitKeys: self._wait,
             calls.GetHistory: self._history,
+            calls.ListKeys: self._list,
             calls.AppendIf: self._append,
         }
         self.for_other_brokers: Final[Handlers] = dict.fromkeys(self._methods, self._scheduled)
@@ -73,6 +74,12 @@ class LeaderCalls:
             call.at, call.wanted, max_bytes=call.max_bytes
         )
         return calls.KeyRecords(tuple(page), has_more=has_more)
+
+    async def _list(self, call: calls.ListKeys) -> calls.ListedKeys:
+        keys, end = await self._leader().list_keys(
+            call.at, call.start, limit=call.limit, max_bytes=call.max_bytes, work_ms=call.work_ms
+        )
+        return calls.ListedKeys(tuple(keys), end)
 
     async def _append(self, call: calls.AppendIf) -> calls.AppendOutcome:
         conditions = dict(zip(call.keys, call.offsets, strict=True))

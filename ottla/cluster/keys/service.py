@@ -23,6 +23,7 @@ from ottla.cluster.api.keys import (
     KeyAppend,
     KeyAppended,
     KeyHistory,
+    KeyPage,
     KeyPartition,
     KeyState,
     KeyStates,
@@ -33,6 +34,7 @@ from ottla.cluster.api.services import QuotasService
 from ottla.cluster.controller.catch_up import MetadataCatchUp
 from ottla.cluster.deadline import Deadline
 from ottla.cluster.keys import requests
+from ottla.cluster.keys.pages import page_bytes, read_page
 from ottla.cluster.keys.routing import KeyRouter
 from ottla.cluster.partitions.settings import PartitionSettings
 from ottla.cluster.publish.memory import PublishMemory
@@ -59,10 +61,12 @@ from ottla.model.keys import (
     KEY_RESPONSE_BYTES_MAX,
     KEY_WAIT_MAX_MS,
     KEYS_PER_RESPONSE_MAX,
+    LISTED_KEYS_MAX,
     PublisherNames,
     incarnation_of,
 )
 from ottla.model.limits import KIB, PRODUCE_TIMEOUT_MAX_MS
+from ottla.model.metadata_levels import KEY_LISTINGS, VERSIONS
 from ottla.model.publishers import publisher_id
 from ottla.model.topic_names import INTERNAL_TOPICS, check_topic_name
 from ottla.record.builder import size_upper_bound
@@ -75,6 +79,9 @@ T = TypeVar("T")
 
 CALL_MEMORY_BYTES: Final = 8 * KIB
 """The task, frames and timers of one call to a leader."""
+
+LISTING_MEMORY_BYTES: Final = 4 * KEY_RESPONSE_BYTES_MAX
+"""A page in the making: the entries of the index, their keys, and those read ahead."""
 
 _Replies: TypeAlias = dict[int, calls.KeyRecords]
 """By partition."""
@@ -126,6 +133,13 @@ class BrokerKeysService:
         work = partial(self._history, topic, wanted)
         return await self._admitted("reads", topic, [wanted.key], work)
 
+    async def list_keys(self, topic: KeyTopic, cursor: str, limit: int) -> KeyPage:
+        requests.check_range("limit", limit, 1, LISTED_KEYS_MAX)
+        work = partial(self._list, topic, cursor, limit)
+        return await self._admitted(
+            "listings", topic, [b""], work, extra_bytes=LISTING_MEMORY_BYTES
+        )
+
     async def append(self, topic: KeyTopic, append: KeyAppend) -> KeyAppended:
         check_fields(Publication(topic.name, (), append.publisher, append.sequence))
         keys = requests.keys_of(append)
@@ -141,12 +155,15 @@ class BrokerKeysService:
         keys: Collection[bytes],
         work: Callable[[_Target], Awaitable[T]],
         append: KeyAppend | None = None,
+        *,
+        extra_bytes: int = 0,
     ) -> T:
         self._authorize(asked.name, append)
         requests.check_range("timeout_ms", asked.timeout_ms, 0, PRODUCE_TIMEOUT_MAX_MS)
         known = self._host.catch_up.image.topics.get(asked.name)
         size_bytes = requests.checked_key_bytes(keys) + len(keys) * RECORD_MEMORY_BYTES
         size_bytes += min(len(keys), len(known.partitions) if known else 1) * CALL_MEMORY_BYTES
+        size_bytes += extra_bytes
         if append is not None:  # as a message, as objects, and in a batch
             size_bytes += 3 * _size_bytes(append.records)
         share = f"{kind} of topic {asked.name!r}"
@@ -198,9 +215,10 @@ class BrokerKeysService:
         if name in INTERNAL_TOPICS:
             raise InvalidTopicError(f"{name} is an internal topic, and has no key index")
         if not settings.has_key_index:
-            raise PolicyViolationError(
-                f"topic {name!r} has no key index; use a topic that was created with key.index=true"
-            )
+            remedy = f"`ottla topic alter {name} --config key.index=true`"
+            if len(topic.partitions) > 1:
+                remedy = f"`ottla topic copy {name} NEW_TOPIC --key-index`"
+            raise PolicyViolationError(f"topic {name!r} has no key index; run {remedy}")
         incarnation = incarnation_of(image.cluster_id, topic.topic_id)
         if asked.incarnation not in ("", incarnation):
             raise TopicReplacedError(
@@ -247,15 +265,30 @@ class BrokerKeysService:
 
     async def _history(self, asked: KeyTopic, wanted: HistoryRange, target: _Target) -> KeyHistory:
         if target.settings.is_compacted:
-            raise PolicyViolationError(
-                f"topic {asked.name!r} is compacted, so its keys have no history; get the last "
-                "record, or use a topic with cleanup.policy=delete"
-            )
+            raise requests.no_history(asked.name)
         partition = await requests.only_partition(target.topic, [wanted.key])
         make = partial(calls.GetHistory, wanted=wanted, max_bytes=KEY_RESPONSE_BYTES_MAX)
         replies = await self._response(asked, partial(self._ask, target, [partition], make))
         page = replies.get(partition, calls.KeyRecords(()))
         return KeyHistory(target.incarnation, partition, page.records, page.has_more)
+
+    async def _list(self, asked: KeyTopic, cursor: str, limit: int, target: _Target) -> KeyPage:
+        if self._host.catch_up.image.metadata_level < KEY_LISTINGS:
+            raise PolicyViolationError(
+                f"listing keys needs Ottla {VERSIONS[KEY_LISTINGS]} on all brokers; finish the "
+                "upgrade first"
+            )
+        topic, incarnation = target.topic, target.incarnation
+        read = partial(
+            read_page,
+            self._router,
+            topic,
+            incarnation,
+            cursor,
+            limit=limit,
+            timeout_ms=target.timeout_ms,
+        )
+        return await self._sized(asked, read, lambda page: page_bytes(page.keys))
 
     async def _ask(
         self,
@@ -310,14 +343,19 @@ class BrokerKeysService:
                 task.cancel()
 
     async def _response(self, asked: KeyTopic, read: Callable[[], Awaitable[_Replies]]) -> _Replies:
-        """Read, reserve the memory of the records, and wait for the caller's quota."""
+        return await self._sized(asked, read, _response_bytes)
+
+    async def _sized(
+        self, asked: KeyTopic, read: Callable[[], Awaitable[T]], size_of: Callable[[T], int]
+    ) -> T:
+        """Read, reserve the memory of the result, and wait for the caller's quota."""
         replies, reservation = await read(), asked.reservation
-        size_bytes = _response_bytes(replies)
+        size_bytes = size_of(replies)
         if reservation is not None:
             if reservation.available(size_bytes) < size_bytes:
-                replies.clear()
+                del replies
                 await reservation.wait(size_bytes)
-                size_bytes = _response_bytes(replies := await read())
+                size_bytes = size_of(replies := await read())
             reservation.keep(size_bytes)
         quotas, name = self._host.quotas, asked.name
         if quotas.has_quotas and (wait_ms := charge_read(quotas, [name], [(name, size_bytes)])):

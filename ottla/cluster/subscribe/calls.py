@@ -390,6 +390,23 @@ class GetHistory(Call[KeyRecords], frozen=True):
     max_bytes: int
 
 
+class ListedKeys(Struct, frozen=True):
+    """Current keys of a partition, and the digest from which more may follow."""
+
+    keys: tuple[bytes, ...]
+    end: bytes | None = None
+
+
+class ListKeys(Call[ListedKeys], frozen=True):
+    """List keys from a digest on; from metadata level 6."""
+
+    at: KeyPartition
+    start: bytes
+    limit: int
+    max_bytes: int
+    work_ms: int
+
+
 class AppendOutcome(Struct, frozen=True):
     """The offset of the batch, or else the current one of the conflicting key."""
 

@@ -52,8 +52,9 @@ async def read_changed(
     found = await service.get(topic, [key])
     topic, record = replace(topic, incarnation=found.incarnation), found.states.pop().record
     while (left_ms := int((deadline_s - clock.time()) * 1000)) > 0:
+        after = record.offset if record else _known_offset(wanted, topic.incarnation)
         if record is None:
-            if wanted.none_match:
+            if wanted.none_match and after == ABSENT:
                 break
         elif wanted.passes_none_match(tag_of(topic.incarnation, record.offset)):
             break
@@ -61,11 +62,18 @@ async def read_changed(
             record = record._replace(value=b"", headers=())
         assert topic.reservation is not None
         topic.reservation.release()
-        found = await service.wait(topic, {key: record.offset if record else ABSENT}, left_ms)
+        found = await service.wait(topic, {key: after}, left_ms)
         if not found.states:
             break
-        record = found.states.pop().record
+        if (record := found.states.pop().record) is None:
+            break
     return topic.incarnation, record
+
+
+def _known_offset(wanted: Preconditions, incarnation: str) -> int:
+    """Return the offset of the last record that the client has, which may be a deletion."""
+    tags = filter(None, map(_TAG.search, wanted.none_match))
+    return max((int(tag[2]) for tag in tags if tag[1] == incarnation), default=ABSENT)
 
 
 async def append_if(

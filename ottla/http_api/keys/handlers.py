@@ -29,10 +29,12 @@ from ottla.http_api.keys.conditions import append_if, failed_precondition, read_
 from ottla.http_api.keys.messages import (
     HistoryPage,
     HistoryQuery,
+    KeyList,
     KeyReadQuery,
     KeyRecords,
     KeyWriteQuery,
     KeyWritten,
+    ListedKey,
     ManyKeysQuery,
     ValueQuery,
 )
@@ -40,7 +42,7 @@ from ottla.http_api.messages import ReceivedRecord, WriteQuery
 from ottla.http_api.responding import RESPONSE_COPIES, charged, while_open
 from ottla.model.acls import Operation, Resource, ResourceType
 from ottla.model.errors import InvalidRequestError, MessageTooLargeError
-from ottla.model.keys import shown_key
+from ottla.model.keys import LISTED_KEYS_DEFAULT, shown_key
 from ottla.model.limits import MIB
 from ottla.record.records import Record
 from ottla.runtime.response_memory import Reservation, ResponseMemory
@@ -86,8 +88,15 @@ class KeyHandlers:
         await (while_open(request, session, work) if query.wait_ms else work)
 
     async def get_many(self, request: Request, _session: Session, topic: str) -> None:
-        """Respond with the last record of each key."""
+        """Respond with the last record of each key; without keys, with a page of all keys."""
         query = decode_query(request.raw_query, ManyKeysQuery, repeatable="key")
+        if not query.key:
+            await self._list(request, topic, query)
+            return
+        if query.cursor or query.max_keys != LISTED_KEYS_DEFAULT:
+            raise InvalidRequestError(
+                "cursor and max_keys are for listing all keys; omit them, or omit key"
+            )
         keys = await self._stored_keys(topic, [key.encode("latin-1") for key in query.key], query)
         unread, incarnation, size_bytes = Counter(keys), "", 0
         parts: dict[bytes, DeliveredRecords] = {}
@@ -153,6 +162,16 @@ class KeyHandlers:
     async def delete(self, request: Request, _session: Session, topic: str, key: bytes) -> None:
         """Append a tombstone."""
         await self._write(request, topic, key, None)
+
+    async def _list(self, request: Request, topic: str, query: ManyKeysQuery) -> None:
+        with self._reservation() as reservation:
+            at = KeyTopic(topic, "", query.timeout_ms, reservation)
+            page = await self._service().list_keys(at, query.cursor, query.max_keys)
+            records = [Record(0, 0, key, None, ()) async for key in paced(page.keys)]
+            found = await self._listed("", [DeliveredRecords(0, records)], query, reservation)
+            keys = [ListedKey(it.key, it.key_base64, it.key_decoded) async for it in paced(found)]
+            body = _line(KeyList(keys, page.cursor or None))
+            await request.respond(200, charged(body, reservation, request))
 
     async def _write(self, request: Request, topic: str, key: bytes, value: bytes | None) -> None:
         query = decode_query(request.raw_query, KeyWriteQuery)
@@ -223,7 +242,7 @@ class KeyHandlers:
         if chosen := query.parts_with_schema:
             decoded = await self._converting().decode(delivery, chosen, reservation)
         records = [one async for one in paced(received_records(delivery, query.format, decoded))]
-        for record in records:
+        for record in records if incarnation else ():
             record.etag = tag_of(incarnation, record.offset)
         return records
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from msgspec import UNSET, Meta, Struct, UnsetType
+from msgspec import UNSET, Meta, Raw, Struct, UnsetType
 
 from ottla.http_api.messages import (
     FormatChoice,
@@ -18,7 +18,13 @@ from ottla.http_api.messages import (
     chosen_parts,
     described,
 )
-from ottla.model.keys import HISTORY_RECORDS_DEFAULT, HISTORY_RECORDS_MAX, KEY_WAIT_MAX_MS
+from ottla.model.keys import (
+    HISTORY_RECORDS_DEFAULT,
+    HISTORY_RECORDS_MAX,
+    KEY_WAIT_MAX_MS,
+    LISTED_KEYS_DEFAULT,
+    LISTED_KEYS_MAX,
+)
 
 _Base64 = Annotated[
     bool, described("Keys are in base64 or base64url: for `.`, `..`, and the empty key, `=`.")
@@ -58,9 +64,13 @@ class ValueQuery(KeyReadQuery, kw_only=True, forbid_unknown_fields=True):
 
 
 class ManyKeysQuery(KeyReadQuery, kw_only=True, forbid_unknown_fields=True):
-    """Reads the last record of several keys."""
+    """Reads the last record of several keys, or else a page of all keys."""
 
-    key: Annotated[tuple[str, ...], described("Any bytes, percent-encoded. May be repeated.")]
+    key: Annotated[tuple[str, ...], described("Any bytes, percent-encoded. May be repeated.")] = ()
+    cursor: Annotated[str, described("Without `key`: that of the previous page.")] = ""
+    max_keys: Annotated[
+        int, Meta(ge=1, le=LISTED_KEYS_MAX, description="Without `key`: the most keys in the page.")
+    ] = LISTED_KEYS_DEFAULT
     format: FormatChoice = "auto"
 
 
@@ -88,6 +98,21 @@ class KeyRecords(Struct):
     """One entry for each key of the request, in the same order; null if the key is absent."""
 
     records: list[ReceivedRecord | None]
+
+
+class ListedKey(Struct):
+    """A key that has a value. It is `key_base64` unless it is text."""
+
+    key: str | UnsetType | None = UNSET
+    key_base64: bytes | UnsetType = UNSET
+    key_decoded: Annotated[Raw, described("With `key_schema`.")] = UNSET  # type: ignore[assignment]
+
+
+class KeyList(Struct):
+    """A page of current keys, in no promised order. It may be empty although more follow."""
+
+    keys: list[ListedKey]
+    cursor: Annotated[str | None, described("Pass it for the next page; null after the last.")]
 
 
 class HistoryPage(Struct):

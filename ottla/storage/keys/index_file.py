@@ -40,6 +40,9 @@ BLOCKS_PER_READ: Final = 16
 BLOCKS_PER_WRITE: Final = 128
 """In one statement, which takes about a millisecond."""
 
+_BLOCKS_PER_LISTING: Final = 3
+"""Of the largest run, besides the one in which a step of a listing begins."""
+
 _FORMAT: Final = 1
 _MANIFEST: Final = b""
 _CREATE: Final = "CREATE TABLE IF NOT EXISTS blocks (name BLOB PRIMARY KEY, content BLOB)"
@@ -161,6 +164,15 @@ class IndexFile:
             if (start := blocks[-1].end) == END:
                 break
         return blocks
+
+    def blocks_of_all_runs(self, start: bytes) -> list[list[Block]]:
+        """Return some blocks of each run from the entry ``start``, which end about equally far."""
+        runs = self.manifest.runs
+        largest = max((run.entry_count for run in runs), default=0) or 1
+        return [
+            self.blocks_from(run, start, 2 + (_BLOCKS_PER_LISTING - 1) * run.entry_count // largest)
+            for run in runs
+        ]
 
     def _blocks_between(
         self, run: Run, start: bytes, end: bytes, *, backwards: bool

@@ -9,7 +9,7 @@ from __future__ import annotations
 from bisect import bisect_left, insort
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from itertools import chain
+from itertools import chain, islice
 from typing import Final
 
 _BUCKET_MASK: Final = 0b1111_1100
@@ -34,6 +34,13 @@ class SortedEntries:
         for entry in entries:
             insort(self._buckets[entry[0] & _BUCKET_MASK], entry)
         self._count += len(entries)
+
+    def following(self, start: bytes, *, limit: int) -> list[bytes]:
+        """Return the first entries from ``start`` on, of any keys."""
+        first = start[0] & _BUCKET_MASK
+        buckets = (self._buckets[each] for each in sorted(self._buckets) if each >= first)
+        rests = (islice(bucket, bisect_left(bucket, start), None) for bucket in buckets)
+        return list(islice(chain.from_iterable(rests), limit))
 
     def between(self, start: bytes, end: bytes, *, limit: int, backwards: bool) -> list[bytes]:
         """Return the first entries within two bounds of one key, in the given direction."""

@@ -19,6 +19,7 @@ from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.runtime.scheduler import Scheduler
 from ottla.runtime.tasks import TaskSupervisor
 from ottla.storage.keys.index_file import Connections, IndexFile
+from ottla.storage.keys.listing import FIRST_DIGEST
 from tests.batches import TIMESTAMP_MS, batch
 from tests.cluster.replication.copying import Pair
 from tests.cluster.world import until
@@ -86,6 +87,7 @@ class Node:
             waiters=world.waiters,
             clock=world.clock,
             readers=world.readers,
+            remove_later=world.maintenance.remove_later,
             tasks=self.tasks,
             limits=limits,
         )
@@ -123,6 +125,18 @@ class Node:
     async def history(self, key, max_bytes=MAX_BYTES, **wanted):
         page = await self.keys.history(self.at(), HistoryRange(key, **wanted), max_bytes=max_bytes)
         return [record.offset for record in page[0]], page[1]
+
+    async def page(self, start=FIRST_DIGEST, *, limit=100, max_bytes=MAX_BYTES, work_ms=LONG_MS):
+        bounds = {"limit": limit, "max_bytes": max_bytes, "work_ms": work_ms}
+        return await self.keys.list_keys(self.at(), start, **bounds)
+
+    async def listed(self, start=FIRST_DIGEST, **bounds):
+        """Return the keys of all pages, sorted."""
+        keys = []
+        while start is not None:
+            some, start = await self.page(start, **bounds)
+            keys += some
+        return sorted(keys)
 
     def write(self, key, value, *, transaction=None):
         """Append without a condition, and without waiting for the commit."""

@@ -24,6 +24,7 @@ from ottla.runtime.posix import PosixFileSystem
 from ottla.runtime.system_clock import SystemClock
 from ottla.storage.keys.entries import ALL_OFFSETS, Entry, digest
 from ottla.storage.keys.index_file import Connections, IndexFile
+from ottla.storage.keys.listing import FIRST_DIGEST
 from tests import polling
 from tests.cluster.compactions import compactor_of, keys_in
 from tests.cluster.world import ME, NO_BROKER, START_MS
@@ -121,6 +122,15 @@ class Indexed:
         [entry] = await self.index.latest([digest(key)])
         return None if entry is None or entry.is_deleted else entry.offset
 
+    async def listed(self, start_offset):
+        entries, start = {}, FIRST_DIGEST
+        while start is not None:
+            listed = await self.index.listed(start, start_offset=start_offset)
+            entries, start = entries | listed.entries, listed.end
+        return {
+            k: it for k, it in entries.items() if it.offset >= start_offset and not it.is_deleted
+        }
+
     async def roll(self):
         self.partition.log.roll(now_ms=START_MS)
         self.partition.sync()
@@ -169,6 +179,8 @@ async def test_queries_match_the_log_through_flushes_merges_expiry_and_restarts(
                 assert entry is None or entry.offset < start
             else:
                 assert entry == last[key] or (is_compacted and last[key].is_deleted and not entry)
+        present = {digest(key): entry for key, entry in last.items() if not entry.is_deleted}
+        assert await table.listed(start) == present
         for backwards in () if is_compacted else (False, True):
             key, limit = draw.choice(keys), draw.randrange(1, 8)
             offsets = range(start + draw.randrange(9), len(log) - draw.randrange(9))

@@ -66,7 +66,7 @@ def test_the_index_completes_a_lookup_only_without_a_gap_before_the_tail(stored,
     ("entry", "expected"),
     [
         (value(5), Observation({b"key": 5}, high_watermark=6)),
-        (Entry(5, is_deleted=True), Observation({b"key": ABSENT}, high_watermark=6)),
+        (Entry(5, is_deleted=True), Observation({b"key": ABSENT}, 6, deletions={b"key": 5})),
         (value(4), Observation({b"key": ABSENT}, low_watermark=5)),
         (None, Observation({b"key": ABSENT}, low_watermark=5)),
     ],
