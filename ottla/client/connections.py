@@ -4,7 +4,8 @@ A channel reconnects automatically. The client's own backoff decides when to ret
 is kept short. A call on a broken channel fails at once (gRPC's "fail fast"), because the caller may
 have another broker to try.
 
-Channels are grpcio's, except where its threads cannot work: see :mod:`ottla.client.sockets`.
+Channels are grpcio's, except where its threads cannot work (:mod:`ottla.client.sockets`), and on
+:mod:`~ottla.client.slow_links`.
 """
 
 from __future__ import annotations
@@ -14,22 +15,29 @@ import os
 import re
 import ssl
 import time
+from contextlib import suppress
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from ottla import __version__
-from ottla.client import forks, host_process
+from ottla.client import forks, host_process, slow_links
 from ottla.client.addresses import Address
 from ottla.client.authorization import authorization_of
 from ottla.client.authorized_channel import AuthorizedChannel
 from ottla.client.backoff import Backoff
 from ottla.client.clock import monotonic_ms
 from ottla.client.proxies import Proxies
-from ottla.client.rpc import PING_INTERVAL_MS, PING_TIMEOUT_MS, RESPONSE_BYTES_MAX
+from ottla.client.rpc import (
+    ANY_PING_TIMEOUT_MS,
+    PING_INTERVAL_MS,
+    PING_TIMEOUT_MS,
+    RESPONSE_BYTES_MAX,
+)
 from ottla.client.settings import ConnectionSettings
 from ottla.client.sockets.caller_loop import CallerLoop
 from ottla.client.stubs import BrokerConnection as BrokerConnection  # noqa: PLC0414
+from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import GRPC_METADATA_BYTES_MAX, REQUEST_BYTES_MAX
 from ottla.security.tls import channel_credentials, client_context
 
@@ -42,9 +50,8 @@ RECONNECT_BACKOFF_MIN_MS: Final = 100
 RECONNECT_BACKOFF_MAX_MS: Final = 300
 """A broker that is back may lead soon, and must be noticed; gRPC's own bound is two minutes."""
 
-ANY_PING_TIMEOUT_MS: Final = 5_000
-"""Recent versions of grpcio notice a hung broker only by this timeout, a minute by default. It also
-applies to the pings that measure a busy link, so it is longer than ``PING_TIMEOUT_MS``."""
+SUSPECTED_CONNECT_TIMEOUT_MS: Final = PING_INTERVAL_MS + PING_TIMEOUT_MS
+"""A broker that takes longer to accept another connection hangs, and its link is not to blame."""
 
 _FITS_USER_AGENT: Final = re.compile(r"[ -'*-~]*")
 """A client id of printable ASCII without parentheses is a comment in the user agent, which costs
@@ -57,11 +64,13 @@ class Connections:
     Raises :exc:`InvalidConfigError` if a TLS file cannot be read.
     """
 
-    def __init__(self, settings: ConnectionSettings, *, is_lasting: bool = False) -> None:
-        """``is_lasting``: the client cannot disconnect for a fork."""
+    def __init__(
+        self, settings: ConnectionSettings, *, is_lasting: bool = False, uses_sockets: bool = False
+    ) -> None:
+        """``is_lasting``: the client cannot disconnect for a fork. ``uses_sockets``: always."""
         host_process.notice_fork()
         has_no_thread = isinstance(asyncio._get_running_loop(), CallerLoop)  # noqa: SLF001
-        self._uses_sockets = has_no_thread or not host_process.suits_grpc()
+        self._uses_sockets = uses_sockets or has_no_thread or not host_process.suits_grpc()
         self._is_lasting = is_lasting
         self._settings = settings
         load = _tls_context if self._uses_sockets else _channel_credentials
@@ -90,6 +99,7 @@ class Connections:
         self._authorization = authorization_of(settings)
         self._proxies = Proxies.of(os.environ)
         self._by_address: dict[Address, BrokerConnection] = {}
+        self._on_slow_links: dict[Address, BrokerConnection] = {}
 
     def now_ms(self) -> float:
         """Return the time by which calls on these connections have their deadlines."""
@@ -109,6 +119,9 @@ class Connections:
 
     def to(self, address: Address) -> BrokerConnection:
         """Return the connection to ``address``; it is established by the first call on it."""
+        if not self._uses_sockets and slow_links.is_suspected(address):
+            with suppress(InvalidConfigError):  # grpcio has read TLS files that are gone by now
+                return self._on_slow_links.get(address) or self._open_on_slow_link(address)
         connection = self._by_address.get(address)
         if connection is None:
             connection = self._by_address[address] = self._open(address)
@@ -123,8 +136,9 @@ class Connections:
         """End every call and close every channel."""
         if self._authorization is not None:
             await self._authorization.end()
-        connections = list(self._by_address.values())
+        connections = [*self._by_address.values(), *self._on_slow_links.values()]
         self._by_address.clear()
+        self._on_slow_links.clear()
         await asyncio.gather(*(connection.channel.close(None) for connection in connections))
         forks.disconnected(self)
 
@@ -138,23 +152,31 @@ class Connections:
                 return grpc.aio.insecure_channel(target, options=options)
             return grpc.aio.secure_channel(target, self._credentials, options=options)
 
-    def _socket_channel(self, address: Address) -> Any:  # noqa: ANN401 -- stands in for grpcio's
+    def _socket_channel(self, address: Address, tls: ssl.SSLContext | None, timeout_ms: int) -> Any:  # noqa: ANN401
         from ottla.client.sockets.channel import SocketChannel  # noqa: PLC0415 -- loads h2
 
         variable = self.proxy_to(address)
         return SocketChannel(
             address,
-            tls=self._credentials,
+            tls=tls,
             proxy_url=variable and os.environ.get(variable),
-            connect_timeout_ms=self._settings.connect_timeout_ms,
+            connect_timeout_ms=timeout_ms,
             user_agent=self._user_agent,
             client_id=self._client_id,
             authorization=self._authorization,
+            on_unreachable=slow_links.acquit,
         )
+
+    def _open_on_slow_link(self, address: Address) -> BrokerConnection:
+        tls = _tls_context(self._settings) if self._settings.uses_tls else None
+        channel = self._socket_channel(address, tls, SUSPECTED_CONNECT_TIMEOUT_MS)
+        connection = self._on_slow_links[address] = BrokerConnection(address, channel, channel)
+        return connection
 
     def _open(self, address: Address) -> BrokerConnection:
         if self._uses_sockets:
-            channel = called = self._socket_channel(address)
+            timeout_ms = self._settings.connect_timeout_ms
+            channel = called = self._socket_channel(address, self._credentials, timeout_ms)
         else:
             channel = called = self._channel(address)
             if self._authorization is not None or self._client_id is not None:

@@ -7,6 +7,7 @@ server, a broken connection, a timeout), and the table below maps it to an error
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Iterable
 from enum import IntEnum
@@ -14,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from google.protobuf.message import DecodeError
 
+from ottla.client import slow_links
 from ottla.client.addresses import Address
 from ottla.client.errors import AccessDeniedError, BrokerUnavailableError, NoResponseError
 from ottla.model.errors import (
@@ -42,6 +44,9 @@ PING_INTERVAL_MS: Final = 1_000
 PING_TIMEOUT_MS: Final = 1_500
 """After both, the calls to a silent broker fail; for grpcio, see ``ANY_PING_TIMEOUT_MS``. Only
 connections with calls in progress are pinged, and a broker responds without Python."""
+
+ANY_PING_TIMEOUT_MS: Final = 5_000
+"""For a ping that may wait behind data. Recent versions of grpcio apply it to all pings."""
 
 
 class Status(IntEnum):
@@ -100,6 +105,11 @@ _TOO_LARGE: Final = "larger than max"
 
 _METADATA_TOO_LARGE: Final = "metadata size exceeds hard limit"
 
+_TIMED_OUT: Final = re.compile(
+    r"(?!.*failed to connect).*(ping.timeout|keepalive.*timeout|timed out)", re.IGNORECASE
+)
+"""How grpcio reports that either side has given up on an established connection."""
+
 
 def call_errors() -> tuple[type[StatusError | grpc.aio.AioRpcError], ...]:
     """Return the classes that a failed call raises, without loading grpcio."""
@@ -115,9 +125,20 @@ async def call(
 ) -> Response:
     """Make one call; raise the :exc:`OttlaError` that its failure amounts to."""
     try:
-        return await method(request, timeout=max(0.001, timeout_ms / 1000))
+        response = await method(request, timeout=max(0.001, timeout_ms / 1000))
     except call_errors() as error:
         raise error_from_status(error, address) from error
+    if response is None:
+        raise invalid_response(address)
+    return response
+
+
+def invalid_response(address: Address) -> OttlaError:
+    """Return the error for a message that is missing or malformed; grpcio returns ``None``."""
+    return BrokerUnavailableError(
+        f"the response of {address} is not valid; check that the address leads to a broker's gRPC "
+        "port, and that any proxy supports gRPC"
+    )
 
 
 def error_from_status(error: StatusError | grpc.aio.AioRpcError, address: Address) -> OttlaError:
@@ -136,6 +157,8 @@ def error_from_status(error: StatusError | grpc.aio.AioRpcError, address: Addres
             f"the token or password and the client id are too large for {address} "
             f"({error.details()}); use shorter ones"
         )
+    if status is Status.UNAVAILABLE and _TIMED_OUT.match(error.details() or ""):
+        slow_links.suspect(address)
     kind = _ERRORS_BY_STATUS.get(status, BrokerUnavailableError)
     if status is Status.RESOURCE_EXHAUSTED and _TOO_LARGE in (error.details() or ""):
         kind = MessageTooLargeError

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from ottla.client.addresses import Address
 from ottla.client.errors import BrokerUnavailableError, error_of_task
-from ottla.client.rpc import call_errors, error_from_status
+from ottla.client.rpc import call_errors, error_from_status, invalid_response
 from ottla.model.errors import OttlaError
 from ottla.runtime.futures import may_go_unretrieved
 
@@ -128,6 +128,8 @@ class StreamTasks:
             async for response in call:
                 if self.is_over():
                     return self._why()
+                if response is None:
+                    return invalid_response(self._address)
                 receive(response)
         except call_errors() as error:
             return error_from_status(error, self._address)

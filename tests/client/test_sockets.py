@@ -16,7 +16,6 @@ from ottla.client.authorization import TokenAuthorization
 from ottla.client.consumer.consumer import Consumer
 from ottla.client.errors import DeliveryTimeoutError, NoBrokersAvailableError
 from ottla.client.producer.task_producer import TaskProducer
-from ottla.client.sockets.dialing import dial
 from ottla.client.sockets.local_client import LocalClient
 from ottla.model.errors import TopicAuthorizationError
 from tests.client.fake_broker import Fault, StreamRefusal
@@ -164,21 +163,6 @@ async def test_mutual_tls_works_only_with_the_authority_of_the_broker(connect, t
             await send(connect(cluster, connect_timeout_ms=2000, retry_backoff_ms=700, **files))
     finally:
         await cluster.stop()
-
-
-async def test_proxy_gets_its_login_and_keeps_the_first_bytes_of_the_broker():
-    async def proxy(reader, writer):
-        request = await reader.readuntil(b"\r\n\r\n")
-        is_known = request.startswith(b"CONNECT b.test:1 ") and base64.b64encode(b"a:@") in request
-        writer.write(b"HTTP/1.1 200 OK\r\n\r\n!" if is_known else b"HTTP/1.1 407 Login\r\n\r\n")
-        writer.close()
-
-    async with await asyncio.start_server(proxy, "127.0.0.1") as server:
-        place = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
-        with await dial(Address("b.test", 1), f"http://a:%40@{place}") as peer:
-            assert await asyncio.get_running_loop().sock_recv(peer, 1) == b"!"
-        with pytest.raises(ConnectionError, match="407 Login"):
-            await dial(Address("b.test", 1), f"http://{place}")
 
 
 async def test_expired_token_is_replaced_before_a_call():

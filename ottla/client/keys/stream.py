@@ -14,6 +14,7 @@ import asyncio
 from itertools import count
 from typing import Any, Final
 
+from ottla.client import slow_links
 from ottla.client.connections import BrokerConnection
 from ottla.client.errors import BrokerUnavailableError, ClientClosedError
 from ottla.client.rpc import error_from_message
@@ -53,7 +54,7 @@ class KeyStream:
         """Return the response; ``kind`` is the field of both in their messages."""
         number, reply = next(self._numbers), None
         replied = self._waiting[number] = self._loop.create_future()
-        timer = self._loop.call_later(timeout_ms / 1000, self._resolve, number, None)
+        timer = slow_links.Timer(timeout_ms, self._resolve, number, None)
         self._outbox.put(number, {kind: request}, size_bytes)
         try:
             reply = await replied

@@ -1,6 +1,8 @@
 """The part of ``grpc.aio``'s channels and calls that the clients use, on an ordinary socket.
 
 As with grpcio, a channel connects at its first call, and again at the first call after a failure.
+It tries all addresses of a host, and keeps the first at which a server speaks HTTP/2. A call waits
+for its turn if the peer limits streams, and moves to the next connection if it was not processed.
 A call that fails raises :exc:`~ottla.client.rpc.StatusError`.
 """
 
@@ -12,15 +14,24 @@ import math
 import ssl
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Self
+from typing import Any, Final, Self
+
+from google.protobuf.message import DecodeError
 
 from ottla.client.addresses import Address
 from ottla.client.authorization import Authorization
-from ottla.client.rpc import Status, StatusError
+from ottla.client.rpc import PING_INTERVAL_MS, Status, StatusError
+from ottla.client.sockets.dialing import routes_to
 from ottla.client.sockets.http2 import Connection, Stream
 
 Serializer = Callable[[Any], bytes]
 Deserializer = Callable[[bytes], Any]
+
+_NEXT_ROUTE_S: Final = 0.25
+"""The head start of one address of a host before the next, as in grpcio and RFC 8305."""
+
+_TIMEOUT_VALUE_MAX: Final = 10**8 - 1
+"""The header ``grpc-timeout`` has eight digits and a unit."""
 
 
 class SocketChannel:
@@ -36,11 +47,18 @@ class SocketChannel:
         user_agent: str,
         client_id: str | None,
         authorization: Authorization | None,
+        on_unreachable: Callable[[Address], None] = lambda _: None,
     ) -> None:
-        self._connect = partial(Connection, address, tls, proxy_url, connect_timeout_ms)
+        self._address = address
+        self._tls = tls
+        self._proxy_url = proxy_url
+        self._connect_timeout_ms = connect_timeout_ms
+        self._on_unreachable = on_unreachable
         self._authorization = authorization
         self._connections: list[Connection] = []
         """All but the last only finish their calls."""
+        self._connecting: asyncio.Task[Connection | str] | None = None
+        self._ping_interval_ms = PING_INTERVAL_MS
         self._is_closed = False
         self._headers = [
             (":method", "POST"),
@@ -105,26 +123,89 @@ class SocketChannel:
     async def close(self, _grace: None = None) -> None:
         """End all calls, and disconnect."""
         self._is_closed = True
+        if self._connecting is not None:
+            self._connecting.cancel()
+            await asyncio.wait([self._connecting])
         for connection in self._connections:
             connection.close()
         await asyncio.gather(*(each.task for each in self._connections), return_exceptions=True)
 
-    async def open(self, stream: Stream, path: str, timeout_s: float | None) -> Connection | None:
-        """Start a call and return its connection, or else end the stream."""
+    async def open(self, stream: Stream, path: str, deadline_s: float | None) -> Connection:
+        """Start a call and return its connection. Raises :exc:`StatusError`."""
         headers = [(":path", path), *self._headers]
-        if timeout_s is not None:  # it may have eight digits
-            headers.append(("grpc-timeout", f"{min(math.ceil(timeout_s * 1000), 10**8 - 1)}m"))
         if self._authorization is not None and not self._is_closed:
             headers.append(("authorization", await self._authorization.current_header()))
-        if self._is_closed:
-            stream.end(StatusError(Status.CANCELLED, "the client was stopped"))
-            return None
-        if not self._connections or not self._connections[-1].takes_calls:
-            draining = [each for each in self._connections if not each.task.done()]
-            self._connections = [*draining, self._connect()]
-        connection = self._connections[-1]
-        await connection.open(stream, headers)
+        while not await (connection := await self._connection()).wait_for_room():
+            if not connection.was_used:  # so the next one would hardly do better
+                raise StatusError(
+                    Status.UNAVAILABLE, connection.failure or "the broker is stopping"
+                )
+        if deadline_s is not None:
+            headers.append(_timeout_header(deadline_s - asyncio.get_running_loop().time()))
+        connection.open(stream, headers)
         return connection
+
+    async def _connection(self) -> Connection:
+        """Concurrent calls share one attempt to connect."""
+        if not self._is_closed and not (self._connections and self._connections[-1].takes_calls):
+            if self._connecting is None or self._connecting.done():
+                self._connecting = asyncio.create_task(self._connect())
+            await asyncio.wait([connecting := self._connecting])
+            if not self._is_closed:
+                if isinstance(outcome := connecting.result(), str):
+                    raise StatusError(Status.UNAVAILABLE, f"failed to connect: {outcome}")
+                return outcome
+        if self._is_closed:
+            raise StatusError(Status.CANCELLED, "the client was stopped")
+        return self._connections[-1]
+
+    async def _connect(self) -> Connection | str:
+        """Return a new connection, or why there is none."""
+        attempts: dict[Connection, str] = {}
+        winner, failure = None, ""
+        silence = f"no response within {self._connect_timeout_ms} ms"
+        try:
+            async with asyncio.timeout(self._connect_timeout_ms / 1000):
+                winner = await self._race(attempts)
+        except OSError as error:
+            failure = str(error) or silence
+        finally:
+            losers = [each for each in attempts if each is not winner]
+            for each in losers:
+                each.close(silence)
+            draining = [each for each in (*losers, *self._connections) if not each.task.done()]
+            self._connections = [*draining, winner] if winner else draining
+        if winner is not None:
+            return winner
+        self._on_unreachable(self._address)
+        if len(attempts) == 1:
+            return losers[0].failure
+        return "; ".join(f"{route}: {each.failure}" for each, route in attempts.items()) or failure
+
+    async def _race(self, attempts: dict[Connection, str]) -> Connection | None:
+        """Return the first connection that is established. A slow attempt stays in the race."""
+        for each in self._connections:
+            self._ping_interval_ms = max(self._ping_interval_ms, each.ping_interval_ms)
+        untried = await routes_to(self._address, self._proxy_url)
+        pending: set[asyncio.Future[None]] = set()
+        while untried or pending:
+            if untried:
+                route = untried.pop(0)
+                attempt = Connection(
+                    route.dial, self._tls, self._address.host, self._ping_interval_ms
+                )
+                attempts[attempt] = str(route)
+                pending.add(attempt.attempted)
+            _, pending = await asyncio.wait(
+                pending,
+                timeout=_NEXT_ROUTE_S if untried else None,
+                return_when=asyncio.FIRST_COMPLETED,
+            )
+            established = [each for each in attempts if each.is_established]
+            for each in established:
+                if each.takes_calls or not (untried or pending):
+                    return each
+        return None
 
 
 class Call:
@@ -139,12 +220,16 @@ class Call:
         only_request: object = None,
         timeout_s: float | None = None,
     ) -> None:
+        self._channel = channel
+        self._path = path
         self._serialize = serialize
         self._deserialize = deserialize
-        self._stream = Stream()
-        self._connection: Connection | None = None
-        message = None if only_request is None else serialize(only_request)
-        self._opening = asyncio.create_task(self._open(channel, path, message, timeout_s))
+        self._deadline_s = (
+            None if timeout_s is None else asyncio.get_running_loop().time() + timeout_s
+        )
+        self._repeatable = None if only_request is None else serialize(only_request)
+        """The only request, until it has been repeated once."""
+        self._start(self._repeatable)
 
     async def is_connected(self) -> bool:
         """Wait until a request can leave the process, or the call has ended; return which."""
@@ -162,20 +247,28 @@ class Call:
 
     async def read(self) -> object:
         """Return the next response, or ``None`` after the last."""
-        stream = self._stream
-        while not stream.messages:
-            if stream.outcome is not None:
-                if stream.outcome.code() is Status.OK:
-                    return None
+        while not (stream := self._stream).messages:
+            if stream.outcome is None:
+                if self._connection is not None:
+                    self._connection.acknowledge(stream)
+                stream.readable.clear()
+                await stream.readable.wait()
+            elif stream.is_unprocessed and self._repeatable is not None:
+                self._start(self._repeatable)
+                self._repeatable = None
+            elif stream.outcome.code() is Status.OK:
+                return None
+            else:
                 raise stream.outcome
-            if self._connection is not None:
-                self._connection.acknowledge(stream)
-            stream.readable.clear()
-            await stream.readable.wait()
-        return self._deserialize(stream.messages.popleft())
+        try:
+            return self._deserialize(stream.messages.popleft())
+        except DecodeError as error:
+            self.cancel()
+            raise StatusError(Status.INTERNAL, f"the response is not valid: {error}") from None
 
     def cancel(self) -> None:
         """End the call, unless it has ended."""
+        self._repeatable = None
         self._opening.cancel()
         if self._connection is None:
             self._stream.end(StatusError(Status.CANCELLED))
@@ -190,12 +283,21 @@ class Call:
             raise StopAsyncIteration
         return response
 
-    async def _open(
-        self, channel: SocketChannel, path: str, message: bytes | None, timeout_s: float | None
-    ) -> None:
-        self._connection = await channel.open(self._stream, path, timeout_s)
-        if self._connection is not None and message is not None:
-            await self._connection.send(self._stream, message, is_last=True)
+    def _start(self, message: bytes | None) -> None:
+        self._stream = Stream()
+        self._connection: Connection | None = None
+        self._opening = asyncio.create_task(self._open(self._stream, message))
+
+    async def _open(self, stream: Stream, message: bytes | None) -> None:
+        try:
+            self._connection = await self._channel.open(stream, self._path, self._deadline_s)
+        except StatusError as error:
+            stream.end(error)
+            return
+        if message is None:
+            self._connection.flush()  # the broker may speak first
+        else:
+            await self._connection.send(stream, message, is_last=True)
 
     async def _send(self, message: bytes | None, *, is_last: bool) -> None:
         await self.is_connected()
@@ -203,3 +305,9 @@ class Call:
             raise self._stream.outcome
         assert self._connection is not None
         await self._connection.send(self._stream, message, is_last=is_last)
+
+
+def _timeout_header(left_s: float) -> tuple[str, str]:
+    if left_s * 1000 <= _TIMEOUT_VALUE_MAX:
+        return "grpc-timeout", f"{max(1, math.ceil(left_s * 1000))}m"
+    return "grpc-timeout", f"{math.ceil(min(left_s, _TIMEOUT_VALUE_MAX))}S"

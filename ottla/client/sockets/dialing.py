@@ -7,7 +7,8 @@ import ipaddress
 import os
 import socket
 from contextlib import suppress
-from typing import Any, Final
+from itertools import zip_longest
+from typing import Any, Final, NamedTuple
 from urllib.parse import unquote, urlsplit
 from weakref import WeakKeyDictionary
 
@@ -15,43 +16,52 @@ from ottla.client import host_process
 from ottla.client.addresses import Address
 from ottla.client.authorization import PasswordAuthorization
 
-_NEXT_ADDRESS_S: Final = 1
-"""How long one address of a host may be silent, if it has another."""
-
 _PROXY_RESPONSE_BYTES_MAX: Final = 16 * 1024
 _PROXY_PORT_DEFAULT: Final = 443  # as in grpcio
 
 _inodes: Final[WeakKeyDictionary[socket.socket, int]] = WeakKeyDictionary()
 
 
-async def dial(address: Address, proxy_url: str | None) -> socket.socket:
-    """Return a non-blocking socket that leads to ``address``. Raises :exc:`OSError`."""
+class Route(NamedTuple):
+    """One way to a broker: an IP address of its host, or of the proxy."""
+
+    family: int
+    place: tuple[Any, ...]
+    proxy_request: bytes
+
+    def __str__(self) -> str:
+        return str(Address(*self.place[:2]))
+
+    async def dial(self) -> socket.socket:
+        """Return a non-blocking socket that leads to the broker. Raises :exc:`OSError`."""
+        peer = socket.socket(self.family, socket.SOCK_STREAM)
+        try:
+            _inodes[peer] = os.fstat(peer.fileno()).st_ino if hasattr(os, "fork") else 0
+            peer.settimeout(0)
+            peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            await asyncio.get_running_loop().sock_connect(peer, self.place)
+            if self.proxy_request:
+                await _open_tunnel(peer, self.proxy_request)
+        except BaseException:
+            peer.close()
+            raise
+        return peer
+
+
+async def routes_to(address: Address, proxy_url: str | None) -> list[Route]:
+    """Return the routes in the order in which to try them. Raises :exc:`OSError`."""
     try:
         proxy = urlsplit(proxy_url or "")
         if proxy.scheme != "http" or not proxy.hostname:  # grpcio ignores such a proxy too
-            return await _connect(address)
-        peer = await _connect(Address(proxy.hostname, proxy.port or _PROXY_PORT_DEFAULT))
+            return [Route(*each, b"") for each in await _resolve(address)]
+        places = await _resolve(Address(proxy.hostname, proxy.port or _PROXY_PORT_DEFAULT))
     except ValueError as error:
         raise ConnectionError("its host name or the URL of its proxy is not valid") from error
     request = f"CONNECT {address} HTTP/1.1\r\nHost: {address}\r\n"
     if proxy.username:
         login = PasswordAuthorization(unquote(proxy.username), unquote(proxy.password or ""))
         request += f"Proxy-Authorization: {login.header}\r\n"
-    try:
-        await _open_tunnel(peer, f"{request}\r\n".encode())
-    except BaseException:
-        peer.close()
-        raise
-    return peer
-
-
-async def _connect(address: Address) -> socket.socket:
-    *others, last = await _resolve(address)
-    for each in others:
-        with suppress(OSError):
-            async with asyncio.timeout(_NEXT_ADDRESS_S):
-                return await _connect_to(*each)
-    return await _connect_to(*last)
+    return [Route(*each, f"{request}\r\n".encode()) for each in places]
 
 
 async def _resolve(address: Address) -> list[tuple[int, Any]]:
@@ -59,20 +69,11 @@ async def _resolve(address: Address) -> list[tuple[int, Any]]:
         is_v4 = isinstance(ipaddress.ip_address(address.host), ipaddress.IPv4Address)
         return [(socket.AF_INET if is_v4 else socket.AF_INET6, tuple(address))]
     found = await asyncio.get_running_loop().getaddrinfo(*address, type=socket.SOCK_STREAM)
-    return [(family, place) for family, *_, place in found]
-
-
-async def _connect_to(family: int, place: tuple[Any, ...]) -> socket.socket:
-    peer = socket.socket(family, socket.SOCK_STREAM)
-    try:
-        _inodes[peer] = os.fstat(peer.fileno()).st_ino if hasattr(os, "fork") else 0
-        peer.settimeout(0)
-        peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        await asyncio.get_running_loop().sock_connect(peer, place)
-    except BaseException:
-        peer.close()
-        raise
-    return peer
+    by_family: dict[int, list[tuple[int, Any]]] = {}
+    for family, place in dict.fromkeys((family, place) for family, *_, place in found):
+        by_family.setdefault(family, []).append((family, place))
+    # IPv6 and IPv4 alternate, because often all addresses of one are unreachable.
+    return [each for turn in zip_longest(*by_family.values()) for each in turn if each]
 
 
 async def _open_tunnel(peer: socket.socket, request: bytes) -> None:
