@@ -204,6 +204,11 @@ celery: $(COMPARISON) ## the same Celery scenarios on Redis and on three brokers
 celery-suite: $(COMPARISON) ## Celery's own integration tests, with Ottla as broker and result backend; ONLY=test_chord
 	@$(PY) -m tests.comparison.celery_suite -k "$(ONLY)"
 
+.PHONY: task-results
+task-results: $(COMPARISON) $(FRAMEWORKS) ## generated workflows of Celery and tasks of Django must end with true results; SEED=1 COUNT=200 ONLY='c17 d3' RUNS='redis calm faults' BASE=DIRECTORY
+	@PYTHONSAFEPATH=1 PYTHONPATH="$(abspath $(or $(BASE),.)):$(CURDIR)" $(PY) -m tests.task_results \
+	  $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--workflows $(COUNT)) $(if $(ONLY),--only $(ONLY)) $(if $(RUNS),--runs $(RUNS))
+
 upgrade: $(STREAMS)  ## every release beside this version: its data, its programs, rolling upgrades; QUICK=1 RELEASE=0.3.0
 	@$(PYTEST) -n 2 --dist loadscope -m upgrade $(if $(QUICK),--quick) tests/upgrade \
 	  -k "$(or $(RELEASE),test_)$(if $(QUICK), and not three and not command_line and not its_own)"
