@@ -117,8 +117,10 @@ class OttlaRecorder:
 class OttlaAggregateRecorder(OttlaRecorder, AggregateRecorder):
     """Stores the events or the snapshots of aggregates."""
 
-    def insert_events(self, stored_events: Sequence[StoredEvent], **_: object) -> list[int] | None:
-        self._insert(stored_events, None)
+    def insert_events(
+        self, stored_events: Sequence[StoredEvent], **kwargs: Any
+    ) -> list[int] | None:  # noqa: ANN401
+        self._insert(stored_events, kwargs.get("tracking"))
         return None
 
     @persistence_errors()
@@ -138,8 +140,8 @@ class OttlaAggregateRecorder(OttlaRecorder, AggregateRecorder):
 class OttlaApplicationRecorder(OttlaAggregateRecorder, ApplicationRecorder):
     """Also presents all events in the order of the log."""
 
-    def insert_events(self, stored_events: Sequence[StoredEvent], **_: object) -> list[int]:
-        return self._insert(stored_events, None)
+    def insert_events(self, stored_events: Sequence[StoredEvent], **kwargs: Any) -> list[int]:  # noqa: ANN401
+        return self._insert(stored_events, kwargs.get("tracking"))
 
     @persistence_errors()
     def select_notifications(
@@ -188,9 +190,6 @@ class OttlaTrackingRecorder(OttlaRecorder, TrackingRecorder):
 
 class OttlaProcessRecorder(OttlaTrackingRecorder, OttlaApplicationRecorder, ProcessRecorder):
     """Stores events atomically with a position, which leaves a gap in the notification ids."""
-
-    def insert_events(self, stored_events: Sequence[StoredEvent], **kwargs: Any) -> list[int]:  # noqa: ANN401
-        return self._insert(stored_events, kwargs.get("tracking"))
 
 
 class _Subscription(Subscription[ApplicationRecorder]):

@@ -20,6 +20,7 @@ from ottla.http.asgi import Message, Receive, Send
 from ottla.http.client import Client
 from ottla.http.cross_site import CLIENT_ID_HEADER, CrossSiteGuard
 from ottla.http.errors import HttpRequestError, body_of, headers_of, is_transient, status_of
+from ottla.http.preconditions import reject_unevaluated
 from ottla.http.request import Request
 from ottla.model.errors import OttlaError
 from ottla.runtime.futures import drop_tracebacks
@@ -65,6 +66,8 @@ class Route(Struct, frozen=True):
     is_public: bool = False
     """Whether it needs no authentication; its handler then gets only the request."""
     work: Work = Work.REQUEST
+    has_tag: bool = False
+    """Whether its handler evaluates ``If-Match`` and ``If-None-Match``; others reject them."""
 
 
 class Api:
@@ -125,6 +128,7 @@ class Api:
                 f"method {request.method} is not allowed here; use {' or '.join(routes)}",
                 ("Allow", ", ".join(methods)),
             )
+        reject_unevaluated(request.method, request.headers, has_tag=route.has_tag)
         if route.is_public:
             await scheduled(route.handler(request), route.work)
             return

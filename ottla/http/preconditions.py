@@ -42,6 +42,23 @@ def preconditions_of(headers: Mapping[str, str]) -> Preconditions:
     return Preconditions(_tags(headers, "If-Match"), _tags(headers, "If-None-Match"))
 
 
+def reject_unevaluated(method: str, headers: Mapping[str, str], *, has_tag: bool) -> None:
+    """Raise :exc:`HttpRequestError` for a precondition that would have no effect.
+
+    No resource has a date. A read may ignore the headers of caches, which only save bytes.
+    """
+    names = ["If-Unmodified-Since"] if has_tag else ["If-Unmodified-Since", "If-Match"]
+    if not has_tag and method not in {"GET", "HEAD"}:
+        names.append("If-None-Match")
+    for name in names:
+        if name.lower() in headers:
+            raise HttpRequestError(
+                400,
+                f"the header {name} is not supported for this request, so nothing was done; omit "
+                "it, or use If-Match or If-None-Match at /v1/topics/TOPIC/keys/KEY",
+            )
+
+
 def _tags(headers: Mapping[str, str], name: str) -> frozenset[str]:
     if (text := headers.get(name.lower())) is None:
         return frozenset()

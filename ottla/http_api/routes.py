@@ -48,10 +48,10 @@ def routes_of(publishing: Publishing, subscribing: Subscribing, keys: KeyHandler
         Route(
             "DELETE", "/v1/subscriptions/{position}", "http.Unsubscribe", subscribing.unsubscribe
         ),
-        Route("GET", key, "http.GetKey", keys.get, stays_open=True),
-        Route("HEAD", key, "http.HeadKey", keys.get, stays_open=True),
-        Route("PUT", key, "http.PutKey", keys.put, work=Work.WRITE),
-        Route("DELETE", key, "http.DeleteKey", keys.delete, work=Work.WRITE),
+        Route("GET", key, "http.GetKey", keys.get, stays_open=True, has_tag=True),
+        Route("HEAD", key, "http.HeadKey", keys.get, stays_open=True, has_tag=True),
+        Route("PUT", key, "http.PutKey", keys.put, work=Work.WRITE, has_tag=True),
+        Route("DELETE", key, "http.DeleteKey", keys.delete, work=Work.WRITE, has_tag=True),
         Route("GET", f"{key}/history", "http.GetKeyHistory", keys.history, work=Work.READ),
         Route("GET", f"{topic}/keys", "http.GetKeys", keys.get_many, work=Work.READ),
     ]

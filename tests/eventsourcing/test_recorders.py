@@ -61,6 +61,14 @@ def test_versions_in_any_order_are_inserted_and_selected_as_by_sqlite(factory, d
             assert ours.select_events("a", **query) == theirs.select_events("a", **query)
 
 
+@pytest.mark.parametrize("kind", ["aggregate_recorder", "application_recorder"])
+def test_every_recorder_rejects_a_position_that_is_already_processed(factory, kind):
+    recorder = getattr(factory, kind)()
+
+    assert is_inserted(recorder, [event(1)], tracking=Tracking("Upstream", 7))
+    assert not is_inserted(recorder, [event(2)], tracking=Tracking("Upstream", 7))
+
+
 def test_long_history_is_selected_whole(factory):
     recorder, events = factory.aggregate_recorder(), [event(each) for each in range(2_500)]
     recorder.insert_events(events)

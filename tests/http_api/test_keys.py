@@ -73,6 +73,27 @@ async def test_preconditions_decide_the_status(
     assert (await api.request("PUT", key, b"3", **headers)).status == if_absent
 
 
+@pytest.mark.parametrize(
+    ("method", "path", "header"),
+    [
+        ("POST", "/v1/topics/orders/records?key={name}", "if_match"),
+        ("POST", "/v1/topics/orders/records?key={name}", "if_none_match"),
+        ("POST", "/v1/topics/orders/batch", "if_match"),
+        ("PUT", "{key}", "if_unmodified_since"),
+        ("DELETE", "{key}", "if_unmodified_since"),
+        ("GET", "{key}/history", "if_match"),
+    ],
+)
+async def test_precondition_that_would_be_ignored_is_rejected(api, key, method, path, header):
+    await put(api, key)
+    name = key.rpartition("/")[2]
+    body = {"records": [{"key": name, "value": 2}]}
+    reply = await api.request(method, path.format(key=key, name=name), body, **{header: "*"})
+
+    assert (reply.status, b"is not supported for this request" in reply.body) == (400, True)
+    assert await api.ok("GET", key) == 1
+
+
 async def test_head_and_not_modified_have_the_tag_and_forbid_caching(api, key):
     tag = await put(api, key, b"four")
     async with connected(api.port) as client:
