@@ -7,7 +7,7 @@ Python's and are tried again. Then, without ``strict_values``, the format's tole
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import Final
 
@@ -45,6 +45,11 @@ def logging_losses(source: str) -> Iterator[None]:
     """Tolerate losses, and unless the block fails, warn once per field of a class or subject."""
     with tolerating_losses() as losses:
         yield
+    warn_once(source, losses)
+
+
+def warn_once(source: str, losses: Mapping[str, str]) -> None:
+    """Log the reason for each field, unless that was done. The whole value has the field ``""``."""
     if not losses or (source not in _warned and len(_warned) >= SOURCES_MAX):
         return
     warned = _warned.setdefault(source, set())

@@ -23,6 +23,7 @@ from typing import Any, Self, TypeAlias, TypeVar, Unpack
 
 from ottla.client import forks, host_process
 from ottla.client.errors import ClientClosedError, DeserializationError
+from ottla.client.inexact_values import warn_once
 from ottla.client.keys.arguments import checked_list, checked_offset, checked_timeout_s, in_requests
 from ottla.client.keys.session import KeysSession
 from ottla.client.keys.settings import KeysOptions, KeysSettings
@@ -32,7 +33,7 @@ from ottla.client.schemas.reading import SchemaPendingError, TypedRecords
 from ottla.client.serialization import GivenHeaders, checked_headers, deserializer_for, to_bytes
 from ottla.client.settings import BOOTSTRAP_DEFAULT, read_settings
 from ottla.grpc_common.keys import version_message
-from ottla.model.errors import ConflictError
+from ottla.model.errors import ConflictError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.keys import (
     ABSENT,
@@ -88,6 +89,7 @@ class Keys:
                 settings.for_reading(), key_deserializer=read_key, value_deserializer=read_value
             )
         )
+        self._has_types = settings.key_type is not None or settings.value_type is not None
         self._first_incarnation = ""
         self._session: KeysSession | None = None
         self._is_stopped = False
@@ -421,6 +423,22 @@ class Keys:
         added = request.records.add(key=await self._key(key), value=raw)
         for name, content in checked_headers(headers) if headers else ():
             added.headers.add(key=name, value=content)
+        if self._has_types:
+            await self._check_readable(added)
+
+    async def _check_readable(self, record: types_pb2.Record) -> None:
+        """Report a record for which :meth:`get` would raise :exc:`DeserializationError`."""
+        try:
+            await self._record(record, 0, "")
+        except DeserializationError as error:
+            reason = f"it does not match key_type or value_type: {error.__cause__}"
+            if self._settings.strict_values:
+                raise TypeError(
+                    f"the record of key {shown_key(record.key)} was not written, because {reason}"
+                ) from None
+            warn_once(f"a record for topic {self._topic}", {"": f"get will fail, because {reason}"})
+        except OttlaError:
+            pass  # An unavailable schema registry does not make the record unreadable.
 
     async def _states(self, response: pb.KeyStates) -> dict[bytes, KeyRecord | None]:
         seen = self._seen(response.incarnation)
