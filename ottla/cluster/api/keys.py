@@ -152,8 +152,8 @@ class KeyPartition(Struct, frozen=True):
 class KeyLeader(Protocol):
     """The indexed partitions that this broker leads. It checks no rights; calls may be cancelled.
 
-    A result takes no further record once it has ``max_bytes``, but always takes the first. Calls
-    fail with a retriable error as soon as the leadership ends.
+    A result takes no further record once it has ``max_bytes``, or has taken half of its time, but
+    always takes the first. Calls fail with a retriable error as soon as the leadership ends.
     """
 
     async def get(
@@ -183,7 +183,7 @@ class KeyLeader(Protocol):
 
         Raises:
             ConflictError: the batch is not in the log, and a condition does not hold.
-            RequestTimedOutError: for every transient failure once the batch is in the log, also
-                the end of the leadership. After any other error, this call has appended nothing.
+            RequestTimedOutError: for every transient failure between the append and its commit,
+                also the end of the leadership. After any other error, this call appended nothing.
             OutOfOrderSequenceError: the number was used, but the repeat cannot be confirmed.
         """

@@ -270,7 +270,9 @@ class LocalKeys:
         self, led: LedKeys, call: LeaderCall, offsets: Sequence[int], max_bytes: int
     ) -> list[Record] | None:
         call.awaited = Awaited.LOG
-        records = await self._context.reader.records_at(led.partition, offsets, max_bytes=max_bytes)
+        records = await self._context.reader.records_at(
+            led.partition, offsets, max_bytes=max_bytes, time_s=call.reading_time_s
+        )
         led.check_leads()
         return records
 
@@ -297,14 +299,16 @@ class LocalKeys:
             if part.refusal is None and (conflict := seen.conflict(conditions)):
                 await self._confirmed(led, call, digests, seen)
                 raise conflict
-            base_offset = await self._commit(led, call, part, at.timeout_ms)
+            await self._commit(led, call, part, at.timeout_ms)
             if seen.low_watermark > led.leader.low_watermark:
                 await led.wait_deleted(call, seen.low_watermark)
-            return base_offset, False
+        base_offset = call.committed_offset
+        assert base_offset is not None, "otherwise the call has raised"
+        return base_offset, False
 
     async def _commit(
         self, led: LedKeys, call: LeaderCall, part: PartitionToAppend, timeout_ms: int
-    ) -> int:
+    ) -> None:
         led.partition.check_can_append(ACKS_ALL, led.partition.producers_use)
         base_offset = led.partition.log.log_end_offset
         timeout_ms = min(timeout_ms, PRODUCE_TIMEOUT_MAX_MS)
@@ -312,13 +316,12 @@ class LocalKeys:
         assert pending is not None, "it is prepared"
         if led.partition.log.log_end_offset > base_offset:
             led.scan.appended(part.batches[0], base_offset)
-        call.awaited, call.is_in_log = Awaited.COMMIT, pending.results() is None
+        call.awaited, call.pending = Awaited.COMMIT, pending
+        call.is_in_log = pending.results() is None
         (result,) = await pending.wait()
         if isinstance(result, OttlaError):
             call.is_in_log |= isinstance(result, StorageError)  # Recovery may find a failed write.
             raise result
-        call.is_in_log = True
-        return result.base_offset
 
     async def _confirm_repeat(
         self, led: LedKeys, call: LeaderCall, sent: RecordBatch, first: Duplicate
@@ -354,6 +357,8 @@ class LocalKeys:
             async with call.timeout:
                 yield led, call, await _digests(keys)
         except (TimeoutError, OttlaError) as raised:
+            if call.committed_offset is not None:
+                return
             error = raised if isinstance(raised, OttlaError) else call.failure(led.partition)
             if call.is_in_log and error.retriable and not isinstance(error, RequestTimedOutError):
                 error = RequestTimedOutError(f"the records may still be committed, but {error}")

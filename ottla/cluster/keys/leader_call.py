@@ -4,14 +4,19 @@ from __future__ import annotations
 
 import asyncio
 from enum import Enum
+from typing import Final
 
 from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.services.produce import PendingAppend
 from ottla.model.errors import (
     ConcurrentTransactionsError,
     OffsetNotAvailableError,
     OttlaError,
 )
 from ottla.replication.leader import ACKS_ALL
+
+READING_SHARE: Final = 0.5
+"""Of a call's remaining time, after which it responds with the records that it has."""
 
 
 class Awaited(Enum):
@@ -35,7 +40,24 @@ class LeaderCall:
         """The offset that it last needed the index to reach."""
         self.is_in_log = False
         """Whether its batch has been appended, by this call or an earlier one."""
+        self.pending: PendingAppend | None = None
+        """The append that this call has begun."""
         self.interruption: OttlaError | None = None
+
+    @property
+    def committed_offset(self) -> int | None:
+        """Where its own append begins, if that is committed. No later failure counts then."""
+        results = None if self.pending is None else self.pending.results()
+        if results is None or isinstance(results[0], OttlaError):
+            return None
+        return results[0].base_offset
+
+    @property
+    def reading_time_s(self) -> float:
+        """How long it may go on reading records, and still respond in time."""
+        if (end_s := self.timeout.when()) is None:
+            return READING_SHARE * self._timeout_ms / 1000
+        return READING_SHARE * (end_s - asyncio.get_running_loop().time())
 
     def interrupt(self, reason: OttlaError) -> None:
         """Make the call fail now."""

@@ -7,6 +7,7 @@ decompressed on threads, a few at a time, and searched in slices.
 from __future__ import annotations
 
 import asyncio
+import math
 from bisect import bisect_left
 from collections.abc import Awaitable, Callable, Generator, Sequence
 from concurrent.futures import Executor
@@ -41,19 +42,28 @@ class RecordReader:
         self._decompressions = asyncio.Semaphore(memory_budget().decompressions)
 
     async def records_at(
-        self, partition: Partition, offsets: Sequence[int], *, max_bytes: int
+        self,
+        partition: Partition,
+        offsets: Sequence[int],
+        *,
+        max_bytes: int,
+        time_s: float = math.inf,
     ) -> list[Record] | None:
         """Return the records at rising or falling ``offsets``, until they have ``max_bytes``.
 
+        After ``time_s``, no further batch is read; the first always is.
         ``None``: compaction or retention has removed one of them.
         """
-        pick = partial(self._pick, sorted(offsets))
+        pick, now_s = partial(self._pick, sorted(offsets)), asyncio.get_running_loop().time
+        end_s = now_s() + time_s
         records: list[Record] = []
         picked: dict[int, Record] = {}
         for offset in offsets:
             if records:
                 await give_way()
             if offset not in picked:
+                if records and now_s() >= end_s:
+                    break
                 picked = await self.read(partition, offset, SMALL_BATCH_BYTES, pick) or {}
             if (record := picked.get(offset)) is None:
                 return None

@@ -83,6 +83,9 @@ CALL_MEMORY_BYTES: Final = 8 * KIB
 LISTING_MEMORY_BYTES: Final = 4 * KEY_RESPONSE_BYTES_MAX
 """A page in the making: the entries of the index, their keys, and those read ahead."""
 
+LATE_SHARE: Final = 0.25
+"""With this much of its timeout left, a read omits the partitions that have not replied."""
+
 _Replies: TypeAlias = dict[int, calls.KeyRecords]
 """By partition."""
 
@@ -311,7 +314,8 @@ class BrokerKeysService:
             if (reply.records or reply.absent) and fits:
                 replies[partition] = reply
                 free_bytes -= size_bytes
-            return not left or free_bytes <= 0 or bool(wait_ms and replies)
+            is_late = deadline.left_ms < LATE_SHARE * target.timeout_ms
+            return not left or free_bytes <= 0 or bool((wait_ms or is_late) and replies)
 
         if len(partitions) == 1 and not wait_ms:
             await ask(*partitions)

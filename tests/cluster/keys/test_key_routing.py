@@ -214,3 +214,15 @@ async def test_reads_and_appends_are_charged_for_their_time_and_wait_for_its_quo
 
     assert 0 < read_us < quota.spent_us
     assert quota.waits == 2
+
+
+async def test_late_read_responds_without_the_partitions_that_have_not_replied():
+    loop = asyncio.get_running_loop()
+    slow, slower = loop.create_future(), loop.create_future()
+    broker = Broker(slow, slower)
+    broker.image.topics["t"].partitions *= 2
+    loop.call_later(0.09, slow.set_result, FOUND)
+
+    found = await broker.keys.get(KeyTopic("t", timeout_ms=100), [b"k", b"a", b"b", b"c", b"d"])
+
+    assert ([each.key for each in found.states], len(broker.calls)) == ([b"k"], 2)

@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from ottla.cluster.api.keys import HistoryRange
 from ottla.cluster.keys.admission import KeyAdmission
 from ottla.cluster.keys.leader import LeaderLimits
 from ottla.cluster.keys.leader_partition import IDLE_MS
@@ -22,6 +23,7 @@ from ottla.model.errors import (
 from ottla.model.keys import ABSENT
 from ottla.record.compression import Codec
 from ottla.record.key_hash import partition_for_key
+from ottla.runtime.decoding import INLINE_BYTES_MAX
 from tests.batches import TIMESTAMP_MS, batch
 from tests.cluster.keys.leading import LAG_OFFSETS, KeyPair, request, started
 from tests.cluster.world import ME, OTHER, BusyReaders, until
@@ -255,6 +257,19 @@ async def test_an_expired_key_is_absent_only_when_no_replica_could_revive_it(pai
     assert node.partition.leader.low_watermark == 1
 
 
+async def test_a_committed_append_succeeds_although_the_leadership_ends_before_its_response(
+    pair, node
+):
+    await node.put(b"a", b"1")
+    busy = BusyReaders(pair.two.log_thread)
+    node.partition.log.delete_records_before(1)
+    putting = await started(node.put(b"a", b"2", ABSENT))
+    await until(lambda: node.partition.high_watermark == 2)
+    await pair.change(leader=OTHER, to=(pair.one,))
+    busy.end()
+    assert await putting == 1
+
+
 async def test_a_read_looks_again_if_its_record_vanishes(pair, node):
     await node.put(b"a", b"1")
     pair.pipe.delivers.clear()
@@ -287,6 +302,21 @@ async def test_a_response_from_a_large_batch_stops_at_its_size(node, codec):
     found = await node.keys.get(node.at(), [*keys[200:], b"none"], max_bytes=1_500)
     offsets = {key: record and record.offset for key, record in found.items()}
     assert offsets == {b"200": 200, b"201": 201, b"none": None}
+
+
+@pytest.mark.parametrize("is_history", [False, True])
+async def test_a_slow_read_returns_what_it_has_before_its_deadline(node, is_history):
+    for key in b"a", b"b":  # in batches that only a thread reads
+        await node.append(request((b"a", b""), (key, bytes(2 * INLINE_BYTES_MAX))), {})
+    await node.put(b"a", b"last")
+    await node.history(b"a")
+    busy, at = BusyReaders(node.world.readers), node.at(timeout_ms=1_000)
+    asyncio.get_running_loop().call_later(0.6, busy.end)
+    if is_history:
+        page, has_more = await node.keys.history(at, HistoryRange(b"a"), max_bytes=1 << 30)
+        assert ([each.offset for each in page], has_more) == ([0, 1], True)
+    else:
+        assert list(await node.keys.get(at, [b"a", b"b"], max_bytes=1 << 30)) == [b"b"]
 
 
 # --- Waiting ---
