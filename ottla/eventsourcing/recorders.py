@@ -118,8 +118,10 @@ class OttlaAggregateRecorder(OttlaRecorder, AggregateRecorder):
     """Stores the events or the snapshots of aggregates."""
 
     def insert_events(
-        self, stored_events: Sequence[StoredEvent], **kwargs: Any
-    ) -> list[int] | None:  # noqa: ANN401
+        self,
+        stored_events: Sequence[StoredEvent],
+        **kwargs: Any,  # noqa: ANN401
+    ) -> list[int] | None:
         self._insert(stored_events, kwargs.get("tracking"))
         return None
 
