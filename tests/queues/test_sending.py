@@ -1,11 +1,13 @@
 """Sending survives greenlets, interruptions, forks without hooks, silence and outages."""
 
+import threading
 import time
 from importlib.util import find_spec
 from uuid import uuid4
 
 import pytest
 from celery import Celery
+from celery.backends.rpc import RPCBackend
 from kombu import Connection, Exchange, Queue
 from kombu.common import maybe_declare
 from kombu.exceptions import OperationalError
@@ -164,9 +166,13 @@ def test_message_for_a_stopped_broker_is_reported_as_not_sent(ottla_broker, conn
     assert set(get_all(connection, queue)) - {"first"} == {"last"}
 
 
-@pytest.fixture
-def rpc_app():
-    with Celery(backend="rpc://", set_as_current=False) as app:
+class OwnBackend(RPCBackend):
+    """Like an application's subclass, it does not know Ottla."""
+
+
+@pytest.fixture(params=["rpc://", OwnBackend], ids=["rpc", "subclass"])
+def rpc_app(request):
+    with Celery(backend=request.param, set_as_current=False) as app:
         yield app
 
 
@@ -242,6 +248,46 @@ def test_rpc_declares_its_reply_queue_on_other_transports(rpc_app):
         rpc_app.send_task("add", connection=other)
 
         assert rpc_app.backend.binding(other).queue_declare(passive=True).message_count == 0
+
+
+@pytest.fixture
+def app(ottla_broker):
+    with Celery(broker=f"ottla://{ottla_broker.grpc}", set_as_current=False) as app:
+        app.conf.broker_connection_timeout = 1
+        yield app
+    close_publishers()
+
+
+COMMANDS = {
+    "revoke": lambda app: app.control.revoke("id"),
+    "inspect": lambda app: app.control.inspect(timeout=0.1).ping(),
+}
+
+
+@pytest.mark.parametrize("command", COMMANDS.values(), ids=COMMANDS)
+def test_remote_control_fails_in_an_outage_and_works_after_it(ottla_broker, app, command):
+    command(app)
+    ottla_broker.kill()
+    for fail in (command, command, lambda app: app.send_task("add"), command):
+        began_s = time.monotonic()
+        with pytest.raises(OperationalError):
+            fail(app)
+        assert time.monotonic() - began_s < 20
+    ottla_broker.start()
+
+    command(app)
+
+
+def test_revoke_outlasts_a_short_outage(ottla_broker, app):
+    app.conf.broker_transport_options = {"connect_retries_timeout": 60}
+    app.control.revoke("first")
+    ottla_broker.kill()
+    restart = threading.Timer(3, ottla_broker.start)
+    restart.start()
+
+    app.control.revoke("second")
+
+    restart.join()
 
 
 def test_declaration_of_a_temporary_queue_follows_its_retry_policy(ottla_broker, connection):

@@ -23,7 +23,7 @@ from kombu.transport import virtual
 from kombu.transport.base import to_rabbitmq_queue_arguments
 from kombu.transport.virtual.base import UNDELIVERABLE_FMT, UndeliverableWarning
 
-from ottla.celery._internal import envelopes, names, requests, rpc, worker_hooks
+from ottla.celery._internal import control, envelopes, names, requests, rpc, worker_hooks
 from ottla.celery._internal.names import Stream
 from ottla.celery._internal.options import warn_once
 from ottla.celery._internal.topics import DENIED
@@ -315,7 +315,11 @@ class RoutingChannel(virtual.Channel):
             if not is_temporary:  # so that senders do not take it for a reply queue
                 self.publisher.perform(requests.Exists(queue, creates=True))
         if address := self.reply_address(queue):
-            with self.optional_for_workers(address[0]):
+            is_for_control = address[0] == "replies"
+            failing = (
+                control.declaring_replies() if is_for_control else rpc.deferring_failure(queue)
+            )
+            with self.optional_for_workers(address[0]), failing:
                 self.publisher.perform(requests.OpenReplies(*address))
             return
         self.connection.declared_queues.add(queue)
@@ -372,6 +376,8 @@ class RoutingChannel(virtual.Channel):
             case [requests.ToStream("control") as command] if is_hello:
                 with self.optional_for_workers("control"):
                     self.publisher.perform(requests.Publish([command], is_optional=True))
+            case [requests.ToStream("control") as command]:
+                control.send(self.publisher, command, self.connection.client.transport_options)
             case [_, *_] as messages:
                 self.publisher.perform(requests.Publish(messages))
 
@@ -382,6 +388,8 @@ class RoutingChannel(virtual.Channel):
         """Complete a message, declare its reply queue, and return a record per destination."""
         if reply_queue := rpc.reply_queue_of(message):
             reply_queue(self).declare()
+        elif name := rpc.deferred_queue_of(message):
+            self.publisher.perform(requests.OpenReplies("results", name))
         self._inplace_augment_message(message, exchange, routing_key)
         if not exchange:
             return [self._to_queue(routing_key, message)]

@@ -2,20 +2,26 @@
 
 Celery declares the reply queue before it publishes a task, and retries that without a limit. On
 Ottla the declaration is part of each attempt to publish, so the task's retry policy applies to it.
+An application's own subclass of Celery's backend declares first, so only its failure is deferred.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any, Final
 
-from celery._state import task_join_will_block
+from celery._state import _get_active_apps, task_join_will_block
 from celery.backends import rpc
 from kombu import Producer, Queue
+from kombu.exceptions import ConnectionError as BrokerConnectionError
 
 _last_call: Final[ContextVar[tuple[str, Queue] | None]] = ContextVar("last_call", default=None)
 """The task id and the reply queue of this thread's or greenlet's last call."""
+
+_deferred: Final[ContextVar[str | None]] = ContextVar("deferred", default=None)
+"""The reply queue whose last declaration has failed in this thread or greenlet."""
 
 
 class RPCBackend(rpc.RPCBackend):
@@ -36,3 +42,28 @@ def reply_queue_of(message: Mapping[str, Any]) -> Queue | None:
     # Version 1 of Celery's protocol has no header with the id.
     ids = message["headers"].get("id"), message["properties"].get("correlation_id")
     return queue if task_id in ids else None
+
+
+@contextmanager
+def deferring_failure(queue: str) -> Iterator[None]:
+    """Declare a reply queue. If Celery would retry that without a limit, leave it to the task."""
+    try:
+        yield
+    except BrokerConnectionError:
+        backends = (app._backend for app in list(_get_active_apps()))  # noqa: SLF001
+        if not any(_declares_first(each) and each.binding.name == queue for each in backends):
+            raise
+        _deferred.set(queue)
+    else:
+        if _deferred.get() == queue:
+            _deferred.set(None)
+
+
+def deferred_queue_of(message: Mapping[str, Any]) -> str | None:
+    """Return the name of a message's reply queue, if its declaration was deferred."""
+    queue = _deferred.get()
+    return queue if queue and queue == message["properties"].get("reply_to") else None
+
+
+def _declares_first(backend: object) -> bool:
+    return isinstance(backend, rpc.RPCBackend) and not isinstance(backend, RPCBackend)

@@ -13,7 +13,7 @@ from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
-from ottla.client import rpc
+from ottla.client import rpc, slow_links
 from ottla.client.addresses import Address
 from ottla.client.backoff import Retries
 from ottla.client.connections import Connections
@@ -203,7 +203,7 @@ class KeysSession:
         limit_ms = max(timeout_ms + LAST_WORD_MS, ATTEMPT_MAX_MS)
         try:
             with suppress(TimeoutError):
-                async with asyncio.timeout(limit_ms / 1000):
+                async with slow_links.timeout(limit_ms):
                     while tasks:
                         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
                         tasks.remove(ended := next(each for each in tasks if each.done()))
