@@ -56,6 +56,10 @@ OnDeserializationError = Literal["raise", "skip"] | Callable[[DeserializationErr
 REQUEST_RECORDS_BYTES_MAX: Final = BATCH_BYTES_MAX
 """Bytes of records in one produce request: a gRPC message, less space for names and lengths."""
 
+_BATCH_BYTES_DEFAULT: Final = 64 * KIB
+_GROWN_BATCH_BYTES: Final = 1_000_000
+"""librdkafka's ``batch.size``, which fits the default ``max.message.bytes``."""
+
 COMPRESSION_CODECS: Final = {None: Codec.NONE} | {codec.name.lower(): codec for codec in Codec}
 
 REQUIRED_ACKS: Final[Mapping[object, int]] = {
@@ -120,6 +124,7 @@ class ProducerOptions(SchemaOptions, total=False):
     compression_type: str | None
     linger_ms: float
     batch_size: int
+    batch_size_max: int | None
     buffer_memory: int
     max_block_ms: int
     max_request_size: int | None
@@ -305,14 +310,19 @@ class ProducerSettings(SchemaSettings):
     default is Kafka's since 4.0. ``send_and_wait`` does not linger.
     """
 
-    batch_size: int = 64 * KIB
+    batch_size: int = _BATCH_BYTES_DEFAULT
     """A batch is sent once it holds about this many bytes before compression; a larger record gets
     its own batch. The default spreads the cost of a request over 600 records of 100 bytes.
     """
 
+    batch_size_max: int | None = None
+    """Batches grow up to this size while a partition has more than four full ones unacknowledged,
+    as it has with a distant broker. ``None``: 1 MB, unless ``batch_size`` is changed.
+    """
+
     buffer_memory: int = 32 * MIB
-    """Memory for unacknowledged records. Each batch takes ``batch_size``, or the size of its single
-    record if that is larger. When the buffer is full, ``send`` waits.
+    """Memory for unacknowledged records. Each batch takes ``batch_size``, or what it has grown to,
+    or the size of its single record if that is larger. When the buffer is full, ``send`` waits.
     """
 
     max_block_ms: int = 60_000
@@ -399,6 +409,13 @@ class ProducerSettings(SchemaSettings):
         return self.max_request_size or MIB
 
     @property
+    def grown_batch_bytes_max(self) -> int:
+        """The size up to which the batches of a partition with a backlog grow."""
+        is_default = self.batch_size == _BATCH_BYTES_DEFAULT
+        wanted = self.batch_size_max or (_GROWN_BATCH_BYTES if is_default else self.batch_size)
+        return min(wanted, self.request_fill_bytes)
+
+    @property
     def codec(self) -> Codec:
         """``compression_type`` as the codec of a batch."""
         return COMPRESSION_CODECS[self.compression_type]
@@ -424,6 +441,9 @@ class ProducerSettings(SchemaSettings):
         _check_member("compression_type", self.compression_type, tuple(COMPRESSION_CODECS))
         _check_range("linger_ms", self.linger_ms, 0, DAY_MS)
         _check_range("batch_size", self.batch_size, 1, REQUEST_RECORDS_BYTES_MAX)
+        if self.batch_size_max is not None:
+            limits = self.batch_size, REQUEST_RECORDS_BYTES_MAX
+            _check_range("batch_size_max", self.batch_size_max, *limits)
         _check_range("buffer_memory", self.buffer_memory, self.batch_size, 1024 * GIB)
         _check_range("max_block_ms", self.max_block_ms, 0, DAY_MS)
         _check_range("max_request_size", self.record_bytes_max, 1, REQUEST_RECORDS_BYTES_MAX)

@@ -242,7 +242,7 @@ class ProduceStream:
         room_bytes = self._settings.request_fill_bytes
         batches_max = 1 if self.cautious_requests else PARTITIONS_PER_REQUEST_MAX
         while self.offered and len(batches) < batches_max:
-            if batches and room_bytes < self._settings.batch_size:
+            if batches and room_bytes < max(self._settings.batch_size, self.offered[0].next_bytes):
                 break
             queue = self.offered.popleft()
             queue.is_offered = False
