@@ -528,3 +528,6 @@ class IdleWatcher:
 
     def __init__(self):
         self.changes = self.updates = Pending(lambda: None)
+
+    def join(self, _part):
+        pass

@@ -66,8 +66,8 @@ def test_segment_that_is_added_just_after_a_sync_has_counted_its_file_is_synced_
     assert flushed(world)[-2:] == ["1.log", "web-0"]
 
 
-@pytest.mark.parametrize("change", [World.restart, lambda world: world.log.roll(now_ms=NOW_MS)])
-def test_journal_continues_an_opened_or_rolled_log_only_after_its_directory_is_synced(change):
+@pytest.mark.parametrize("change", [World.kill, lambda world: world.log.roll(now_ms=NOW_MS)])
+def test_journal_continues_a_recovered_or_rolled_log_only_after_its_directory_is_synced(change):
     world = with_one_record()
     world.log.flush()
     change(world)

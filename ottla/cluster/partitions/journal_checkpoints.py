@@ -44,6 +44,8 @@ class JournalCheckpoints:
         self.has_failed_entry = False
         """Whether a write failed. The journal takes no round until a checkpoint replaces it."""
         self._parts = 0
+        self._waiters = 0
+        """The calls of :meth:`make` that are not in the background."""
         self._lock = asyncio.Lock()
         self._due = asyncio.Event()
 
@@ -85,8 +87,18 @@ class JournalCheckpoints:
         if self._writer.journal.is_half_full or self._parts >= JOURNAL_PARTS_MAX:
             self._due.set()
 
-    async def make(self) -> None:
-        """Sync the logs that have entries now, and release these; raises :exc:`StorageError`."""
+    async def make(self, *, in_background: bool = False) -> None:
+        """Sync the logs that have entries now, and release these; raises :exc:`StorageError`.
+
+        A checkpoint stays ``in_background`` only until another caller waits for it.
+        """
+        self._waiters += not in_background
+        try:
+            await self._make()
+        finally:
+            self._waiters -= not in_background
+
+    async def _make(self) -> None:
         async with self._lock:
             if self._writer is None or not (self._journaled or self.has_orphans):
                 return
@@ -129,7 +141,10 @@ class JournalCheckpoints:
     def _sync_with_journaled(self, flushes: LogFlushes) -> Offset:
         """Have all that the journal has of a log synced; return where that ends."""
         flushes.apply_journaled()
-        flushes.sync()
+        if self._waiters:
+            flushes.sync()
+        else:
+            flushes.sync_in_background()
         return flushes.log.log_end_offset
 
     async def run(self) -> None:

@@ -24,6 +24,9 @@ class FlushListener(Protocol):
     def replicate(self, journaled: tuple[bytes, HeldBatches] | None = None) -> None:
         """Offer all appended records to the followers; as a part of a round, if it is given."""
 
+    def replicate_ahead(self) -> None:
+        """Offer the new records as a part of a round, which the journal gets later."""
+
     def apply_journaled(self) -> None:
         """Append what only the journal has of the log."""
 
@@ -34,8 +37,11 @@ class FlushRequests(Protocol):
     def request(self, flushes: LogFlushes) -> None:
         """Have a log made durable in the next round."""
 
-    def sync(self, flushes: LogFlushes) -> None:
+    def sync(self, flushes: LogFlushes, *, in_background: bool = False) -> None:
         """Have the log itself synced."""
+
+    def hurry(self, flushes: LogFlushes) -> None:
+        """Let a requested sync pass those that no commit waits for."""
 
     def synced(self, flushes: LogFlushes) -> None:
         """Record that a sync has returned."""
@@ -49,6 +55,7 @@ class LogFlushes:
         "_timer",
         "error",
         "flush_requested",
+        "is_awaited",
         "key",
         "listener",
         "log",
@@ -60,6 +67,8 @@ class LogFlushes:
         self.key = b""
         self.listener: FlushListener | None = None
         self.flush_requested = False
+        self.is_awaited = True
+        """Whether commits wait for this log, because its replica is in sync."""
         self.syncs = 0
         """The number of the log's own syncs that have not returned."""
         self.error: StorageError | None = None
@@ -76,6 +85,12 @@ class LogFlushes:
             self._timer = asyncio.get_running_loop().call_later(config.flush_ms / 1000, self._due)
         return False
 
+    def set_awaited(self, *, is_awaited: bool) -> None:
+        """Record whether commits wait for this log."""
+        self.is_awaited = is_awaited
+        if is_awaited and self.syncs:
+            self._flusher.hurry(self)
+
     def request_unless_durable(self) -> None:
         """Request a flush if the log has records that are not durable."""
         if self.log.unflushed_records:
@@ -84,6 +99,10 @@ class LogFlushes:
     def sync(self) -> None:
         """Have the log itself synced, whatever its settings."""
         self._flusher.sync(self)
+
+    def sync_in_background(self) -> None:
+        """Have the log itself synced, after the syncs that commits wait for."""
+        self._flusher.sync(self, in_background=True)
 
     def apply_journaled(self) -> None:
         """See :meth:`FlushListener.apply_journaled`."""

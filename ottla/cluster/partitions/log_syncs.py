@@ -13,6 +13,9 @@ Rules
   (with four busy partitions: 21 syncs and 117 ms per round instead of 3 syncs and 8 ms).
 * Several threads sync the logs of a round concurrently: a disk handles their writes in parallel,
   and one flush of its cache covers many.
+* Syncs that no commit waits for are *background* work: those of a periodic checkpoint, and of
+  replicas that are not in sync. They join the rounds a few at a time, and fewer while the journal
+  is slow. So they neither delay the other syncs, nor make a healthy disk look degraded.
 * A round's results are delivered in one callback on the event loop, in request order.
 * A log is flushed by one thread at a time. Once its requests have stopped and
   :meth:`LogSyncs.barrier` has returned, it is not flushed again and may be closed.
@@ -27,6 +30,7 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
+from itertools import islice
 from queue import SimpleQueue
 from typing import Final, NamedTuple, Protocol
 
@@ -41,6 +45,12 @@ REQUESTS_PER_ROUND_MAX: Final = 1_000
 
 SYNC_THREADS: Final = 8
 """Logs that are synced at the same time. The threads start when a round needs them."""
+
+BACKGROUND_LOGS_MIN: Final = 2
+"""Logs of background work in one round. One more joins each later round, up to ``SYNC_THREADS``."""
+
+CONTENDED_WRITE_S: Final = 0.015
+"""A slower write to the journal resets that number: the disk may limit its syncs per second."""
 
 
 class Flushable(Protocol):
@@ -92,8 +102,15 @@ class LogSyncs:
         self._stopwatch = stopwatch
         self._gathered: list[Flushable] = []
         """Requests that were not passed to the thread yet."""
+        self._background: dict[Flushable | asyncio.Future[None], None] = {}
+        """The same for background work, and the barriers after it."""
         self._with_thread = 0
         """Logs whose syncs have not returned."""
+        self._until_background = 0
+        """How many of those must return before more background work is passed on."""
+        self._background_logs = BACKGROUND_LOGS_MIN
+        self.last_write_s = 0.0
+        """How long the journal's last write took; the flusher sets it."""
         self._flushes_done = 0
         """Counted by the syncing threads; only whether it changes matters."""
         self._threads = threads
@@ -104,24 +121,42 @@ class LogSyncs:
         self._rounds: deque[_Round] = deque()
         self._arrived = asyncio.Event()
 
-    def request(self, log: Flushable) -> bool:
-        """Have ``log`` synced in the next round; ``False``: that was requested already."""
+    def request(self, log: Flushable, *, is_awaited: bool = True) -> bool:
+        """Have ``log`` synced, in the next round if it ``is_awaited``.
+
+        Returns ``False`` if that was requested already.
+        """
         if log.flush_requested:
+            if is_awaited:
+                self.hurry(log)
             return False
         log.flush_requested = True
-        self._gathered.append(log)
+        if is_awaited:
+            self._gathered.append(log)
+        else:
+            self._background[log] = None
         self._arrived.set()
         return True
+
+    def hurry(self, log: Flushable) -> None:
+        """Move a request for ``log`` from the background to the next round, if there is one."""
+        if log in self._background:
+            del self._background[log]
+            self._gathered.append(log)
+            self._arrived.set()
 
     def waits(self) -> list[DiskWait]:
         """Return what the thread is waiting for; each log that is synced counts as progress."""
         return [DiskWait("a sync", self._flushes_done)] if self._with_thread else []
 
-    async def barrier(self) -> None:
+    async def barrier(self, *, with_background: bool = True) -> None:
         """Wait until all earlier requests have completed and their results are delivered."""
         passed: asyncio.Future[None] = self._loop.create_future()
         self._give_to_thread()
-        self._worker.put(passed)
+        if self._background and with_background:
+            self._background[passed] = None
+        else:
+            self._worker.put(passed)
         await passed
 
     async def run(self) -> None:
@@ -146,6 +181,7 @@ class LogSyncs:
     def stop(self) -> None:
         """Finish what was requested before this call; :meth:`run` then returns."""
         self._give_to_thread()
+        self._give_background(len(self._background))
         self._worker.put(None)
 
     def _give_to_thread(self) -> None:
@@ -153,6 +189,19 @@ class LogSyncs:
         for log in self._gathered:
             self._worker.put(log)
         self._gathered.clear()
+        while self._background and self._until_background <= 0:
+            if self.last_write_s >= CONTENDED_WRITE_S:
+                self._background_logs = BACKGROUND_LOGS_MIN
+            self._give_background(self._background_logs)
+            self._background_logs = min(self._background_logs + 1, SYNC_THREADS)
+
+    def _give_background(self, count: int) -> None:
+        for request in list(islice(self._background, count)):
+            del self._background[request]
+            self._worker.put(request)
+            if not isinstance(request, asyncio.Future):
+                self._with_thread += 1
+                self._until_background = self._with_thread
 
     # --- On the thread ---
 
@@ -233,6 +282,7 @@ class LogSyncs:
         while self._rounds:
             finished = self._rounds.popleft()
             self._with_thread -= finished.logs
+            self._until_background -= finished.logs
             self._deliver(finished)
 
     def _deliver(self, finished: _Round) -> None:

@@ -11,14 +11,16 @@ Appends wait until the followers of some waiting partition have acknowledged all
 that they share messages and journal writes. A slow follower therefore delays only the partitions
 that it replicates, and those by ``WAIT_MAX_S`` at most.
 
-A broker that is busy with writes waits longer. There a late round means a lack of CPU time, and
-overlapping rounds would cost more of it: followers append and acknowledge their parts one by one.
+On a broker with spare time, a late round means a slow link or disk, and waiting saves nothing that
+is scarce. So its rounds *overlap*, a few milliseconds apart. A broker that is busy with writes
+waits longer instead. There a late round means a lack of CPU time, and overlapping rounds would cost
+more of it: followers append and acknowledge their parts one by one.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Final, Protocol
 
 from ottla.cluster.partitions.log_flushes import LogFlushes
@@ -35,6 +37,15 @@ BUSY_WAITS_MAX: Final = 8
 BUSY_SHARE: Final = 0.1
 """A broker is busy if writes took this much of a wait. Their commits take several times as long."""
 
+LOAD_WINDOW_S: Final = 0.1
+"""A broker has spare time if all its turns took less than ``BUSY_SHARE`` of this period."""
+
+OVERLAP_INTERVAL_MIN_S: Final = 0.002
+"""The least time between overlapping rounds. Fast links and disks need no longer for a round."""
+
+OVERLAP_INTERVAL_PER_ROUND_S: Final = 0.0005
+"""The interval per round in flight, so that a distant or slow follower does not collect many."""
+
 WAITING_BYTES_MAX: Final = 1 * MIB
 """Bytes of appends that begin a round at once: a larger one would save nothing."""
 
@@ -46,6 +57,25 @@ class RoundStream(Protocol):
         """Send the parts that its partitions have joined; return whether there were any."""
 
 
+class _Load:
+    """How much of the event loop's time its turns have recently taken."""
+
+    def __init__(self, now_s: float) -> None:
+        self._lanes = running_scheduler().lanes.values()
+        self._from_s, self._used_s = now_s, self._total_s()
+        self._has_spare_time = True
+
+    def has_spare_time(self, now_s: float) -> bool:
+        if (elapsed_s := now_s - self._from_s) >= LOAD_WINDOW_S:
+            used_s = self._total_s()
+            self._has_spare_time = used_s - self._used_s < BUSY_SHARE * elapsed_s
+            self._from_s, self._used_s = now_s, used_s
+        return self._has_spare_time
+
+    def _total_s(self) -> float:
+        return sum(lane.used_s for lane in self._lanes)
+
+
 class OutgoingRounds:
     """The appends of one data directory that wait for a round. Used on the event loop."""
 
@@ -55,8 +85,10 @@ class OutgoingRounds:
         self._request = request
         self._loop = asyncio.get_running_loop()
         self._streams: dict[BrokerId, RoundStream] = {}
-        self._busy: set[BrokerId] = set()
-        """The followers that have not acknowledged their last round."""
+        self._in_flight: dict[BrokerId, int] = {}
+        """The number of unacknowledged rounds of each follower that has any."""
+        self._busy = self._in_flight.keys()
+        self._sent_at_s = 0.0
         self._waiting: dict[LogFlushes, None] = {}
         self._waiting_bytes = 0
         self._awaited: set[frozenset[BrokerId]] = set()
@@ -68,6 +100,8 @@ class OutgoingRounds:
         """The time used by writes at which the current wait counts as busy."""
         self._busy_waits = 0
         self._timer: asyncio.TimerHandle | None = None
+        self._overlap_timer: asyncio.TimerHandle | None = None
+        self._load = _Load(self._loop.time())
 
     # --- Followers ---
 
@@ -82,9 +116,12 @@ class OutgoingRounds:
             del self._streams[follower]
             self.acknowledged(follower)
 
-    def acknowledged(self, follower: BrokerId) -> None:
-        """Record that a follower has acknowledged all its rounds."""
-        self._busy.discard(follower)
+    def acknowledged(self, follower: BrokerId, in_flight: int = 0) -> None:
+        """Record that a follower has acknowledged all but ``in_flight`` of its rounds."""
+        if in_flight:
+            self._in_flight[follower] = in_flight
+            return
+        self._in_flight.pop(follower, None)
         if any(map(self._busy.isdisjoint, self._awaited)):
             self._make_due()
 
@@ -94,7 +131,7 @@ class OutgoingRounds:
         """Let an append wait for the next round, unless none of ``awaited`` reads rounds."""
         if awaited.isdisjoint(self._streams):
             return False
-        if not self._waiting:
+        if is_first := not self._waiting:
             self._wait()
         self._waiting[flushes] = None
         self._waiting_bytes += size_bytes
@@ -102,6 +139,8 @@ class OutgoingRounds:
             self._awaited.add(awaited)
             if self._busy.isdisjoint(awaited) or self._waiting_bytes >= WAITING_BYTES_MAX:
                 self._make_due()
+            elif is_first:
+                self._overlap(awaited)
         return True
 
     # --- The flusher ---
@@ -111,6 +150,19 @@ class OutgoingRounds:
         """The number of logs that :meth:`take` would return."""
         return len(self._waiting) if self._is_due else 0
 
+    @property
+    def may_precede_journal(self) -> bool:
+        """Whether the round that is due is worth sending before the journal can take it."""
+        return (
+            self._is_due
+            and self._waiting_bytes < WAITING_BYTES_MAX
+            and self._load.has_spare_time(self._loop.time())
+        )
+
+    def has_any(self, logs: Iterable[LogFlushes]) -> bool:
+        """Return whether an append to one of ``logs`` waits for a round."""
+        return not self._waiting.keys().isdisjoint(logs)
+
     def take(self, *, even_if_not_due: bool) -> dict[LogFlushes, None]:
         """Return the logs of the next round. The caller flushes and replicates each of them."""
         if not (self._is_due or even_if_not_due):
@@ -118,22 +170,39 @@ class OutgoingRounds:
         waiting, self._waiting = self._waiting, {}
         self._waiting_bytes, self._is_due = 0, False
         self._awaited.clear()
+        if self._overlap_timer is not None:
+            self._overlap_timer.cancel()
+            self._overlap_timer = None
         return waiting
 
     def send(self) -> None:
         """Send the round that was taken."""
+        self._sent_at_s = self._loop.time()
         for follower, stream in self._streams.items():
             if stream.send():
-                self._busy.add(follower)
+                self._in_flight[follower] = self._in_flight.get(follower, 0) + 1
 
     def close(self) -> None:
-        """Stop the timer."""
-        if self._timer is not None:
-            self._timer.cancel()
+        """Stop the timers."""
+        for timer in (self._timer, self._overlap_timer):
+            if timer is not None:
+                timer.cancel()
 
     def _make_due(self) -> None:
         self._is_due = True
         self._begin()
+
+    def _overlap(self, awaited: frozenset[BrokerId]) -> None:
+        """Begin the next round without the acknowledgements, if there is spare time."""
+        now_s = self._loop.time()
+        if not self._load.has_spare_time(now_s):
+            return
+        in_flight = max(self._in_flight.get(follower, 0) for follower in awaited)
+        interval_s = max(OVERLAP_INTERVAL_MIN_S, in_flight * OVERLAP_INTERVAL_PER_ROUND_S)
+        if (due_s := self._sent_at_s + interval_s) <= now_s:
+            self._make_due()
+        else:
+            self._overlap_timer = self._loop.call_at(due_s, self._make_due)
 
     def _wait(self, busy_waits: int = 0) -> None:
         self._busy_waits = busy_waits

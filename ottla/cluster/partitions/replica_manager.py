@@ -12,6 +12,10 @@ shows as led by this broker is usable at once.
 Of the images that arrive while one is being applied, only the newest is used, because a difference
 can span several images.
 
+Creating many logs can take seconds, and a change of leader must not wait for that. So such a change
+*interrupts* a long creation: its image is published, and the remaining logs are created afterwards.
+Until then, their requests fail with a retriable error.
+
 Logs are created and deleted on the log thread, because that waits for the disk; everything else
 runs on the event loop. A partition whose log cannot be opened or created is *offline*: its requests
 fail with the reason, and other partitions are still served. If the reason is transient, such as a
@@ -39,7 +43,6 @@ import asyncio
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import Executor
 from functools import partial
-from itertools import islice
 from typing import Final, TypeVar
 
 from ottla.cluster.metadata_cache import MetadataCache
@@ -47,6 +50,7 @@ from ottla.cluster.partitions.data_directory import Use
 from ottla.cluster.partitions.image_change import (
     Assigned,
     ImageComparison,
+    changes_replication,
     continues_archive,
     may_join,
     same_partitions,
@@ -88,8 +92,12 @@ PARTITION_STRAY = Event("replica.partition_stray", Severity.WARNING)
 EMPTY_LOG_BYTES: Final = 12 * KIB
 """The disk space of a new log: a block each for its directory and two small files."""
 
+LOGS_MADE_AT_ONCE_MIN: Final = 8
 LOGS_MADE_AT_ONCE_MAX: Final = 64
-"""Logs created in one job on the log thread, before they get their roles."""
+"""Logs created in one job on the log thread, before they get their roles. A fast disk gets more."""
+
+CREATION_SLICE_S: Final = 0.1
+"""How long creating logs may delay a change of leader, apart from the job that is running."""
 
 ROLES_SLICE_S: Final = 0.005
 """Roles change in long slices, because clients learn of new leaders only after the last one."""
@@ -142,6 +150,10 @@ class ReplicaManager:
         """The offline partitions that wait for the end of a transient failure."""
         self._unrestarted: set[TopicPartition] = set()
         """The partitions that have no role, because their logs could not begin anew."""
+        self._unmade = frozenset[str]()
+        """The topics whose creation was interrupted."""
+        self._is_overtaken = False
+        """Whether the next image has interrupted it."""
         self._may_resume = False
         self._has_new_defaults = False
         self._rebuilding: set[TopicPartition] = set()
@@ -222,6 +234,10 @@ class ReplicaManager:
         offline = self._offline.get(topic_partition)
         if offline is not None:
             return StorageError(f"{topic_partition} is offline: {offline}")
+        if image.leader == self._broker_id and topic_partition.topic in self._unmade:
+            return NotLeaderOrFollowerError(
+                f"broker {self._broker_id} is still creating {topic_partition}; retry"
+            )
         return NotLeaderOrFollowerError(
             f"broker {self._broker_id} does not lead {topic_partition}; according to its metadata, "
             f"broker {image.leader} does; refresh the metadata"
@@ -272,10 +288,10 @@ class ReplicaManager:
             self._arrived.clear()
             # Without a new image, a log was found damaged, which the current image may replace.
             image, self._latest = self._latest or self._metadata.image, None
-            self._carrying_out = True
+            self._carrying_out, had_unmade = True, bool(self._unmade)
             await self._carry_out(image)
             self._carrying_out = False
-            if image is not self._metadata.image:
+            if image is not self._metadata.image or had_unmade:
                 self._metadata.publish(image)
 
     async def _carry_out(self, image: ClusterImage) -> None:
@@ -291,7 +307,7 @@ class ReplicaManager:
             hosted=self._partitions,
             offline=self._offline,
             logs=self._logs,
-            retried=retried,
+            retried=retried | self._unmade,
             deleted_earlier=frozenset(self._deleted_earlier),
         )
         change = comparison.change()
@@ -299,9 +315,10 @@ class ReplicaManager:
         await self._set_aside(change.stray)
         await self._replace(change.damaged)
         await self._accept(change.accepted, image)
-        new = iter(change.new)
-        while some := list(islice(new, LOGS_MADE_AT_ONCE_MAX)):
-            await self._make(some, image)
+        unmade = await self._make_until_interrupted(change.new, image)
+        self._unmade = frozenset(assigned.topic.name for assigned in unmade)
+        if unmade:
+            self._arrived.set()
         unrestarted, self._unrestarted = sorted(self._unrestarted), set()
         touched = self._partitions if self._has_new_defaults else comparison.touched()
         changed, self._has_new_defaults = dict.fromkeys([*touched, *unrestarted]), False
@@ -511,6 +528,31 @@ class ReplicaManager:
 
     # --- Adding partitions ---
 
+    async def _make_until_interrupted(
+        self, new: Sequence[Assigned], image: ClusterImage
+    ) -> Sequence[Assigned]:
+        """Make partitions, and return those that must wait for a change of leader."""
+        loop, count = asyncio.get_running_loop(), LOGS_MADE_AT_ONCE_MIN
+        if self._is_first:
+            count = LOGS_MADE_AT_ONCE_MAX
+        # The image that has interrupted a creation needs no slice before it.
+        is_resumed, self._is_overtaken = self._is_overtaken, False
+        from_s = loop.time() + (0 if is_resumed else CREATION_SLICE_S)
+        while new:
+            if (began_s := loop.time()) >= from_s and self._is_urgent(image):
+                self._is_overtaken = not is_resumed and self._latest is not None
+                break
+            await self._make(new[:count], image)
+            new, is_resumed = new[count:], False
+            is_fast = self._is_first or loop.time() - began_s < CREATION_SLICE_S / 2
+            count = min(2 * count, LOGS_MADE_AT_ONCE_MAX) if is_fast else LOGS_MADE_AT_ONCE_MIN
+        return new
+
+    def _is_urgent(self, image: ClusterImage) -> bool:
+        """Whether clients wait for ``image`` or a newer one; none waits for the first."""
+        newest = self._latest or image
+        return not self._is_first and changes_replication(self._metadata.image, newest)
+
     async def _make(self, new: Sequence[Assigned], image: ClusterImage) -> None:
         requests = [(assigned, self._settings.of(assigned.topic, image)) for assigned in new]
         missing = [
@@ -612,7 +654,9 @@ class ReplicaManager:
             if part.archive != partition.archive:
                 partition.archive = part.archive
                 partition.notify_readers()
-            if partition.is_truncating or self._must_restart(partition, part, image):
+            if self._awaits_truncation(partition, part, image) or self._must_restart(
+                partition, part, image
+            ):
                 truncating.append(partition)
             else:
                 self._give_role(partition, part, image, serving)
@@ -625,6 +669,19 @@ class ReplicaManager:
                 partition, part
             ):
                 self._give_role(partition, part, image, serving)
+
+    def _awaits_truncation(
+        self, partition: Partition, part: PartitionImage, image: ClusterImage
+    ) -> bool:
+        """Whether a log is being truncated, and ``part`` ends its role."""
+        if not partition.is_truncating:
+            return False
+        following = partition.following
+        return (
+            following is None
+            or (following.leader, following.leader_epoch) != (part.leader, part.leader_epoch)
+            or self._me(image) is None
+        )
 
     def _must_restart(
         self, partition: Partition, part: PartitionImage, image: ClusterImage

@@ -23,8 +23,8 @@ from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import BrokerId
 from ottla.v1.replication_pb2 import ExcludedPart
 
-ROUNDS_IN_FLIGHT_MAX: Final = 16
-"""Rounds that a follower may leave unacknowledged: most of a second. It then gets no more, so that
+ROUNDS_IN_FLIGHT_MAX: Final = 64
+"""Rounds that a follower may leave unacknowledged: about a second. It then gets no more, so that
 the acknowledgements of other followers do not wait for it.
 """
 
@@ -104,8 +104,7 @@ class SentRounds:
                     progress.updates = self._queue.round_updates
             _responded(joined.values(), now_ms)
         self.measure_room()
-        if not self._in_flight:
-            self._outgoing.acknowledged(self._follower)
+        self._outgoing.acknowledged(self._follower, len(self._in_flight))
 
     def report_waiting(self, now_ms: int) -> None:
         """Report what other followers have acknowledged: this one may no longer be in sync."""

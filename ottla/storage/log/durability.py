@@ -11,7 +11,7 @@ One sync covers the following, in this order, so that the durable end is never a
    snapshot taken when they were closed. After that, recovery can skip them;
 2. the log of the active segment (its indexes are rebuilt after a crash);
 3. the leader epochs, if they have changed;
-4. the directory, if a file has been created since the last sync.
+4. the directory, the first time and if a file has been created since the last sync.
 
 Records beyond the synced end are durable, too, once the journal has them.
 """
@@ -60,6 +60,7 @@ class Durability:
         "_directory",
         "_epochs_written",
         "_file_system",
+        "_has_synced_directory",
         "_leader_epochs",
         "_truncation_mark",
         "_unsynced_files",
@@ -87,6 +88,7 @@ class Durability:
         self.era = LogGeneration(durable_end)
         self._truncation_mark = truncation_mark
         # The directory of a log that was just opened may hold files that were never synced.
+        self._has_synced_directory = False
         self.names_changed = 1
         self.names_synced = 0
         """Once it equals ``names_changed``, a crash leaves the active segment's file."""
@@ -106,6 +108,10 @@ class Durability:
         if unsynced is not None:
             self._unsynced_files.append(unsynced)
         self.names_changed += 1
+
+    def trust_names(self) -> None:
+        """Record that the active segment's name is durable, so that the journal may continue it."""
+        self.names_synced = self.names_changed
 
     def before_truncation(self, mark: TruncationMark) -> None:
         """Write down that the log is about to be cut. Waits for the disk.
@@ -181,9 +187,9 @@ class Durability:
         self._sync_files()
         synced(active.log.sync)
         self._write_epochs()
-        if names != self.names_synced or not active.name_synced:
+        if names != self.names_synced or not (active.name_synced and self._has_synced_directory):
             self.sync_names(segments)
-            self.names_synced = names
+            self.names_synced, self._has_synced_directory = names, True
         for segment in closed:
             segment.synced = True
         era.durable_end = max(era.durable_end, end_offset)

@@ -575,6 +575,8 @@ class _Recovery:
         )
         for segment in self._segments:
             segment.name_synced = self._clean or segment.base_offset < self._recovery_point
+        if self._segments[-1].name_synced and self._cut is None and self._mark is None:
+            durability.trust_names()  # no removed segment can come back, either
         for path in self._snapshots_written:
             durability.file_made(unsynced=path)
         return LogState(

@@ -131,6 +131,7 @@ async def test_damage_that_a_truncation_meets_costs_that_copy_and_not_the_direct
     await pair.change(leader=OTHER, in_sync_replicas=(OTHER,), to=(pair.two,))
     await pair.two.append(batch(b"b", b"c"), name="orders", acks=1)
     length_at = 8
+    pair.one.write_behind()
     pair.one.disk.flip_bit(DIRECTORY / "orders-0" / f"{0:020}.log", length_at)
 
     await pair.change(to=(pair.one,))

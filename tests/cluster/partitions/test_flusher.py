@@ -36,9 +36,10 @@ async def running(disk=None):
 
 
 async def with_topic(world, partitions=1):
-    """Each log gets its first record, which is synced with the name of its segment."""
+    """Each log gets its first record, which is synced in its segment."""
     await world.create_topic("web", partitions=partitions)
     await append_to_all(world, partitions)
+    await world.flusher.checkpoint()
     world.disk.counts.clear()
 
 
@@ -269,10 +270,10 @@ async def test_records_of_a_deleted_log_do_not_enter_the_next_one_of_its_partiti
 
 async def test_damage_in_the_journal_makes_logs_suspect():
     disk = await crashed_after(three_more)
-    disk.flip_bit(DIRECTORY / "journal" / disk.list(DIRECTORY / "journal")[0], 100)
+    disk.flip_bit(DIRECTORY / "journal" / disk.list(DIRECTORY / "journal")[0], 285)
 
     async with running(without_unsynced_records(disk)) as world:
-        assert "entry 0" in world.opening.journal_damage
+        assert "entry 2" in world.opening.journal_damage
         assert world.logs.condition(WEB) is LogCondition.SUSPECT
 
 

@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from ottla.cluster.partitions.flusher import JOURNAL_ENTRY_BYTES_MAX, Flusher
+from ottla.cluster.partitions.flusher import JOURNAL_ENTRY_BYTES_MAX, SLOW_WRITE_S, Flusher
 from ottla.cluster.partitions.log_syncs import LogSyncs
 from ottla.cluster.partitions.round_cycle import GATHER_MAX_S
 from ottla.model.errors import DiskFullError, StorageError
@@ -86,6 +86,9 @@ class Hosted(World):
 
     def replicate(self, part=None):
         self.parts.append(part is not None)
+
+    def replicate_ahead(self):
+        self.parts.append("ahead")
 
     def apply_journaled(self):
         self.applied += 1
@@ -171,6 +174,41 @@ async def test_overlapping_appends_are_gathered_for_a_bounded_time_and_a_lone_on
     await let_pass(1)
 
     assert [logs for logs, _ in site.rounds] == sizes
+
+
+@pytest.mark.parametrize(
+    ("write_s", "parts"), [(SLOW_WRITE_S / 2, []), (2 * SLOW_WRITE_S, ["ahead"])]
+)
+@in_virtual_time
+async def test_round_is_sent_during_a_write_of_a_slow_journal_and_is_durable_after_the_next(
+    write_s, parts
+):
+    site = Site(step_s=write_s)
+    other, led = await site.journaled(), site.host()
+    site.writer.is_held = True
+    other.write()
+    await let_pass(1)
+
+    led.lead()
+    await let_pass(1)
+    assert (led.parts, led.told, site.sent) == (parts, [], len(parts))
+    site.writer.resume()
+    await let_pass(1)
+
+    assert (led.told, site.sent) == ([2], 1)
+
+
+@in_virtual_time
+async def test_append_that_the_journal_takes_anyway_does_not_wait_for_its_round():
+    site = Site()
+    (led := site.host()).lead()
+    await let_pass(1)
+
+    led.lead()
+    site.flusher.request(led.flushes)
+    await let_pass(1)
+
+    assert (led.parts, led.told) == ([True, True], [2, 3])
 
 
 @in_virtual_time

@@ -15,7 +15,7 @@ from ottla.cluster.partitions.maintenance import (
 )
 from ottla.model.errors import DiskFullError
 from ottla.model.ids import Offset, TopicPartition
-from ottla.model.limits import RESTART_POINT_BYTES
+from ottla.model.limits import RESTART_POINT_BYTES, TAIL_APPEND_BYTES_MAX
 from ottla.model.replacing import replace
 from ottla.record.batch import with_header
 from ottla.replication.follower import LinkOpened
@@ -223,7 +223,7 @@ async def test_checkpoint_without_room_is_written_when_there_is_some(world: Worl
 
 async def test_flush_that_had_no_room_is_done_again_for_who_waits(world: World) -> None:
     world.disk.fail("append", errno.ENOSPC, name_suffix="leader-epoch-checkpoint.tmp")
-    waiting = asyncio.ensure_future(world.append())
+    waiting = asyncio.ensure_future(world.append(batch(bytes(TAIL_APPEND_BYTES_MAX))))
     await until(lambda: world.directory.is_full)
 
     await until_there_is_room(world)

@@ -15,6 +15,7 @@ from ottla.cluster.partitions.journal_writer import JournalWriter
 from ottla.cluster.partitions.log_flushes import LogFlushes
 from ottla.cluster.partitions.outgoing_rounds import (
     BUSY_WAITS_MAX,
+    LOAD_WINDOW_S,
     WAIT_MAX_S,
     WAITING_BYTES_MAX,
     OutgoingRounds,
@@ -73,12 +74,19 @@ class Stream:
         return self.has_parts
 
 
-def outgoing_with_busy_follower():
-    """Follower 1 has not acknowledged its last round; follower 2 was sent none."""
+async def outgoing_with_busy_follower(*, busy_with=Work.READ):
+    """Follower 1 has not acknowledged its last round; follower 2 was sent none.
+
+    The times at which rounds became due count from that round.
+    """
     begun, busy, idle = [], Stream(), Stream()
     rounds = OutgoingRounds(
-        begin=lambda: begun.append(now_ms()), request=lambda log: log.calls.append("flush")
+        begin=lambda: begun.append(now_ms() - round(LOAD_WINDOW_S * 1000) - 1),
+        request=lambda log: log.calls.append("flush"),
     )
+    if busy_with is not None:
+        running_scheduler().lanes[busy_with].used_s += LOAD_WINDOW_S / 2
+    await let_pass(round(LOAD_WINDOW_S * 1000) + 1)
     idle.has_parts = False
     rounds.add_stream(1, busy)
     rounds.add_stream(2, idle)
@@ -86,9 +94,54 @@ def outgoing_with_busy_follower():
     return rounds, begun, busy
 
 
+@pytest.mark.parametrize(
+    ("in_flight", "after_ms", "due_ms"), [(1, 0, 2), (1, 7, 7), (20, 0, 10), (200, 0, 50)]
+)
+@in_virtual_time
+async def test_rounds_of_a_broker_with_spare_time_overlap_the_less_the_more_are_in_flight(
+    in_flight, after_ms, due_ms
+):
+    rounds, begun, _ = await outgoing_with_busy_follower(busy_with=None)
+    for _ in range(in_flight):
+        rounds.send()
+    rounds.acknowledged(1, in_flight)
+    await let_pass(after_ms)
+
+    rounds.add(Log(), BOTH, 1)
+    await let_pass(60)
+
+    assert begun == [due_ms]
+
+
+@in_virtual_time
+async def test_round_that_has_begun_leaves_no_timer_for_the_next():
+    rounds, begun, _ = await outgoing_with_busy_follower(busy_with=None)
+    rounds.add(Log(), ONE, 1)
+
+    rounds.take(even_if_not_due=True)
+    await let_pass(10)
+
+    assert begun == []
+
+
+@pytest.mark.parametrize(
+    ("busy_with", "size_bytes", "may_precede"),
+    [(None, 1, True), (None, WAITING_BYTES_MAX, False), (Work.WRITE, 1, False)],
+)
+@in_virtual_time
+async def test_only_a_small_round_of_a_broker_with_spare_time_precedes_the_journal(
+    busy_with, size_bytes, may_precede
+):
+    rounds, _, _ = await outgoing_with_busy_follower(busy_with=busy_with)
+
+    rounds.add(Log(), TWO, size_bytes)
+
+    assert rounds.may_precede_journal == may_precede
+
+
 @in_virtual_time
 async def test_broker_that_is_busy_with_writes_waits_longer_before_it_overlaps_rounds():
-    (rounds, begun, _), scheduler = outgoing_with_busy_follower(), running_scheduler()
+    (rounds, begun, _), scheduler = await outgoing_with_busy_follower(), running_scheduler()
     rounds.add(Log(), ONE, 1)
 
     for _ in range(100):
@@ -111,7 +164,7 @@ async def test_broker_that_is_busy_with_writes_waits_longer_before_it_overlaps_r
 )
 @in_virtual_time
 async def test_appends_wait_for_a_busy_follower_until_something_begins_their_round(release):
-    (rounds, begun, stream), log = outgoing_with_busy_follower(), Log()
+    (rounds, begun, stream), log = await outgoing_with_busy_follower(), Log()
     assert rounds.add(log, BOTH, WAITING_BYTES_MAX - 1)
     rounds.acknowledged(2)
     rounds.remove_stream(1, Stream())
@@ -125,7 +178,7 @@ async def test_appends_wait_for_a_busy_follower_until_something_begins_their_rou
 
 @in_virtual_time
 async def test_next_round_starts_afresh_and_has_its_own_deadline():
-    rounds, begun, _ = outgoing_with_busy_follower()
+    rounds, begun, _ = await outgoing_with_busy_follower()
     rounds.add(Log(), TWO, 1)
     rounds.take(even_if_not_due=False)
     await let_pass(30)
@@ -143,7 +196,7 @@ async def test_next_round_starts_afresh_and_has_its_own_deadline():
 @pytest.mark.parametrize(("is_closed", "calls"), [(False, ["replicate", "flush"]), (True, [])])
 @in_virtual_time
 async def test_journal_that_hangs_does_not_keep_records_from_the_followers(is_closed, calls):
-    (rounds, _, _), log = outgoing_with_busy_follower(), Log()
+    (rounds, _, _), log = await outgoing_with_busy_follower(), Log()
     rounds.add(log, ONE, 1)
     await let_pass(95)
     assert log.calls == []

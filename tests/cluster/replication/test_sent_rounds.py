@@ -146,3 +146,32 @@ async def test_older_follower_gets_the_records_and_no_round(leading):
 
     await until(lambda: committed(leading) == [2, 1, 1])
     assert not older.rounds
+
+
+async def test_rounds_that_precede_a_slow_journal_are_committed_only_once_it_has_them(
+    leading, followers
+):
+    leading.disk.hold(journal_only=True)
+    await send_without_journal(leading, followers, 0)
+    partition = leading.partition("orders", 0)
+    for _ in range(2):
+        leading.begin(("orders", 0, batch()), acks=1)
+        leading.flusher.outgoing.take(even_if_not_due=True)
+        partition.replicate_ahead()
+        leading.flusher.outgoing.send()
+    leading.begin(("orders", 0, batch()), acks=1)
+    await until(lambda: all(len(each.rounds) == 3 for each in followers))
+    for follower in followers:
+        follower.say(acknowledged_round=3)
+    await turns()
+    assert committed(leading)[0] == 1
+
+    leading.disk.let_go()
+    await until(lambda: committed(leading)[0] == 4 and len(followers[0].rounds) == 4)
+
+    assert [each.offsets for each in followers[0].rounds] == [[(n, n + 1)] for n in range(1, 5)]
+
+
+async def send_without_journal(leading, followers, number):
+    leading.begin(("orders", number, batch()), acks=1)
+    await until(lambda: all(each.rounds for each in followers))

@@ -30,7 +30,7 @@ from ottla.model.limits import (
     PRODUCE_TIMEOUT_MAX_MS,
     TAIL_APPEND_BYTES_MAX,
 )
-from ottla.model.metadata_levels import FIRST_LEVEL, LATEST_LEVEL
+from ottla.model.metadata_levels import FIRST_LEVEL, JOURNAL, LATEST_LEVEL
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, split_batches, with_header
 from ottla.record.compression import Codec
@@ -72,7 +72,7 @@ async def test_acks_all_waits_until_the_records_are_durable(world: World) -> Non
     assert world.partition().high_watermark == 0
     world.disk.let_go()
     assert isinstance((await pending.wait())[0], PartitionAppended)
-    assert world.partition().log.recovery_point == 1
+    assert world.partition().log.durable_end_offset == 1
 
 
 async def test_sync_commits_what_was_there_when_it_began_and_nothing_later(world: World) -> None:
@@ -505,6 +505,7 @@ async def test_appends_are_counted_by_topic(world: World) -> None:
 
 
 async def test_record_in_memory_is_committed_when_a_full_disk_has_room_again(world: World) -> None:
+    await world.publish(metadata_level=JOURNAL - 1)
     world.disk.fail("append", errno.ENOSPC, name_suffix=".log")
     pending = world.begin(("web", 0, batch()))
     await world.flushed()
@@ -532,7 +533,7 @@ async def test_full_disk_refuses_records_until_there_is_room(world: World) -> No
 
 
 async def test_failing_sync_fails_all_who_wait_for_it(world: World) -> None:
-    world.disk.fail("sync", errno.EIO, name_suffix=".log")
+    world.fail_syncs(errno.EIO)
 
     result = await world.append()
 
