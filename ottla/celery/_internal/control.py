@@ -26,7 +26,7 @@ _CONNECT_TIMEOUTS: Final = 2.5
 _RETRY_DELAY_S: Final = 0.2
 
 
-class _UnavailableError(OperationalError, BrokerConnectionError):  # type: ignore[misc]
+class _UnavailableError(OperationalError, BrokerConnectionError):
     """Applications catch the first, and workers reconnect after the second."""
 
 
