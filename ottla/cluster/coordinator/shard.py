@@ -183,11 +183,14 @@ class HostedShard(Generic[Machine]):
             records=replayed.record_count,
             took_ms=self._context.clock.now_ms() - began_ms,
         )
-        while not self.log.is_writable:
-            self.log.check_ours()
-            self._refusal = self._takes_no_records
-            await asyncio.sleep(GROUP_LOG_WRITABLE_INTERVAL_MS / 1000)
-        return machine, replayed.live_count
+        while True:
+            try:
+                self.log.check_writable()
+            except CoordinatorNotAvailableError as error:
+                self._refusal = partial(CoordinatorNotAvailableError, str(error))
+                await asyncio.sleep(GROUP_LOG_WRITABLE_INTERVAL_MS / 1000)
+            else:
+                return machine, replayed.live_count
 
     def _replay_open(self, machine: Machine, transactions: OpenTransactions) -> None:
         """Give a machine what was written in transactions that are open at the log's end."""
@@ -338,9 +341,6 @@ class HostedShard(Generic[Machine]):
         return CoordinatorLoadInProgressError(
             f"the coordinator is still loading {self._log_name}; retry"
         )
-
-    def _takes_no_records(self) -> OttlaError:
-        return CoordinatorNotAvailableError(f"{self._log_name} is not writable; retry")
 
     # --- What follows ---
 
