@@ -7,6 +7,7 @@ A broker is demoted
 
 * if it is a suspect (:mod:`ottla.controller.suspects`), or its clock is wrong, in most of its
   recent reports. A single pause spoils few reports, because a paused broker makes none;
+* if it is a suspect for longer than a pause could last without fencing, however few its reports;
 * if it *stalls*, for a second or until it is fenced, and did so before within a minute;
 * if its disk is full or has failed, unless most are.
 
@@ -39,6 +40,9 @@ BAD_REPORTS_BEFORE_SILENCE: Final = 4
 """Suffice if no more arrive. A controller that resigns has seen more of its own reports than its
 successor, and a slow disk keeps it from learning who that is."""
 
+SUSPECT_MAX_MS: Final = 5_000
+"""A link that is nearly broken lets through enough heartbeats to keep a session, but no more."""
+
 STALL_MS: Final = 1_000
 STALLS_WITHIN_MS: Final = 60_000
 REPORTS_BETWEEN_STALLS: Final = 4
@@ -65,7 +69,8 @@ class _History(Struct):
     last: Delays = field(default_factory=Delays)
     is_bad: deque[bool] = field(default_factory=partial(deque, maxlen=REPORTS_KEPT))
     suspicion: Demotion | None = None
-    """What its last report showed."""
+    """Its last symptom, unless it has reported since without one."""
+    suspect_since_ms: int | None = None
     cause: DemotionCause = DemotionCause.LINK
     """Of its last symptom that was a stall."""
     has_served: bool = False
@@ -102,7 +107,7 @@ class Degradation:
             symptom = _lasting_fault(broker_id, reports) or found.get(broker_id)
             history, report = self._histories[broker_id], reports.get(broker_id)
             _note(history, broker, report, symptom, now_ms)
-            if report is not None:
+            if report is not None or symptom is not None:
                 history.suspicion = _suspicion(broker_id, symptom, reports) if symptom else None
             if change := self._change(image, broker, now_ms, is_silent=report is None):
                 due.append(change)
@@ -126,7 +131,7 @@ class Degradation:
                 return None
             return SetDemotion(broker_id=broker_id, demotion=None, is_automatic=True)
         history.healthy_since_ms = now_ms
-        if history.suspicion is not None and _is_proven(history, is_silent=is_silent):
+        if history.suspicion is not None and _is_proven(history, now_ms, is_silent=is_silent):
             cause, reason = history.suspicion.cause, history.suspicion.reason
         elif history.stalls_again:
             within = duration(STALLS_WITHIN_MS)
@@ -165,6 +170,10 @@ def _note(
         history.last = report
         history.is_bad.append(symptom is not None)
         history.reports_since_stall += 1
+    if symptom is None:
+        history.suspect_since_ms = None
+    elif history.suspect_since_ms is None:
+        history.suspect_since_ms = now_ms
     is_slow = symptom is not None and symptom.delay_ms >= STALL_MS
     if report is not None and report.loop_ms >= STALL_MS:
         history.cause = DemotionCause.PROCESSOR  # which a fenced broker can report too
@@ -192,7 +201,9 @@ def _note_stall(history: _History, now_ms: int, *, loses_session: bool) -> None:
         history.fenced_at_ms = now_ms
 
 
-def _is_proven(history: _History, *, is_silent: bool) -> bool:
+def _is_proven(history: _History, now_ms: int, *, is_silent: bool) -> bool:
+    if history.suspect_since_ms is not None and now_ms - history.suspect_since_ms >= SUSPECT_MAX_MS:
+        return True
     needed = BAD_REPORTS_BEFORE_SILENCE if is_silent else BAD_REPORTS_MIN
     return sum(history.is_bad) >= needed or _is_unwritable(history.last)
 

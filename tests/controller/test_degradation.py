@@ -9,6 +9,7 @@ from ottla.controller.degradation import (
     PROBATION_FIRST_MS,
     RELAPSE_WITHIN_MS,
     STALLS_WITHIN_MS,
+    SUSPECT_MAX_MS,
     Degradation,
 )
 from ottla.model.delays import Delays
@@ -99,7 +100,7 @@ def test_nobody_is_demoted_before_the_delay_is_steady():
 
 
 def test_a_report_that_is_passed_on_again_counts_once():
-    assert Cluster().reports({2: {"disk_ms": 210, "number": 7}}, 2 * STEADY_MS) == set()
+    assert Cluster().reports({2: {"disk_ms": 210, "number": 7}}, SUSPECT_MAX_MS) == set()
 
 
 def test_one_end_of_a_broken_link_is_demoted_and_not_the_controller():
@@ -308,3 +309,7 @@ def test_a_suspect_that_falls_silent_is_demoted_for_what_it_reported_last():
     assert cluster.reports(SLOW_DISK, STEADY_MS - 2 * BEAT_MS) == set()
     cluster.reports({2: SILENT}, BEAT_MS)
     assert "disk takes 210 ms" in cluster.demotion(2).reason
+
+
+def test_a_suspect_that_keeps_its_session_without_reports_is_demoted():
+    assert Cluster().reports(PAUSED, SUSPECT_MAX_MS + BEAT_MS) == {2}
