@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Executor, Future
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 from ottla.backup.attempt import Attempt
 from ottla.backup.calls import RetriedCalls
@@ -82,6 +82,7 @@ class BackupOperator(CoroutineClient):
     """See the module."""
 
     restored_cluster = RestoredCluster
+    restored_configs: ClassVar[Mapping[str, str]] = KEEP_RECORDS
     pauses_max_ms: Sequence[int] = (200, 700, 2_000)
     """Between two backups."""
 
@@ -138,7 +139,7 @@ class BackupOperator(CoroutineClient):
             if not created.warnings and not is_last and self._loses_chunk(created.manifest):
                 continue
             restored = self.restored_cluster(
-                self._source, beginning, Selection(self._store, configs=KEEP_RECORDS)
+                self._source, beginning, Selection(self._store, configs=self.restored_configs)
             )
             restored.check()
             if self._restores_topic and self.world.chance(1 / 2):
@@ -196,7 +197,7 @@ class BackupOperator(CoroutineClient):
         """Restore a topic into the source, and compare it with that of the restored cluster."""
         topic = self.world.random.choice(sorted({each.topic for each in values}))
         name, ledger = RESTORED_PREFIX + topic, self._source.plan.invariants.ledger
-        selection = Selection(self._store, topic=topic, configs=KEEP_RECORDS)
+        selection = Selection(self._store, topic=topic, configs=self.restored_configs)
         (backup,) = selection.topics
         for number, partition in enumerate(backup.partitions):
             ledger(TopicPartition(name, number)).deleted(Offset(partition.start_offset))

@@ -260,7 +260,7 @@ class Invariants:
         ledger.check_table(broker, log, batches)
         if self._lifetimes is not None:
             self._lifetimes.check_start(ledger, log.log_start_offset, f"{log} on broker {broker}")
-            if ledger.is_compacted and log.log_start_offset == 0 and ledger.has_committed(log):
+            if ledger.is_compacted and ledger.is_whole(log):
                 self._lifetimes.check_compaction(ledger, broker, batches)
 
     def truncated(

@@ -5,7 +5,8 @@ Each backup is restored as a new cluster, and one also as a topic of its source.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import ClassVar
 
 from ottla.backup.capture import Capture
 from ottla.record.batch import RecordBatch
@@ -17,7 +18,7 @@ from ottla.simulation.key_clients import TOPIC, SimulatedKeys
 from ottla.simulation.key_history import Entry
 from ottla.simulation.key_users import entry_of
 from ottla.simulation.network import Network
-from ottla.simulation.restored import RestoredCluster, Source
+from ottla.simulation.restored import KEEP_RECORDS, RestoredCluster, Source
 from ottla.simulation.workload import Site
 from ottla.simulation.world import Violation
 
@@ -67,6 +68,7 @@ class KeyBackupOperator(BackupOperator):
     """See the module."""
 
     restored_cluster = _RestoredKeys
+    restored_configs: ClassVar[Mapping[str, str]] = {**KEEP_RECORDS, "key.ttl.ms": "-1"}
     pauses_max_ms = (3_000,)
 
     def __init__(self, site: Site, source: Source) -> None:

@@ -126,12 +126,27 @@ class KeysClient(RecordedClient):
         await keys.stop()
 
     async def _use(self, keys: Keys) -> None:
-        user = KeyUser(self._recorder, keys, has_history=self._has_history)
+        user = KeyUser(
+            self._recorder, keys, has_history=self._has_history, follows_deletions=self._has_history
+        )
         while not self.ending:
             await user.step()
             # All tasks start together, so that few requests make many races.
             until_ms = BEAT_MS - self.world.now_ms % BEAT_MS
             await self.wait(until_ms, until_ms + 10)
+
+
+class Lister(RecordedClient):
+    """Lists all keys, again and again."""
+
+    async def live(self) -> None:
+        keys = SimulatedKeys(TOPIC, self, self._network, max(IMPATIENT_MS))
+        user = KeyUser(self._recorder, keys, has_history=False)
+        while not self.ending:
+            with suppress(RetriableError):
+                await user.list_keys()
+            await self.wait(1, 4 * BEAT_MS)
+        await keys.stop()
 
 
 class StaleReader(RecordedClient):

@@ -78,7 +78,7 @@ class Get(Timed, kw_only=True):
 
 
 class Wait(Timed, kw_only=True):
-    """A wait until a key is deleted or beyond ``after``. Without a change, it timed out."""
+    """A wait until a key expires or has a record beyond ``after``; or else one that timed out."""
 
     key: str
     after: int
@@ -97,7 +97,14 @@ class Page(Timed, kw_only=True):
     has_more: bool = False
 
 
-Operation = Write | Conflict | Get | Wait | Page
+class Listed(Timed, kw_only=True):
+    """Whether a key was in any page of a whole listing."""
+
+    key: str
+    is_listed: bool
+
+
+Operation = Write | Conflict | Get | Wait | Page | Listed
 
 
 class PartitionHistory(Struct):

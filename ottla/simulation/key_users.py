@@ -24,6 +24,7 @@ from ottla.simulation.key_history import (
     Conflict,
     Entry,
     Get,
+    Listed,
     Operation,
     Outcome,
     Page,
@@ -32,11 +33,13 @@ from ottla.simulation.key_history import (
     Wait,
     Write,
 )
+from ottla.simulation.world import Violation
 
 KEYS_PER_PARTITION: Final = 12
 DELETIONS: Final = 1 / 5
 WAITS_S: Final = (0, 0.05, 0.3)
 PAGE_RECORDS: Final = (1, 3, 20)
+PAGE_KEYS: Final = (2, 5, 100)
 
 EVIDENCE: Final = (
     "conditional appends",
@@ -101,7 +104,7 @@ class Recorder:
         """Return the beginning of an operation, for :meth:`observe`."""
         return Timed(called=self.now_us(), start_min=self._log_start(self.partition_of[key])[0])
 
-    def observe(self, call: Timed, read: Conflict | Get | Wait | Page) -> None:
+    def observe(self, call: Timed, read: Conflict | Get | Wait | Page | Listed) -> None:
         """Record a response that has just arrived."""
         self._returned(read.key, self._add(read.key, call, read))
 
@@ -141,15 +144,26 @@ class KeyUser:
     """Its conditions and waits use the offsets that it saw last."""
 
     def __init__(
-        self, recorder: Recorder, keys: Keys, *, has_history: bool, keys_max: int = 3
+        self,
+        recorder: Recorder,
+        keys: Keys,
+        *,
+        has_history: bool,
+        keys_max: int = 3,
+        follows_deletions: bool = False,
     ) -> None:
-        """``keys_max`` limits the keys of an append or a wait."""
+        """``keys_max`` limits the keys of an append or a wait.
+
+        With ``follows_deletions``, a wait may be for what follows a tombstone, which must stay.
+        """
         self._recorder = recorder
         self._random = recorder.random
         self._keys = keys
         self._has_history = has_history
         self._keys_max = keys_max
+        self._follows_deletions = follows_deletions
         self._offsets = dict.fromkeys(recorder.partition_of, NO_OFFSET)
+        self._deletions: dict[str, int] = {}
 
     async def step(self, *, only_reads: bool = False) -> None:
         """Make a random request; raise only errors that no fault excuses."""
@@ -183,7 +197,10 @@ class KeyUser:
     async def wait(self, keys: Sequence[str], timeout_s: float) -> bool:
         """Wait for a change of any key; return whether there was one."""
         recorder = self._recorder
-        after = {key: self._offsets[key] for key in keys}
+        after = {
+            key: max(self._offsets[key], self._deletions.pop(key, NO_OFFSET))
+            for key in dict.fromkeys(keys)
+        }
         calls = {key: recorder.call(key) for key in keys}
         try:
             changed = await self._keys.wait_any(after, timeout=timeout_s)
@@ -219,6 +236,20 @@ class KeyUser:
         self._recorder.observe(call, page)
         self._recorder.counts["pages of history"] += bool(records)
 
+    async def list_keys(self) -> None:
+        """Read all pages of a listing."""
+        recorder, limit = self._recorder, self._random.choice(PAGE_KEYS)
+        calls = {key: recorder.call(key) for key in recorder.partition_of}
+        pages = [await self._keys.list_keys(limit=limit)]
+        while pages[-1].cursor:
+            pages.append(await self._keys.list_keys(cursor=pages[-1].cursor, limit=limit))
+        listed = [key.decode() for page in pages for key in page.keys]
+        if len(calls.keys() & listed) < len(listed) or any(len(p.keys) > limit for p in pages):
+            raise Violation("ListedOnce", f"a listing with a limit of {limit} has {pages}")
+        for key, call in calls.items():
+            recorder.observe(call, Listed(key=key, is_listed=key in listed))
+        recorder.counts["listings of several pages"] += len(pages) > 1
+
     async def append(self, changes: Sequence[Change], unchanged: Sequence[str]) -> None:
         """Append if certain keys have not changed. A conflict is not raised."""
         recorder = self._recorder
@@ -242,6 +273,8 @@ class KeyUser:
             recorder.acknowledge(write, appended.first_offset)
             for offset, change in enumerate(changes, appended.first_offset):
                 self._offsets[change.key] = NO_OFFSET if change.deletes else offset
+                if change.deletes and self._follows_deletions:
+                    self._deletions[change.key] = offset
 
     def _seen(self, key: str, record: KeyRecord | None) -> Entry | None:
         self._offsets[key] = NO_OFFSET if record is None else record.offset

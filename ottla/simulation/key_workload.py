@@ -24,11 +24,13 @@ from ottla.simulation.key_clients import (
     PATIENT_MS,
     TOPIC,
     KeysClient,
+    Lister,
     PlainWriter,
     SimulatedKeys,
     StaleReader,
     TransactionalWriter,
 )
+from ottla.simulation.key_expiry import check_expired_on_time
 from ottla.simulation.key_history import Change, Outcome, Write
 from ottla.simulation.key_users import EVIDENCE, KeyUser, Recorder
 from ottla.simulation.linearizability import check_linearizable
@@ -39,6 +41,7 @@ from ottla.simulation.workload import Site
 from ottla.simulation.world import Violation, World
 
 CLIENTS: Final = 3
+TTL_KEY: Final = "key.ttl.ms"
 EVIDENCE_MIN: Final = 3
 """Operations of each kind."""
 EVIDENCE_MAX_MS: Final = 30_000
@@ -52,7 +55,9 @@ def _settings(world: World) -> dict[str, str]:
         "min.cleanable.dirty.ratio": "0.01",
     }
     expiring = {"retention.ms": str(world.between(1_000, 4_000))}
-    return {"key.index": "true", **world.random.choice((compacted, compacted, expiring, {}))}
+    ttl = {TTL_KEY: str(world.between(300, 3_000))}
+    kinds: list[dict[str, str]] = [compacted, compacted, expiring, {}, ttl, compacted | ttl]
+    return {"key.index": "true", **world.random.choice(kinds)}
 
 
 class _LastClient(KeysClient):
@@ -66,6 +71,7 @@ class _LastClient(KeysClient):
 
     async def _ask_all(self, user: KeyUser) -> None:
         await user.get(list(self._recorder.partition_of))
+        await user.list_keys()
         for partition in range(len(self._recorder.histories)):
             key = self._recorder.draw_key(partition)
             waiting = asyncio.create_task(user.wait([key], PATIENT_MS / 1000))
@@ -89,6 +95,7 @@ class KeyWorkload:
         self._plan = plan._replace(topics=[topic])
         self._partitions = partitions_of([topic])
         self._has_history = CLEANUP_POLICY_KEY not in topic.configs
+        self._ttl_ms = int(topic.configs.get(TTL_KEY, 0))
         self._moves = MoveWorkload(self._plan) if len(plan.machines) > REPLICAS else None
         self.requests: Sequence[Request] = [
             CreateTopics(topics=(topic,)),
@@ -112,6 +119,7 @@ class KeyWorkload:
         self._clients = [
             *(KeysClient(site, recorder, has_history=self._has_history) for _ in range(CLIENTS)),
             PlainWriter(site, recorder),
+            Lister(site, recorder),
             StaleReader(site, recorder, self._plan.machines),
         ]
         writer = partial(TransactionalWriter, site, recorder, self._changes.history)
@@ -145,6 +153,7 @@ class KeyWorkload:
         counts = self._recorder.counts + self._world.counts
         often = [*EVIDENCE, "index commits", "index queries"]
         once = ["plain writes", "pages of history" if self._has_history else "compaction.finished"]
+        once += ["keys expired on demand"] if self._ttl_ms else ["listings of several pages"]
         once += ["committed transactions"] if self._producers else []
         few = [k for k in often if counts[k] < EVIDENCE_MIN] + [k for k in once if not counts[k]]
         return f"the run has too few {', '.join(few)}" if few else None
@@ -194,8 +203,11 @@ class KeyWorkload:
 
     def _check_histories(self) -> None:
         for partition in self._partitions:
-            log = committed_entries(self._plan.invariants.ledger(partition).committed_batches)
-            check_linearizable(self._recorder.finish(partition.partition, log))
+            batches = self._plan.invariants.ledger(partition).committed_batches
+            history = self._recorder.finish(partition.partition, committed_entries(batches))
+            check_linearizable(history)
+            if self._ttl_ms and not self._world.counts["clock jumps"]:
+                check_expired_on_time(history, batches, self._ttl_ms)
 
     def _add_to_summary(self, partition: TopicPartition, write: Write) -> None:
         for offset, change in enumerate(write.changes, write.offset):

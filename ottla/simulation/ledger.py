@@ -184,7 +184,7 @@ class Ledger:
         self, broker: BrokerId, log: PartitionLog, batches: Sequence[RecordBatch]
     ) -> None:
         """Compare the ``batches`` of a compacted replica that has caught up with the originals."""
-        if not self.is_compacted or log.log_start_offset > 0 or not self.has_committed(log):
+        if not self.is_compacted or not self.is_whole(log):
             return
         table = Table(each for each in batches if each.header.base_offset < self.committed_end)
         if difference := table.difference(self.table):
@@ -228,6 +228,11 @@ class Ledger:
         return end <= log.log_start_offset or log.leader_epochs.epoch_at(
             Offset(end - 1)
         ) == self._epoch_at(end - 1)
+
+    def is_whole(self, log: PartitionLog) -> bool:
+        """Whether a log covers all committed offsets, even those that have expired elsewhere."""
+        covers = log.log_start_offset == 0 and log.log_end_offset >= self.committed_end
+        return covers and self.has_committed(log)
 
     def would_lose(self, log: PartitionLog, offset: Offset) -> bool:
         """Whether cutting a log to ``offset`` takes away something that is committed."""

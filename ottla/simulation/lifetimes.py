@@ -16,7 +16,7 @@ from ottla.model.ids import BrokerId, Offset
 from ottla.model.image import ClusterImage
 from ottla.model.queues import KEEP_UNFINISHED
 from ottla.model.topic_names import INTERNAL_TOPICS
-from ottla.record.batch import RecordBatch
+from ottla.record.batch import RecordBatch, TimestampType
 from ottla.record.records import iterate_records
 from ottla.simulation.ledger import Ledger
 from ottla.simulation.true_time import deletion_tolerance_ms, true_ms
@@ -27,6 +27,11 @@ DAY_MS: Final = 86_400_000
 
 def retention_ms(configs: Mapping[str, str]) -> float:
     """Return how long a topic with these settings keeps a record at least."""
+    ttl_ms = int(configs.get("key.ttl.ms", -1))
+    return min(inf if ttl_ms < 0 else ttl_ms, _without_ttl_ms(configs))
+
+
+def _without_ttl_ms(configs: Mapping[str, str]) -> float:
     if "delete" not in configs.get("cleanup.policy", "delete"):
         return inf
     if configs.get("retention.bytes", "-1") != "-1":
@@ -39,7 +44,11 @@ def retention_ms(configs: Mapping[str, str]) -> float:
 def check_expired(world: World, batches: Sequence[RecordBatch], kept_ms: float, where: str) -> None:
     """Raise :exc:`Violation` if one of the deleted ``batches`` is younger than ``kept_ms``."""
     for batch in batches:
-        age_ms = true_ms(world) - max(batch.header.base_timestamp, batch.header.max_timestamp)
+        header = batch.header
+        is_stamped = header.timestamp_type is TimestampType.LOG_APPEND_TIME
+        age_ms = true_ms(world) - max(
+            0 if is_stamped else header.base_timestamp, header.max_timestamp
+        )
         if age_ms + deletion_tolerance_ms(world) < kept_ms:
             raise Violation(
                 "NothingGoesEarly",
@@ -77,6 +86,13 @@ class Lifetimes:
         if kept_ms is not None and start_offset > gone_to:
             batches = ledger.committed_batches
             lost = [each for each in batches if gone_to < each.header.next_offset <= start_offset]
+            if ledger.is_compacted:  # The others may be gone at any age.
+                current = [each.offset for each in ledger.table.values.values()]
+                lost = [
+                    b
+                    for b in lost
+                    if any(b.header.base_offset <= at < b.header.next_offset for at in current)
+                ]
             check_expired(self._world, lost, kept_ms, where)
 
     def _is_plain_queue(self, name: str) -> bool:

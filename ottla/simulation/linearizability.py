@@ -36,6 +36,7 @@ from ottla.simulation.key_history import (
     Conflict,
     Entry,
     Get,
+    Listed,
     Operation,
     Outcome,
     Page,
@@ -149,9 +150,12 @@ class _Log:
             case Get(key=key, found=found):
                 return self._last(key, state) == found
             case Wait(key=key, after=after, has_changed=has_changed, found=found):
-                last = self._last(key, state)
-                is_due = after != NO_OFFSET if last is None else last.offset > after
+                last, kept = self._last(key, state), self._entries(key, state)
+                is_later = not kept or kept[-1].offset > after
+                is_due = is_later and (last is not None or after != NO_OFFSET)
                 return (is_due and last == found) if has_changed else not is_due
+            case Listed(key=key, is_listed=is_listed):
+                return (self._last(key, state) is not None) == is_listed
             case Page(key=key, after=after, before=before, entries=entries):
                 wanted = [
                     each for each in self._entries(key, state) if after < each.offset < before

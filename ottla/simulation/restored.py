@@ -233,7 +233,11 @@ class RestoredCluster:
             self._ever[partition] = committed_values(expected)
             self.values[partition] = _from(start_offset, committed_values(restored))
         if ledger.is_compacted or partition.topic in INTERNAL_TOPICS:
-            if difference := Table(restored).difference(Table(expected)):
+            found, kept = (
+                Table(each for each in log if each.header.next_offset > start_offset)
+                for log in (restored, expected)
+            )
+            if difference := found.difference(kept):
                 raise Violation("RestoredIsTheLog", f"in {partition}, {difference}")
         elif self.values[partition] != (wanted := _from(start_offset, self._ever[partition])):
             what = f"{partition} has {self.values[partition]}, and not {wanted}"

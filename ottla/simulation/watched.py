@@ -213,6 +213,14 @@ class WatchedPartition(Partition):
                     )
         super()._perform(leader, effects)
 
+    def delete_records_before(self, offset: Offset) -> RemovedSegments:
+        watcher = self.machine.watcher
+        has_ttl = self.is_leader and self.settings.key_ttl_ms is not None
+        if has_ttl and watcher.expiring(self.log, offset):
+            self.machine.world.counts["keys expired on demand"] += 1
+            watcher.expired(self.topic_partition, offset)
+        return super().delete_records_before(offset)
+
     # --- The disk ---
 
     def flushed(self, durable_end_offset: Offset) -> None:

@@ -67,7 +67,9 @@ class _Store:
 
     def wait(self, key, times):
         after = self.guess(key)
-        has_changed = self.offset(key) != after and not 0 <= self.offset(key) < after
+        has_changed = self.offset(key) != after and not any(
+            each.offset <= after for each in self.entries(key)[-1:]
+        )
         found = self.last(key) if has_changed else None
         yield Wait(key=key, after=after, has_changed=has_changed, found=found, **times)
 

@@ -20,6 +20,7 @@ def test_seeds_reach_rebuilds_and_all_that_runs_beside_the_index():
         *("key_index.rebuilding", "compaction.finished", "expired segments", "deletions"),
         *("unknown outcomes", "aborted transactions", "backups", "restored topics"),
         *("reassignments", "controller.move_goal_reached", "reads at deposed leaders"),
+        *("keys expired on demand", "listings of several pages"),
     }
     for seed in range(1, 60):
         outcome = run_seed(seed, KEYS)

@@ -117,6 +117,11 @@ func (h history) step(state, input, _ any) (bool, any) {
 	case "wait":
 		now := last(prefix, o.Key)
 		hasChanged := now.Offset > o.After || now.Offset == absent && o.After != absent
+		for _, each := range prefix { // A deletion counts only after the offset.
+			if each.Change.Key == o.Key && now.Offset == absent && o.After != absent {
+				hasChanged = each.Offset > o.After
+			}
+		}
 		return hasChanged == o.HasChanged && (!hasChanged || now == o.found()), length
 	case "page":
 		return o.isPageOf(prefix), length
