@@ -29,15 +29,21 @@ class Outbox(Generic[ItemT]):
         self.has_ended = True
         self._woken.set()
 
+    async def wait(self, idle_ms: int | None = None) -> bool:
+        """Wait for an item or the end; return ``False`` after ``idle_ms``."""
+        while not (self.unsent or self.has_ended):
+            self._woken.clear()
+            if not await wait_for_event(self._woken, idle_ms):
+                return False
+        return True
+
     async def take(self, idle_ms: int | None = None) -> dict[int, ItemT]:
         """Wait for the items of the next message; return none after the end, or after ``idle_ms``.
 
         A message exceeds its size limit only if its first item does.
         """
-        while not (self.unsent or self.has_ended):
-            self._woken.clear()
-            if not await wait_for_event(self._woken, idle_ms):
-                return {}
+        if not (self.unsent or await self.wait(idle_ms)):
+            return {}
         taken: dict[int, ItemT] = {}
         total_bytes = 0
         for number, (item, size_bytes) in () if self.has_ended else list(self.unsent.items()):

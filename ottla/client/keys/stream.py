@@ -95,8 +95,10 @@ class KeyStream:
                 is_full = bool(self._outbox.unsent)
                 if not await write(call, message):
                     return
+                end_s = self._loop.time() + ROUND_WAIT_MAX_MS / 1000
+                await self._outbox.wait()  # first, so that a lone caller needs no timer
                 if self._round and not is_full:
-                    await wait_for_event(self._round_ended, ROUND_WAIT_MAX_MS)
+                    await wait_for_event(self._round_ended, (end_s - self._loop.time()) * 1000)
 
         try:
             call = self._connection.keys.KeyStream(request_iterator=None)

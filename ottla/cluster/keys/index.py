@@ -140,6 +140,14 @@ class KeyIndex:
         """
         return await self._query(lambda store: store.latest(digests))
 
+    def latest_now(self, digests: Sequence[bytes], end_offset: int) -> dict[bytes, Entry | None]:
+        """Like :meth:`reach` and :meth:`latest`, for those keys that need no waiting."""
+        if self.end_offset < end_offset or not self._store.is_open or self._is_closed:
+            return {}
+        if self._may_miss_tombstones and not self._has_looked_for_removals:
+            return {}
+        return self._store.latest_in_memory(digests)
+
     async def history(
         self, digest: bytes, offsets: range, *, limit: int, backwards: bool
     ) -> list[int]:
@@ -190,11 +198,16 @@ class KeyIndex:
 
     async def _look_for_removals(self) -> None:
         """Scan all that compaction may have changed, once for each leadership."""
-        leader = self.partition.leadership
-        if leader is None or leader is not self._caught_up_under:
+        if not self._has_looked_for_removals:
+            leader = self.partition.leadership
             is_final = leader is not None and leader.served_high_watermark is not None
             await self.reach(self._stable_offset)
             self._caught_up_under = leader if is_final else None
+
+    @property
+    def _has_looked_for_removals(self) -> bool:
+        leader = self.partition.leadership
+        return leader is not None and leader is self._caught_up_under
 
     def _check_open(self) -> None:
         if self._is_closed:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Iterable, Iterator
 from concurrent.futures import Executor
 from functools import partial
 from itertools import starmap
@@ -13,14 +14,22 @@ from msgspec import Struct
 from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import Offset
 from ottla.model.limits import KIB
-from ottla.record.batch import CODEC_MASK, RecordBatch, iterate_batches
+from ottla.model.replacing import replace
+from ottla.record.batch import (
+    BASE_BYTES,
+    CODEC_MASK,
+    HEADER_BYTES,
+    LOG_APPEND_TIME_BIT,
+    RecordBatch,
+    iterate_batches,
+)
 from ottla.record.records import record_bytes
 from ottla.record.rewriting import has_removal_mark
 from ottla.runtime.decoding import INLINE_BYTES_MAX, decode_on_thread
 from ottla.runtime.scheduler import give_way
 from ottla.storage.compaction.aborted import AbortedTransactions
 from ottla.storage.compaction.rules import Aborted
-from ottla.storage.keys.entries import pack, scan_batch
+from ottla.storage.keys.entries import STEP_RECORDS, pack, scan_batch
 from ottla.storage.log.log import PartitionLog
 
 READ_BYTES: Final = 256 * KIB
@@ -48,7 +57,7 @@ async def scan_log(
         assert result is not None, "a read that may wait does not give up"
     aborted: AbortedTransactions | None = None
     scanned = Scanned(entries=[], end_offset=Offset(result.next_offset))
-    for batch in iterate_batches(result.records):
+    for batch in _joined(iterate_batches(result.records), min(entries_max, STEP_RECORDS)):
         await give_way()
         header = batch.header
         if len(scanned.entries) >= entries_max:
@@ -64,6 +73,49 @@ async def scan_log(
             scanned.entries += starmap(pack, pairs)
             await give_way()
     return scanned
+
+
+def _joined(batches: Iterable[RecordBatch], records_max: int) -> Iterator[RecordBatch]:
+    """Yield the batches, with consecutive small ones as one: a scan costs as much as ten records.
+
+    Only the keys and the positions of a joined batch's records are valid.
+    """
+    group: list[RecordBatch] = []
+    count = 0
+    for batch in batches:
+        header = batch.header
+        is_plain = (
+            not header.attributes & ~LOG_APPEND_TIME_BIT
+            and header.record_count == header.last_offset_delta + 1
+        )
+        if group and not (
+            is_plain
+            and header.base_offset == group[0].header.base_offset + count
+            and count + header.record_count <= records_max
+        ):
+            yield _as_one(group, count)
+            group, count = [], 0
+        if is_plain:
+            group.append(batch)
+            count += header.record_count
+        else:
+            yield batch
+    if group:
+        yield _as_one(group, count)
+
+
+def _as_one(group: list[RecordBatch], count: int) -> RecordBatch:
+    first, *others = group
+    if not others:
+        return first
+    content = b"".join([first.view, *[each.view[HEADER_BYTES:] for each in others]])
+    header = replace(
+        first.header,
+        batch_length=len(content) - BASE_BYTES,
+        record_count=count,
+        last_offset_delta=count - 1,
+    )
+    return RecordBatch(header, memoryview(content))
 
 
 async def _aborted(

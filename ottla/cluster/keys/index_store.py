@@ -96,19 +96,25 @@ class IndexStore:
 
     async def latest(self, digests: Sequence[bytes]) -> list[Entry | None]:
         """Return the last entry of each key."""
-        found: dict[bytes, Entry] = {}
+        found: dict[bytes, Entry | None] = {}
         for first in range(0, len(digests), KEYS_PER_LOOKUP):
             if first:
                 await give_way()
-            missing = []
-            for each in digests[first : first + KEYS_PER_LOOKUP]:
-                if entries := self._in_memory(each, ALL_OFFSETS, limit=1, backwards=True):
-                    found[each] = Entry.unpack(entries[0])
-                else:
-                    missing.append(each)
-            if missing and self.file.manifest.runs:
+            some = digests[first : first + KEYS_PER_LOOKUP]
+            found |= self.latest_in_memory(some)
+            if missing := [each for each in some if each not in found]:
                 found |= await self._on_thread(partial(self.file.latest, missing))
         return [found.get(each) for each in digests]
+
+    def latest_in_memory(self, digests: Sequence[bytes]) -> dict[bytes, Entry | None]:
+        """Like :meth:`latest`, for those keys that need no read of the file."""
+        found: dict[bytes, Entry | None] = {}
+        for each in digests:
+            if entries := self._in_memory(each, ALL_OFFSETS, limit=1, backwards=True):
+                found[each] = Entry.unpack(entries[0])
+            elif not self.file.manifest.runs:
+                found[each] = None
+        return found
 
     async def history(
         self, key_digest: bytes, offsets: range, *, limit: int, backwards: bool

@@ -27,7 +27,7 @@ from ottla.cluster.partitions.shared import Waiters
 from ottla.cluster.replication.confirmations import leadership_ended
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset
-from ottla.model.keys import ABSENT
+from ottla.model.keys import ABSENT, UNPACED_ITEMS
 from ottla.runtime.clock import Clock
 from ottla.runtime.scheduler import give_way
 from ottla.runtime.tasks import TaskSupervisor
@@ -169,9 +169,13 @@ class LedKeys:
                     seen.deletions[key] = offset
 
     async def _look_in_tail(self, call: LeaderCall, digests: Mapping[bytes, bytes]) -> TailLookup:
+        """Also take what the index has in memory, which spares a few keys a shared lookup."""
         call.awaited = Awaited.LOG
         await self.scan.catch_up()
-        return self._context.look_in_tail(self.partition, self.scan.tail, digests.values())
+        lookup = self._context.look_in_tail(self.partition, self.scan.tail, digests.values())
+        if 0 < len(lookup.missing) <= UNPACED_ITEMS:
+            lookup.add(self.index.latest_now(lookup.missing, lookup.index_end_offset))
+        return lookup
 
     async def _look_in_index(self, call: LeaderCall, lookup: TailLookup) -> IndexLookup:
         await self.wait_indexed(call, lookup.index_end_offset)

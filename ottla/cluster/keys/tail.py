@@ -34,6 +34,12 @@ class TailLookup(Struct):
     index_end_offset: int
     """How far the index must have come before that."""
 
+    def add(self, indexed: Entries) -> None:
+        """Take some of the missing keys from an index that has come that far."""
+        self.found |= indexed
+        for digest in indexed:
+            self.missing.remove(digest)
+
 
 class _Batch(Struct, gc=False):
     end_offset: int
