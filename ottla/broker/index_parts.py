@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 from ottla.broker.control_wiring import ControlParts
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.cluster.replication.replica_fetcher import ReplicaFetcher
 
 if TYPE_CHECKING:
     from ottla.cluster.keys.indexes import KeyIndexes
@@ -26,6 +27,7 @@ class IndexParts:
         self,
         control: ControlParts,
         replicas: ReplicaManager,
+        fetcher: ReplicaFetcher,
         readers: Executor,
         count_rebuild: Callable[[], None],
     ) -> None:
@@ -36,6 +38,7 @@ class IndexParts:
         self._started: tuple[KeyIndexes, Executor] | None = None
         self._is_needed = asyncio.Event()
         replicas.index_needed = lambda partition: self.get().of(partition)
+        fetcher.is_index_behind = lambda following: self.get().is_behind(following)
 
     def get(self) -> KeyIndexes:
         """Return the indexes."""

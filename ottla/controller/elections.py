@@ -24,6 +24,10 @@ The leader is the first of these that exists
 3. The current leader, if it is in sync and merely stopping: better than none until it is gone.
 4. None, until the replicas have reported the state of their logs.
 
+Rule 2 prefers replicas that are not *indexing*, which a follower is while its key index is far
+behind. An indexing one leads only if the leader must go. So a preferred election fails, and a
+reassignment does not complete, until the index has caught up.
+
 Rule 2 can trust an ISR member, because it has been in sync continuously since it joined. Without a
 leader, no replica has that guarantee. One that returns may bring an old backup or a disk that lost
 data, and all others would be truncated to match it. So the replicas report first, and the most
@@ -173,6 +177,9 @@ def settled(
         uncounted_holders=tuple(
             r for r in wanted.uncounted_holders if r in wanted.replicas and r not in in_sync
         ),
+        indexing_replicas=tuple(
+            r for r in in_sync if r in wanted.indexing_replicas and r != elected.leader
+        ),
     )
     if after == before:
         return before
@@ -209,6 +216,7 @@ def led_uncleanly(partition: PartitionImage, leader: BrokerId) -> PartitionImage
         leader_epoch=LeaderEpoch(partition.leader_epoch + 1),
         partition_epoch=PartitionEpoch(partition.partition_epoch + 1),
         uncounted_holders=tuple(r for r in partition.uncounted_holders if r != leader),
+        indexing_replicas=(),
     )
     return replace(after, unclean_epoch=after.leader_epoch, deleted_before=0)
 
@@ -286,23 +294,28 @@ def _elect(
     unclean: bool,
 ) -> _Election:
     in_sync = frozenset(wanted.in_sync_replicas)
-    for candidates in (in_sync & available.healthy, in_sync & available.electable):
+    indexed = in_sync.difference(wanted.indexing_replicas)
+    healthy, electable = available.healthy, available.electable
+    for candidates in (
+        indexed & healthy,
+        in_sync & healthy,
+        indexed & electable,
+        in_sync & electable,
+    ):
         if wanted.leader in candidates:
             return _Election(wanted.leader, in_sync)
         for replica in wanted.replicas:
             if replica in candidates and replica in trusted:
                 return _Election(replica, in_sync)
-    electable = [
-        r for r in wanted.replicas if r in available.electable and r not in available.reporting
-    ]
-    for replica in electable:
+    on_trust = [r for r in wanted.replicas if r in electable and r not in available.reporting]
+    for replica in on_trust:
         if replica in holders:
             return _Election(replica, {replica})
     if wanted.leader in in_sync and wanted.leader in available.stopping:
         return _Election(wanted.leader, in_sync)
-    if unclean and electable:
+    if unclean and on_trust:
         # One that a reassignment is only bringing has the least of all.
-        best = next((r for r in electable if r not in wanted.adding_replicas), electable[0])
+        best = next((r for r in on_trust if r not in wanted.adding_replicas), on_trust[0])
         return _Election(best, {best}, clean=False)
     return _Election(NO_BROKER, in_sync)
 
@@ -313,7 +326,8 @@ def _reassigned_if_complete(
     """Let go those who are to go, once those who were added are in sync, and enough are left.
 
     Enough are as many in sync as there were among the replicas of before, and as
-    ``min.insync.replicas`` asks for, as far as the target has so many replicas.
+    ``min.insync.replicas`` asks for, as far as the target has so many replicas. None may be
+    indexing, because the leader may change with the reassignment or right after it.
     """
     if not wanted.adding_replicas and not wanted.removing_replicas:
         return wanted
@@ -323,7 +337,7 @@ def _reassigned_if_complete(
     needed = min(len(target), max(1, rules.min_insync_replicas, len(before)))
     if not set(wanted.adding_replicas).issubset(in_sync) or len(in_sync) < needed:
         return wanted
-    if available.electable.isdisjoint(in_sync):
+    if available.electable.isdisjoint(in_sync) or set(in_sync) & set(wanted.indexing_replicas):
         return wanted
     return replace(
         wanted,

@@ -78,7 +78,11 @@ def alter_partitions(
             results.append(PartitionResult(topic_partition=topic_partition, error=error))
             continue
         members = {member.broker_id for member in requested.isr}
-        wanted = replace(before, in_sync_replicas=tuple(r for r in before.replicas if r in members))
+        wanted = replace(
+            before,
+            in_sync_replicas=tuple(r for r in before.replicas if r in members),
+            indexing_replicas=requested.indexing_replicas,
+        )
         after = settled(before, wanted, available=available, rules=rules.of(topic))
         if after is before:
             # Proposing the set that there is withdraws what was proposed before on this epoch.

@@ -88,6 +88,7 @@ def imbalanced(state: MetadataState) -> tuple[TopicPartition, ...]:
         for number, partition in enumerate(topic.partitions)
         if partition.leader not in (partition.replicas[0], NO_BROKER)
         and partition.replicas[0] in partition.in_sync_replicas
+        and partition.replicas[0] not in partition.indexing_replicas
         and partition.replicas[0] in healthy
     )
 
@@ -124,9 +125,11 @@ def _elect_preferred(
             reason = "is demoted"
         elif preferred not in before.in_sync_replicas:
             reason = "is not in sync"
+        elif preferred in before.indexing_replicas:
+            reason = "is still building its key index"
         raise PreferredLeaderNotAvailableError(
             f"the preferred leader {preferred} of {name} {reason}; it can lead once it is "
-            "available and in sync"
+            "available and has caught up"
         )
     return after
 

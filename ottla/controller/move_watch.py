@@ -142,6 +142,8 @@ def _update(watched: _Watched, image: ClusterImage, disks: Disks, now_ms: int) -
         if lag
         else "not all of its new replica set is in sync"
     )
+    if not lag and partition.indexing_replicas:
+        cause = f"broker {partition.indexing_replicas[0]} is still building its key index"
     if lag and (full := [each for each in added if disks[BrokerId(each)].is_exhausted]):
         cause = f"broker {full[0]} has too little free space; free some, or cancel the move"
     watched.stall = f"{name} has made no progress for {duration(stalled_ms)}: {cause}"

@@ -232,6 +232,7 @@ def partition_changed(
             uncounted_holders=partition.uncounted_holders,
             deleted_before=partition.deleted_before,
             creation_number=partition.creation_number,
+            indexing_replicas=partition.indexing_replicas,
         )
     )
 
@@ -375,6 +376,7 @@ def partition_in(record: pb.PartitionChanged) -> PartitionImage:
         uncounted_holders=tuple(map(BrokerId, record.uncounted_holders)),
         deleted_before=record.deleted_before,
         creation_number=record.creation_number,
+        indexing_replicas=tuple(map(BrokerId, record.indexing_replicas)),
     )
 
 

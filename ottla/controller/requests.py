@@ -301,6 +301,7 @@ class AlterPartition(Struct, frozen=True, kw_only=True):
     leader_epoch: LeaderEpoch
     partition_epoch: PartitionEpoch
     isr: tuple[ProposedMember, ...]
+    indexing_replicas: tuple[BrokerId, ...] = ()
 
 
 class Deletion(Struct, frozen=True, kw_only=True):

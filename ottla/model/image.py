@@ -156,6 +156,9 @@ class PartitionImage:
     creation_number: int = 0
     """Higher for partitions that were created later, in any topic. 0 for those from a restore, or
     from before level ``CREATION_NUMBERS``."""
+    indexing_replicas: tuple[BrokerId, ...] = ()
+    """Followers that are in sync, but whose key index is far behind. As leaders, they could not
+    serve requests by key yet."""
 
     @property
     def is_reassigning(self) -> bool:

@@ -51,6 +51,10 @@ stopped serving is unknown until it fetches again.
 A reassignment adds and removes followers while we lead. An added one joins like any other. A
 removed one counts for as long as it is in the committed in-sync set that we know.
 
+A follower also reports whether it is *indexing*: its key index is far behind. That changes nothing
+here. It is proposed together with the in-sync set, so the controller knows it when the follower
+becomes electable.
+
 Rules for the driver
 --------------------
 1. Step a :class:`Tick` once after construction, and whenever :attr:`~PartitionLeader.review_at_ms`
@@ -129,6 +133,7 @@ class FollowerFetched(Struct, gc=False):
     """Its durable end; for a topic with write caching, its log end."""
     log_start_offset: Offset | None = None
     """Its durable log start offset; ``None`` if its version does not report one."""
+    is_indexing: bool = False
 
 
 class RoundAcknowledged(Struct, frozen=True):
@@ -142,6 +147,7 @@ class IsrCommitted(Struct, frozen=True, kw_only=True):
 
     isr: frozenset[BrokerId]
     partition_epoch: PartitionEpoch
+    indexing: frozenset[BrokerId] = frozenset()
 
 
 class IsrRejected(Struct, frozen=True):
@@ -219,6 +225,8 @@ class ProposeIsr(Struct, frozen=True, kw_only=True):
     """In order of broker id."""
     leader_epoch: LeaderEpoch
     partition_epoch: PartitionEpoch
+    indexing: frozenset[BrokerId] = frozenset()
+    """The members that are indexing."""
 
 
 Effect = AdvanceHighWatermark | AdvanceLowWatermark | ProposeIsr
@@ -250,6 +258,7 @@ class PartitionLeader:
         replicas: frozenset[BrokerId],
         adding: frozenset[BrokerId] = frozenset(),
         isr: frozenset[BrokerId],
+        indexing: frozenset[BrokerId] = frozenset(),
         serving: frozenset[BrokerId],
         leader_epoch: LeaderEpoch,
         partition_epoch: PartitionEpoch,
@@ -273,6 +282,8 @@ class PartitionLeader:
         assert durable_end_offset <= log_end_offset, (durable_end_offset, log_end_offset)
         self._broker = broker
         self._isr = isr
+        self._indexing = self._committed_indexing = indexing
+        """As the followers last reported it, and as the metadata log has it."""
         self._serving = serving
         self.leader_epoch: Final = leader_epoch
         self._partition_epoch = partition_epoch
@@ -474,6 +485,9 @@ class PartitionLeader:
         # An old mark can move the time back, and with it the deadline.
         if event.replica not in self._isr or (follower.caught_up_at_ms or 0) < caught_up_at_ms:
             self._quiet_until_ms = -inf
+        if event.is_indexing != (event.replica in self._indexing):
+            self._indexing ^= {event.replica}
+            self._quiet_until_ms = -inf
         return None
 
     def _on_change(self, event: Change, now_ms: int) -> None:
@@ -509,6 +523,7 @@ class PartitionLeader:
             or event.leader_epoch != self.leader_epoch
             or event.broker_epoch != follower.broker_epoch
             or event.log_start_offset != follower.log_start_offset
+            or event.is_indexing != (event.replica in self._indexing)
             or not event.fetch_offset == follower.end_offset == self.log_end_offset
         ):
             return False
@@ -552,7 +567,7 @@ class PartitionLeader:
         for replica in event.isr - self._isr:
             # A full lag time from here: what it had to hold to join may be far behind our end.
             self._followers[replica].caught_up_at_ms = now_ms
-        self._isr = event.isr
+        self._isr, self._committed_indexing = event.isr, event.indexing
         self._partition_epoch = event.partition_epoch
         # Our proposal has an earlier epoch: it was committed just now, or never will be.
         self._proposed_isr = None
@@ -665,7 +680,7 @@ class PartitionLeader:
             for replica, follower in self._followers.items()
             if self._belongs_in_isr(replica, follower, now_ms) != (replica in self._isr)
         }
-        if not changes:
+        if not changes and self._indexing & self._isr == self._committed_indexing:
             return []
         self._proposed_isr = self._isr ^ changes
         self._proposals += 1
@@ -680,6 +695,7 @@ class PartitionLeader:
                 members=tuple(sorted(members)),
                 leader_epoch=self.leader_epoch,
                 partition_epoch=self._partition_epoch,
+                indexing=self._indexing & self._proposed_isr,
             )
         ]
 

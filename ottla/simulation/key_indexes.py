@@ -27,6 +27,7 @@ def small_limits(seed: int) -> tuple[KeyIndexSizes, LeaderLimits]:
         lag_offsets=choice((8, 1_000)),
         block_entries=choice((2, 8)),
         open_files=choice((1, 4)),
+        behind_max_ms=10_000,
     )
     return sizes, LeaderLimits(tail_records_max=choice((0, 2, 5, 50)))
 

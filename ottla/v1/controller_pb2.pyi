@@ -332,7 +332,7 @@ class ControllerRequest(_message.Message):
         partitions: _containers.RepeatedCompositeFieldContainer[ControllerRequest.AlterPartition]
         def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[ControllerRequest.AlterPartition, _Mapping]]] = ...) -> None: ...
     class AlterPartition(_message.Message):
-        __slots__ = ("topic_id", "partition", "leader_epoch", "partition_epoch", "isr")
+        __slots__ = ("topic_id", "partition", "leader_epoch", "partition_epoch", "isr", "indexing_replicas")
         class Member(_message.Message):
             __slots__ = ("broker_id", "broker_epoch")
             BROKER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -345,12 +345,14 @@ class ControllerRequest(_message.Message):
         LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
         PARTITION_EPOCH_FIELD_NUMBER: _ClassVar[int]
         ISR_FIELD_NUMBER: _ClassVar[int]
+        INDEXING_REPLICAS_FIELD_NUMBER: _ClassVar[int]
         topic_id: bytes
         partition: int
         leader_epoch: int
         partition_epoch: int
         isr: _containers.RepeatedCompositeFieldContainer[ControllerRequest.AlterPartition.Member]
-        def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., isr: _Optional[_Iterable[_Union[ControllerRequest.AlterPartition.Member, _Mapping]]] = ...) -> None: ...
+        indexing_replicas: _containers.RepeatedScalarFieldContainer[int]
+        def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., isr: _Optional[_Iterable[_Union[ControllerRequest.AlterPartition.Member, _Mapping]]] = ..., indexing_replicas: _Optional[_Iterable[int]] = ...) -> None: ...
     class ReportLogs(_message.Message):
         __slots__ = ("broker_id", "broker_epoch", "logs")
         class Log(_message.Message):

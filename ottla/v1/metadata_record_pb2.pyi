@@ -196,7 +196,7 @@ class TopicCreated(_message.Message):
     def __init__(self, name: _Optional[str] = ..., topic_id: _Optional[bytes] = ...) -> None: ...
 
 class PartitionChanged(_message.Message):
-    __slots__ = ("topic_id", "partition", "replicas", "in_sync_replicas", "eligible_leader_replicas", "leader", "leader_epoch", "partition_epoch", "adding_replicas", "removing_replicas", "unclean_epoch", "uncounted_holders", "deleted_before", "creation_number")
+    __slots__ = ("topic_id", "partition", "replicas", "in_sync_replicas", "eligible_leader_replicas", "leader", "leader_epoch", "partition_epoch", "adding_replicas", "removing_replicas", "unclean_epoch", "uncounted_holders", "deleted_before", "creation_number", "indexing_replicas")
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
@@ -211,6 +211,7 @@ class PartitionChanged(_message.Message):
     UNCOUNTED_HOLDERS_FIELD_NUMBER: _ClassVar[int]
     DELETED_BEFORE_FIELD_NUMBER: _ClassVar[int]
     CREATION_NUMBER_FIELD_NUMBER: _ClassVar[int]
+    INDEXING_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     topic_id: bytes
     partition: int
     replicas: _containers.RepeatedScalarFieldContainer[int]
@@ -225,7 +226,8 @@ class PartitionChanged(_message.Message):
     uncounted_holders: _containers.RepeatedScalarFieldContainer[int]
     deleted_before: int
     creation_number: int
-    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., in_sync_replicas: _Optional[_Iterable[int]] = ..., eligible_leader_replicas: _Optional[_Iterable[int]] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., adding_replicas: _Optional[_Iterable[int]] = ..., removing_replicas: _Optional[_Iterable[int]] = ..., unclean_epoch: _Optional[int] = ..., uncounted_holders: _Optional[_Iterable[int]] = ..., deleted_before: _Optional[int] = ..., creation_number: _Optional[int] = ...) -> None: ...
+    indexing_replicas: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., in_sync_replicas: _Optional[_Iterable[int]] = ..., eligible_leader_replicas: _Optional[_Iterable[int]] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., partition_epoch: _Optional[int] = ..., adding_replicas: _Optional[_Iterable[int]] = ..., removing_replicas: _Optional[_Iterable[int]] = ..., unclean_epoch: _Optional[int] = ..., uncounted_holders: _Optional[_Iterable[int]] = ..., deleted_before: _Optional[int] = ..., creation_number: _Optional[int] = ..., indexing_replicas: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class TopicDeleted(_message.Message):
     __slots__ = ("topic_id",)

@@ -16,7 +16,7 @@ _sym_db = _symbol_database.Default()
 from ottla.v1 import types_pb2 as ottla_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1aottla/v1/replication.proto\x12\x08ottla.v1\x1a\x14ottla/v1/types.proto\"\xda\x03\n\rFollowRequest\x12,\n\x08identity\x18\x01 \x01(\x0b\x32\x1a.ottla.v1.FollowerIdentity\x12(\n\x05\x62\x65gin\x18\x02 \x03(\x0b\x32\x19.ottla.v1.FollowPartition\x12\x0b\n\x03\x65nd\x18\x03 \x03(\r\x12\x39\n\x10\x61\x63knowledgements\x18\x04 \x03(\x0b\x32\x1f.ottla.v1.FollowAcknowledgement\x12\x14\n\x0c\x63redit_bytes\x18\x05 \x01(\x03\x12\r\n\x05\x61live\x18\x06 \x01(\x08\x12&\n\x19\x63\x61tch_up_bytes_per_second\x18\x07 \x01(\x03H\x00\x88\x01\x01\x12\x14\n\x0creads_packed\x18\x08 \x01(\x08\x12\x1f\n\x17packed_acknowledgements\x18\t \x01(\x0c\x12\x14\n\x0creads_rounds\x18\n \x01(\x08\x12\x1a\n\x12\x61\x63knowledged_round\x18\x0b \x01(\x04\x12(\n\x08\x65xcluded\x18\x0c \x03(\x0b\x32\x16.ottla.v1.ExcludedPart\x12\x14\n\x0c\x65\x63hoed_probe\x18\r \x01(\x04\x12\x15\n\rrejected_uses\x18\x0e \x01(\rB\x1c\n\x1a_catch_up_bytes_per_second\"-\n\x0c\x45xcludedPart\x12\r\n\x05round\x18\x01 \x01(\x04\x12\x0e\n\x06handle\x18\x02 \x01(\r\"O\n\x10\x46ollowerIdentity\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x11\n\tbroker_id\x18\x02 \x01(\x05\x12\x14\n\x0c\x62roker_epoch\x18\x03 \x01(\x03\"\x87\x02\n\x0f\x46ollowPartition\x12\x0e\n\x06handle\x18\x01 \x01(\r\x12\x12\n\ngeneration\x18\x02 \x01(\r\x12\x10\n\x08topic_id\x18\x03 \x01(\x0c\x12\x11\n\tpartition\x18\x04 \x01(\x05\x12\x14\n\x0cleader_epoch\x18\x05 \x01(\x05\x12\x14\n\x0c\x66\x65tch_offset\x18\x06 \x01(\x03\x12\x1a\n\x12last_fetched_epoch\x18\x07 \x01(\x05\x12\x1a\n\x12\x64urable_end_offset\x18\x08 \x01(\x03\x12\x13\n\x0b\x63\x61tching_up\x18\t \x01(\x08\x12\x1d\n\x10log_start_offset\x18\n \x01(\x03H\x00\x88\x01\x01\x42\x13\n\x11_log_start_offset\"\x83\x01\n\x15\x46ollowAcknowledgement\x12\x0e\n\x06handle\x18\x01 \x01(\r\x12\x12\n\ngeneration\x18\x02 \x01(\r\x12\x12\n\nend_offset\x18\x03 \x01(\x03\x12\x1d\n\x10log_start_offset\x18\x04 \x01(\x03H\x00\x88\x01\x01\x42\x13\n\x11_log_start_offset\"o\n\x0e\x46ollowResponse\x12/\n\npartitions\x18\x01 \x03(\x0b\x32\x1b.ottla.v1.FollowedPartition\x12\x0e\n\x06packed\x18\x02 \x01(\x0c\x12\r\n\x05round\x18\x03 \x01(\x0c\x12\r\n\x05probe\x18\x04 \x01(\x04\"\xc8\x02\n\x11\x46ollowedPartition\x12\x0e\n\x06handle\x18\x01 \x01(\r\x12\x12\n\ngeneration\x18\x02 \x01(\r\x12\x1e\n\x05\x65rror\x18\x03 \x01(\x0b\x32\x0f.ottla.v1.Error\x12+\n\tdiverging\x18\x04 \x01(\x0b\x32\x18.ottla.v1.DivergingEpoch\x12\x0f\n\x07records\x18\x05 \x01(\x0c\x12\x16\n\x0ehigh_watermark\x18\x06 \x01(\x03\x12\x18\n\x10log_start_offset\x18\x07 \x01(\x03\x12\x12\n\nrest_bytes\x18\x08 \x01(\x03\x12\x19\n\x11replicated_offset\x18\t \x01(\x03\x12\x1c\n\x14retained_from_offset\x18\n \x01(\x03\x12\x19\n\x11producer_snapshot\x18\x0b \x01(\x0c\x12\x17\n\x0f\x65\x61rlier_batches\x18\x0c \x01(\x0c\"3\n\x0e\x44ivergingEpoch\x12\r\n\x05\x65poch\x18\x01 \x01(\x05\x12\x12\n\nend_offset\x18\x02 \x01(\x03\x32N\n\x0bReplication\x12?\n\x06\x46ollow\x12\x17.ottla.v1.FollowRequest\x1a\x18.ottla.v1.FollowResponse(\x01\x30\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1aottla/v1/replication.proto\x12\x08ottla.v1\x1a\x14ottla/v1/types.proto\"\x8a\x04\n\rFollowRequest\x12,\n\x08identity\x18\x01 \x01(\x0b\x32\x1a.ottla.v1.FollowerIdentity\x12(\n\x05\x62\x65gin\x18\x02 \x03(\x0b\x32\x19.ottla.v1.FollowPartition\x12\x0b\n\x03\x65nd\x18\x03 \x03(\r\x12\x39\n\x10\x61\x63knowledgements\x18\x04 \x03(\x0b\x32\x1f.ottla.v1.FollowAcknowledgement\x12\x14\n\x0c\x63redit_bytes\x18\x05 \x01(\x03\x12\r\n\x05\x61live\x18\x06 \x01(\x08\x12&\n\x19\x63\x61tch_up_bytes_per_second\x18\x07 \x01(\x03H\x00\x88\x01\x01\x12\x14\n\x0creads_packed\x18\x08 \x01(\x08\x12\x1f\n\x17packed_acknowledgements\x18\t \x01(\x0c\x12\x14\n\x0creads_rounds\x18\n \x01(\x08\x12\x1a\n\x12\x61\x63knowledged_round\x18\x0b \x01(\x04\x12(\n\x08\x65xcluded\x18\x0c \x03(\x0b\x32\x16.ottla.v1.ExcludedPart\x12\x14\n\x0c\x65\x63hoed_probe\x18\r \x01(\x04\x12\x15\n\rrejected_uses\x18\x0e \x01(\r\x12.\n\x08indexing\x18\x14 \x01(\x0b\x32\x1c.ottla.v1.IndexingPartitionsB\x1c\n\x1a_catch_up_bytes_per_second\"%\n\x12IndexingPartitions\x12\x0f\n\x07handles\x18\x01 \x03(\r\"-\n\x0c\x45xcludedPart\x12\r\n\x05round\x18\x01 \x01(\x04\x12\x0e\n\x06handle\x18\x02 \x01(\r\"O\n\x10\x46ollowerIdentity\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x11\n\tbroker_id\x18\x02 \x01(\x05\x12\x14\n\x0c\x62roker_epoch\x18\x03 \x01(\x03\"\x87\x02\n\x0f\x46ollowPartition\x12\x0e\n\x06handle\x18\x01 \x01(\r\x12\x12\n\ngeneration\x18\x02 \x01(\r\x12\x10\n\x08topic_id\x18\x03 \x01(\x0c\x12\x11\n\tpartition\x18\x04 \x01(\x05\x12\x14\n\x0cleader_epoch\x18\x05 \x01(\x05\x12\x14\n\x0c\x66\x65tch_offset\x18\x06 \x01(\x03\x12\x1a\n\x12last_fetched_epoch\x18\x07 \x01(\x05\x12\x1a\n\x12\x64urable_end_offset\x18\x08 \x01(\x03\x12\x13\n\x0b\x63\x61tching_up\x18\t \x01(\x08\x12\x1d\n\x10log_start_offset\x18\n \x01(\x03H\x00\x88\x01\x01\x42\x13\n\x11_log_start_offset\"\x83\x01\n\x15\x46ollowAcknowledgement\x12\x0e\n\x06handle\x18\x01 \x01(\r\x12\x12\n\ngeneration\x18\x02 \x01(\r\x12\x12\n\nend_offset\x18\x03 \x01(\x03\x12\x1d\n\x10log_start_offset\x18\x04 \x01(\x03H\x00\x88\x01\x01\x42\x13\n\x11_log_start_offset\"o\n\x0e\x46ollowResponse\x12/\n\npartitions\x18\x01 \x03(\x0b\x32\x1b.ottla.v1.FollowedPartition\x12\x0e\n\x06packed\x18\x02 \x01(\x0c\x12\r\n\x05round\x18\x03 \x01(\x0c\x12\r\n\x05probe\x18\x04 \x01(\x04\"\xc8\x02\n\x11\x46ollowedPartition\x12\x0e\n\x06handle\x18\x01 \x01(\r\x12\x12\n\ngeneration\x18\x02 \x01(\r\x12\x1e\n\x05\x65rror\x18\x03 \x01(\x0b\x32\x0f.ottla.v1.Error\x12+\n\tdiverging\x18\x04 \x01(\x0b\x32\x18.ottla.v1.DivergingEpoch\x12\x0f\n\x07records\x18\x05 \x01(\x0c\x12\x16\n\x0ehigh_watermark\x18\x06 \x01(\x03\x12\x18\n\x10log_start_offset\x18\x07 \x01(\x03\x12\x12\n\nrest_bytes\x18\x08 \x01(\x03\x12\x19\n\x11replicated_offset\x18\t \x01(\x03\x12\x1c\n\x14retained_from_offset\x18\n \x01(\x03\x12\x19\n\x11producer_snapshot\x18\x0b \x01(\x0c\x12\x17\n\x0f\x65\x61rlier_batches\x18\x0c \x01(\x0c\"3\n\x0e\x44ivergingEpoch\x12\r\n\x05\x65poch\x18\x01 \x01(\x05\x12\x12\n\nend_offset\x18\x02 \x01(\x03\x32N\n\x0bReplication\x12?\n\x06\x46ollow\x12\x17.ottla.v1.FollowRequest\x1a\x18.ottla.v1.FollowResponse(\x01\x30\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -24,21 +24,23 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'ottla.v1.replication_pb2', 
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_FOLLOWREQUEST']._serialized_start=63
-  _globals['_FOLLOWREQUEST']._serialized_end=537
-  _globals['_EXCLUDEDPART']._serialized_start=539
-  _globals['_EXCLUDEDPART']._serialized_end=584
-  _globals['_FOLLOWERIDENTITY']._serialized_start=586
-  _globals['_FOLLOWERIDENTITY']._serialized_end=665
-  _globals['_FOLLOWPARTITION']._serialized_start=668
-  _globals['_FOLLOWPARTITION']._serialized_end=931
-  _globals['_FOLLOWACKNOWLEDGEMENT']._serialized_start=934
-  _globals['_FOLLOWACKNOWLEDGEMENT']._serialized_end=1065
-  _globals['_FOLLOWRESPONSE']._serialized_start=1067
-  _globals['_FOLLOWRESPONSE']._serialized_end=1178
-  _globals['_FOLLOWEDPARTITION']._serialized_start=1181
-  _globals['_FOLLOWEDPARTITION']._serialized_end=1509
-  _globals['_DIVERGINGEPOCH']._serialized_start=1511
-  _globals['_DIVERGINGEPOCH']._serialized_end=1562
-  _globals['_REPLICATION']._serialized_start=1564
-  _globals['_REPLICATION']._serialized_end=1642
+  _globals['_FOLLOWREQUEST']._serialized_end=585
+  _globals['_INDEXINGPARTITIONS']._serialized_start=587
+  _globals['_INDEXINGPARTITIONS']._serialized_end=624
+  _globals['_EXCLUDEDPART']._serialized_start=626
+  _globals['_EXCLUDEDPART']._serialized_end=671
+  _globals['_FOLLOWERIDENTITY']._serialized_start=673
+  _globals['_FOLLOWERIDENTITY']._serialized_end=752
+  _globals['_FOLLOWPARTITION']._serialized_start=755
+  _globals['_FOLLOWPARTITION']._serialized_end=1018
+  _globals['_FOLLOWACKNOWLEDGEMENT']._serialized_start=1021
+  _globals['_FOLLOWACKNOWLEDGEMENT']._serialized_end=1152
+  _globals['_FOLLOWRESPONSE']._serialized_start=1154
+  _globals['_FOLLOWRESPONSE']._serialized_end=1265
+  _globals['_FOLLOWEDPARTITION']._serialized_start=1268
+  _globals['_FOLLOWEDPARTITION']._serialized_end=1596
+  _globals['_DIVERGINGEPOCH']._serialized_start=1598
+  _globals['_DIVERGINGEPOCH']._serialized_end=1649
+  _globals['_REPLICATION']._serialized_start=1651
+  _globals['_REPLICATION']._serialized_end=1729
 # @@protoc_insertion_point(module_scope)

@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class FollowRequest(_message.Message):
-    __slots__ = ("identity", "begin", "end", "acknowledgements", "credit_bytes", "alive", "catch_up_bytes_per_second", "reads_packed", "packed_acknowledgements", "reads_rounds", "acknowledged_round", "excluded", "echoed_probe", "rejected_uses")
+    __slots__ = ("identity", "begin", "end", "acknowledgements", "credit_bytes", "alive", "catch_up_bytes_per_second", "reads_packed", "packed_acknowledgements", "reads_rounds", "acknowledged_round", "excluded", "echoed_probe", "rejected_uses", "indexing")
     IDENTITY_FIELD_NUMBER: _ClassVar[int]
     BEGIN_FIELD_NUMBER: _ClassVar[int]
     END_FIELD_NUMBER: _ClassVar[int]
@@ -23,6 +23,7 @@ class FollowRequest(_message.Message):
     EXCLUDED_FIELD_NUMBER: _ClassVar[int]
     ECHOED_PROBE_FIELD_NUMBER: _ClassVar[int]
     REJECTED_USES_FIELD_NUMBER: _ClassVar[int]
+    INDEXING_FIELD_NUMBER: _ClassVar[int]
     identity: FollowerIdentity
     begin: _containers.RepeatedCompositeFieldContainer[FollowPartition]
     end: _containers.RepeatedScalarFieldContainer[int]
@@ -37,7 +38,14 @@ class FollowRequest(_message.Message):
     excluded: _containers.RepeatedCompositeFieldContainer[ExcludedPart]
     echoed_probe: int
     rejected_uses: int
-    def __init__(self, identity: _Optional[_Union[FollowerIdentity, _Mapping]] = ..., begin: _Optional[_Iterable[_Union[FollowPartition, _Mapping]]] = ..., end: _Optional[_Iterable[int]] = ..., acknowledgements: _Optional[_Iterable[_Union[FollowAcknowledgement, _Mapping]]] = ..., credit_bytes: _Optional[int] = ..., alive: _Optional[bool] = ..., catch_up_bytes_per_second: _Optional[int] = ..., reads_packed: _Optional[bool] = ..., packed_acknowledgements: _Optional[bytes] = ..., reads_rounds: _Optional[bool] = ..., acknowledged_round: _Optional[int] = ..., excluded: _Optional[_Iterable[_Union[ExcludedPart, _Mapping]]] = ..., echoed_probe: _Optional[int] = ..., rejected_uses: _Optional[int] = ...) -> None: ...
+    indexing: IndexingPartitions
+    def __init__(self, identity: _Optional[_Union[FollowerIdentity, _Mapping]] = ..., begin: _Optional[_Iterable[_Union[FollowPartition, _Mapping]]] = ..., end: _Optional[_Iterable[int]] = ..., acknowledgements: _Optional[_Iterable[_Union[FollowAcknowledgement, _Mapping]]] = ..., credit_bytes: _Optional[int] = ..., alive: _Optional[bool] = ..., catch_up_bytes_per_second: _Optional[int] = ..., reads_packed: _Optional[bool] = ..., packed_acknowledgements: _Optional[bytes] = ..., reads_rounds: _Optional[bool] = ..., acknowledged_round: _Optional[int] = ..., excluded: _Optional[_Iterable[_Union[ExcludedPart, _Mapping]]] = ..., echoed_probe: _Optional[int] = ..., rejected_uses: _Optional[int] = ..., indexing: _Optional[_Union[IndexingPartitions, _Mapping]] = ...) -> None: ...
+
+class IndexingPartitions(_message.Message):
+    __slots__ = ("handles",)
+    HANDLES_FIELD_NUMBER: _ClassVar[int]
+    handles: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, handles: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ExcludedPart(_message.Message):
     __slots__ = ("round", "handle")

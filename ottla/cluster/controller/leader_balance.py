@@ -4,7 +4,7 @@ Placement spreads the preferred leaders evenly. When a broker goes down, others 
 partitions, and keep them after it returns. So the controller elects the preferred leaders
 
 * after a broker has come back: every ``SETTLING_INTERVAL_MS`` it elects those that have caught up,
-  until all replicas on serving brokers are in sync or a time limit is reached;
+  until all replicas on serving brokers are in sync and indexed, or a time limit is reached;
 * periodically, at a long interval, regardless of the cause.
 
 A broker that was fenced without a restart has hung, and may do so again. It is in sync at once, but
@@ -90,7 +90,7 @@ class LeaderBalance:
             self._has_hung = False
             if settling:
                 self._settling_ms = max(0, self._settling_ms - interval_ms)
-                if _all_in_sync(self._metadata.image):
+                if _all_caught_up(self._metadata.image):
                     self._settling_ms = 0
             return True
         return False
@@ -132,10 +132,11 @@ def _serving(image: ClusterImage) -> frozenset[BrokerId]:
     return available_brokers(image).healthy
 
 
-def _all_in_sync(image: ClusterImage) -> bool:
+def _all_caught_up(image: ClusterImage) -> bool:
     serving = _serving(image)
     return all(
         serving.isdisjoint(set(partition.replicas) - set(partition.in_sync_replicas))
+        and not partition.indexing_replicas
         for topic in image.topics.values()
         for partition in topic.partitions
     )

@@ -108,6 +108,9 @@ class KeyIndex:
         self._failures: dict[_Activity, _Failure] = {}
         self._changed = asyncio.Event()
         self._is_closed = False
+        self._ready_offset = 0
+        """What a follower must have indexed before it should lead."""
+        self._behind_since_ms: int | None = None
 
     # --- Requests ---
 
@@ -132,6 +135,28 @@ class KeyIndex:
         if (excess := self._stable_offset - end_offset - lag_max) > 0:
             with suppress(StorageError):
                 await self.reach(end_offset + min(excess, lag_max))
+
+    def check_is_behind(self, *, is_in_sync: bool) -> bool:
+        """Return whether a voluntary change of leader to this follower should wait.
+
+        It waits for all that the log had when it joined the in-sync set, or when the index last
+        lagged by more than a burst of writes explains.
+        """
+        log, sizes = self.partition.log, self._context.sizes
+        if not self._has_log:
+            return True
+        indexed = max(self.end_offset, log.log_start_offset)
+        indexable = log.last_stable_offset(log.log_end_offset)
+        if not is_in_sync or indexable - indexed > 2 * sizes.lag_offsets:
+            self._ready_offset = indexable
+        is_behind = indexed < min(self._ready_offset, indexable)
+        if not (is_behind and is_in_sync):
+            self._behind_since_ms = None
+            return is_behind
+        now_ms = self._context.clock.now_ms()
+        if self._behind_since_ms is None:
+            self._behind_since_ms = now_ms
+        return now_ms - self._behind_since_ms < sizes.behind_max_ms
 
     async def latest(self, digests: Sequence[bytes]) -> list[Entry | None]:
         """Return the last entry of each key, as of :attr:`end_offset` or later.

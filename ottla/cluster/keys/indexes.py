@@ -10,6 +10,7 @@ import asyncio
 from operator import attrgetter
 
 from ottla.cluster.keys.index import IndexContext, KeyIndex
+from ottla.cluster.partitions.follower import Following
 from ottla.cluster.partitions.partition import Partition
 from ottla.model.errors import NotLeaderOrFollowerError
 from ottla.model.ids import TopicPartition
@@ -50,6 +51,11 @@ class KeyIndexes:
             index.close()  # first, because both have the same path
         index = self._indexes[name] = KeyIndex(partition, self._context, self._hurry)
         return index
+
+    def is_behind(self, following: Following) -> bool:
+        """See :meth:`KeyIndex.check_is_behind`."""
+        index = self._indexes.get(following.topic_partition)
+        return index is not None and index.check_is_behind(is_in_sync=following.is_in_sync)
 
     async def run(self) -> None:
         """Keep the indexes up to date until cancelled; then have the thread close their files."""

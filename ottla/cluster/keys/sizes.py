@@ -18,6 +18,8 @@ class KeyIndexSizes(Struct, frozen=True, kw_only=True):
     """Above this total, about 10 MB, the largest index is flushed. Twice this is the limit."""
     lag_offsets: int = 32_768
     """Writers wait for an index that lags by more. It catches up in a fraction of a second."""
+    behind_max_ms: int = 30 * 60_000
+    """How long an index that does not catch up delays moves and preferred elections."""
     block_entries: int = 164
     """A block of this many fills one page of the database."""
     open_files: int = 32

@@ -223,4 +223,5 @@ def _as_request(partition: Partition, proposal: _Proposal) -> AlterPartition:
         leader_epoch=effect.leader_epoch,
         partition_epoch=effect.partition_epoch,
         isr=tuple(ProposedMember(*member) for member in members),
+        indexing_replicas=tuple(sorted(effect.indexing)),
     )

@@ -72,6 +72,8 @@ class Node:
                 count_rebuild=lambda: None,
             )
         )
+        world.replicas.index_needed = self.indexes.of
+        world.fetcher.is_index_behind = self.indexes.is_behind
         world.produce = BrokerProduceService(
             world.replicas,
             commits=world.waiters.commits,

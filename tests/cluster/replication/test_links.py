@@ -77,6 +77,7 @@ class Replica:
     topic_id = UUID(int=1)
     topic_partition = TopicPartition("orders", 0)
     acknowledgement = ACKNOWLEDGE
+    has_key_index = False
 
     def __init__(self, leader, *, is_in_sync):
         self.leader = leader
