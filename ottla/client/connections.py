@@ -119,7 +119,7 @@ class Connections:
 
     def to(self, address: Address) -> BrokerConnection:
         """Return the connection to ``address``; it is established by the first call on it."""
-        if not self._uses_sockets and slow_links.is_suspected(address):
+        if self._is_too_slow_for_grpc(address):
             with suppress(InvalidConfigError):  # grpcio has read TLS files that are gone by now
                 return self._on_slow_links.get(address) or self._open_on_slow_link(address)
         connection = self._by_address.get(address)
@@ -141,6 +141,9 @@ class Connections:
         self._on_slow_links.clear()
         await asyncio.gather(*(connection.channel.close(None) for connection in connections))
         forks.disconnected(self)
+
+    def _is_too_slow_for_grpc(self, address: Address) -> bool:
+        return not self._uses_sockets and slow_links.is_suspected(address)
 
     def _channel(self, address: Address) -> grpc.aio.Channel:
         import grpc  # noqa: PLC0415 -- slow, and not needed with sockets

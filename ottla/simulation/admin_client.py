@@ -80,6 +80,10 @@ class SimulatedConnections(Connections):
     def proxy_to(self, address: Address) -> None:
         """Ignore the environment of the real process."""
 
+    def _is_too_slow_for_grpc(self, address: Address) -> bool:  # noqa: ARG002
+        """Never open a real socket."""
+        return False
+
     def _channel(self, address: Address) -> grpc.aio.Channel:
         channel = SimulatedChannel(self._network, self._process, address.port - PORT)
         return cast("grpc.aio.Channel", channel)

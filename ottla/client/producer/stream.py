@@ -22,6 +22,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
+from ottla.client import slow_links
 from ottla.client.connections import BrokerConnection
 from ottla.client.errors import BrokerUnavailableError
 from ottla.client.producer.delivery import Appended, ProducerBatch
@@ -31,7 +32,7 @@ from ottla.client.rpc import error_from_message
 from ottla.client.settings import ProducerSettings
 from ottla.client.tasks import StreamTasks, is_connected, write
 from ottla.model.errors import OttlaError, RefusedBatchError, RequestTimedOutError
-from ottla.model.limits import ANNOUNCED_REQUEST_BYTES_MIN, PARTITIONS_PER_REQUEST_MAX
+from ottla.model.limits import ANNOUNCED_REQUEST_BYTES_MIN, KIB, PARTITIONS_PER_REQUEST_MAX
 from ottla.v1 import log_pb2
 
 if TYPE_CHECKING:
@@ -53,6 +54,9 @@ ROUND_WAIT_MAX_MS: Final = 100
 broker, which more requests would only slow down; it bounds the delay that a distant broker, or one
 stalled partition, adds to other records."""
 
+_LARGE_REQUEST_BYTES: Final = 64 * KIB
+"""A slow link cannot explain the time-out of a smaller request."""
+
 _ENTRY_BYTES: Final = 32
 """Tags and lengths of one partition in a request, at most; its name comes on top."""
 
@@ -68,6 +72,8 @@ class SentRequest:
     """Partitions whose answer does not count."""
     was_awaited: bool = False
     """Whether other streams have waited for it."""
+    transfer_ms: float = field(default_factory=slow_links.transfer_ms)
+    """The process's time on slow transfers when it was sent."""
 
     def open_batches(self) -> Iterator[tuple[PartitionQueue, ProducerBatch]]:
         """Return the batches whose answers count."""
@@ -299,12 +305,21 @@ class ProduceStream:
     # --- Time -----------------------------------------------------------------------
 
     async def _watch(self) -> None:
-        """End the stream if the oldest request waits for longer than the request time-out."""
+        """End the stream if the oldest request waits for longer than the request time-out.
+
+        The time of slow transfers does not count. grpcio does not report it, so after a large
+        request the next stream uses a connection that does.
+        """
         timeout_ms = self._settings.request_timeout_ms
         while True:
             now_ms = self._loop.time() * 1000
-            oldest_ms = self.unanswered[0].sent_ms if self.unanswered else now_ms
+            oldest_ms = now_ms
+            if self.unanswered:
+                oldest = self.unanswered[0]
+                oldest_ms = oldest.sent_ms + slow_links.transfer_ms() - oldest.transfer_ms
             if oldest_ms + timeout_ms <= now_ms:
+                if sum(batch.size_bytes for _, batch in oldest.batches) > _LARGE_REQUEST_BYTES:
+                    slow_links.suspect(self.address)
                 self._tasks.end(
                     RequestTimedOutError(
                         f"{self._connection.address} did not respond within {timeout_ms / 1000:g} s"
