@@ -195,6 +195,10 @@ ACCESS_REFUSALS: Final = (
 """Errors that end a request but not a running client, because credentials and ACLs can change."""
 
 
+class QuotedKeyWarning(UserWarning):
+    """A key such as a UUID is sent in JSON's quotes, so it is another key than its text."""
+
+
 def error_of_task(task: asyncio.Task[Any], client: str) -> OttlaError | None:
     """Return the error that ended a client's task, or ``None`` if it ended normally."""
     crash = None if task.cancelled() else task.exception()

@@ -8,6 +8,8 @@ A value that would not arrive identical is left to :mod:`ottla.client.inexact_va
 
 from __future__ import annotations
 
+import json
+import warnings
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from enum import Enum
@@ -15,8 +17,9 @@ from functools import partial
 from types import NoneType, UnionType
 from typing import Any, Union, get_args, get_origin
 
+from ottla.client.errors import QuotedKeyWarning
 from ottla.client.inexact_values import write_again
-from ottla.client.settings import Deserializer, Serializer
+from ottla.client.settings import Deserializer, ProducerSettings, Serializer
 from ottla.model.errors import InvalidConfigError
 from ottla.record.builder import Headers
 from ottla.schemas.codec import shapes
@@ -54,6 +57,30 @@ def to_bytes(
         return write_json(made, is_key=name == "key")
     except Exception as error:  # noqa: BLE001 -- reading it back runs the application's validators
         return _inexact_json(name, made, error, is_strict=is_strict)
+
+
+def key_bytes(key: object, settings: ProducerSettings) -> bytes | None:
+    """Like :func:`to_bytes`; ``plain_keys`` decides about a JSON string's quotes."""
+    serializer = settings.key_serializer
+    if serializer is None and isinstance(key, str):
+        return key.encode()
+    if serializer is None and type(key) is bytes:
+        return key
+    made = to_bytes("key", key, serializer, is_strict=settings.strict_values)
+    is_json = serializer is None and not isinstance(key, bytes | bytearray | memoryview)
+    if not (is_json and made and made.startswith(b'"')) or settings.plain_keys is False:
+        return made
+    if settings.plain_keys:
+        text: str = json.loads(made)
+        return text.encode()
+    warnings.warn(
+        f"a key of type {type(key).__qualname__} is sent in JSON's quotes, so its text is another "
+        "key, which may be in another partition; set plain_keys=True to send the text, or "
+        "plain_keys=False if the topic already has such keys",
+        QuotedKeyWarning,
+        stacklevel=1,  # so that it is shown once for each type
+    )
+    return made
 
 
 def _inexact_json(name: str, content: object, rejection: Exception, *, is_strict: bool) -> bytes:
@@ -99,12 +126,25 @@ def deserializer_for(kind: object, name: str = "value_type") -> Deserializer | N
         parse: Deserializer = message.FromString
         return parse
     try:
-        return _reader(kind)
+        read = _reader(kind)
     except (TypeError, NameError) as error:
         raise InvalidConfigError(
             f"{name} is {kind!r}, which cannot be read from JSON ({error}); use bytes, str, dict, "
             "a dataclass, a msgspec.Struct or a pydantic model, or specify a deserializer"
         ) from None
+    is_json_key = name == "key_type" and kind is not str
+    return partial(_read_key, read) if read is not None and is_json_key else read
+
+
+def _read_key(read: Deserializer, content: bytes) -> object:
+    """Read a key such as a UUID, also without its quotes."""
+    try:
+        return read(content)
+    except ValueError:
+        with suppress(ValueError):
+            if not isinstance(key := read(json.dumps(content.decode()).encode()), str):
+                return key
+        raise
 
 
 def _reader(kind: object) -> Deserializer | None:

@@ -139,6 +139,7 @@ class ProducerOptions(SchemaOptions, total=False):
     value_schema: SchemaFormat
     declare_types: bool
     strict_values: bool
+    plain_keys: bool | None
     allow_auto_create_topics: bool
 
 
@@ -388,6 +389,11 @@ class ProducerSettings(SchemaSettings):
     strict_values: bool = False
     """Whether to reject every key and value that [would not arrive identical](values.md), such as
     NaN in JSON. Otherwise a loss is logged once per field.
+    """
+
+    plain_keys: bool | None = None
+    """Whether a [key](values.md#keys) such as a UUID, date or decimal is sent as its plain text, or
+    in JSON's quotes, which makes it another key than its text. ``None``: in quotes, with a warning.
     """
 
     allow_auto_create_topics: bool = True

@@ -127,7 +127,7 @@ async def _retention(admin: Admin, names: Sequence[str]) -> Mapping[str, str]:
     """Describe the retention of each topic in a few words."""
     if not names:
         return {}
-    found = await _settings(admin, names, keys=("cleanup.policy", "retention.ms"))
+    found = await _settings(admin, names, keys=("cleanup.policy", "retention.ms", "key.ttl.ms"))
     texts = {}
     for resource, entries in found.items():
         values = {entry.key: entry.value for entry in entries}
@@ -136,6 +136,8 @@ async def _retention(admin: Admin, names: Sequence[str]) -> Mapping[str, str]:
         policy = values.get("cleanup.policy", "")
         if "compact" in policy:
             kept = "compacted" + (f", {kept}" if "delete" in policy else "")
+        if (ttl_ms := int(values.get("key.ttl.ms") or -1)) > 0:
+            kept = f"keys expire after {duration(ttl_ms)}"
         texts[resource.name] = kept
     return texts
 

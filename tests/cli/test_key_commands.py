@@ -160,3 +160,10 @@ def test_list_prints_binary_keys_in_hexadecimal_or_base64(key):
 
     assert key("list", "--hex") == b"ff0a\n"
     assert json.loads(key("list", "--json")) == {"key_base64": "/wo="}
+
+
+def test_absent_key_is_explained_if_the_topic_has_quoted_keys(key):
+    key("put", '"2026-01-31"', "1")
+    key("get", "2026-01-31", status=3)
+
+    assert b"include the double quotes" in key.errors

@@ -4,6 +4,7 @@ import asyncio
 import itertools
 import sys
 from dataclasses import dataclass
+from uuid import uuid4
 
 import grpc
 import pytest
@@ -519,3 +520,18 @@ async def test_existing_topic_gets_an_index_and_then_compaction(cluster):
         await cluster.admin.alter_configs({ConfigResource.topic("later"): [change]})
         async with Keys("later", cluster.address) as keys:
             assert (await keys.list_keys()).keys == [b"a"]
+
+
+async def test_plain_uuid_is_the_key_of_its_text_for_every_client(cluster):
+    first, second, third = uuid4(), uuid4(), uuid4()
+
+    def send():
+        with blocking.Producer(cluster.address, plain_keys=True) as producer:
+            producer.send(TOPIC, "1", key=first)
+
+    await asyncio.to_thread(send)
+    async with Producer(cluster.address, plain_keys=True) as producer:
+        await producer.send(TOPIC, "2", key=second)
+    async with Keys(TOPIC, cluster.address, plain_keys=True) as keys:
+        await keys.put(third, "3")
+        assert values(await keys.get_many(map(str, (first, second, third)))) == [b"1", b"2", b"3"]

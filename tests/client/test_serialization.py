@@ -3,14 +3,19 @@
 import subprocess
 import sys
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
+from decimal import Decimal
+from enum import Enum
 from typing import Any
+from uuid import UUID
 
 import msgspec
 import pytest
 
 from ottla.client import Consumer, Producer
-from ottla.client.serialization import checked_headers, deserializer_for, to_bytes
+from ottla.client.errors import QuotedKeyWarning
+from ottla.client.serialization import checked_headers, deserializer_for, key_bytes, to_bytes
+from ottla.client.settings import ProducerSettings
 from ottla.model.errors import InvalidConfigError
 
 
@@ -107,3 +112,42 @@ def test_pydantic_is_not_imported_for_other_types():
     )
 
     assert subprocess.run([sys.executable, "-c", program], check=False).returncode == 0
+
+
+class Colour(Enum):
+    RED = "red"
+
+
+QUOTED_KEYS = [
+    (UUID(int=7), b"00000000-0000-0000-0000-000000000007"),
+    (date(2026, 1, 31), b"2026-01-31"),
+    (datetime(2026, 1, 31, 9, 30, tzinfo=UTC), b"2026-01-31T09:30:00Z"),
+    (Decimal("1.50"), b"1.50"),
+    (Colour.RED, b"red"),
+]
+
+
+@pytest.mark.parametrize(("key", "text"), QUOTED_KEYS)
+def test_key_keeps_its_quotes_with_a_warning_unless_they_are_chosen(key, text):
+    with pytest.warns(QuotedKeyWarning, match=type(key).__name__):
+        assert key_bytes(key, ProducerSettings()) == b'"%b"' % text
+    assert key_bytes(key, ProducerSettings(plain_keys=False)) == b'"%b"' % text
+
+
+@pytest.mark.parametrize(("key", "text"), QUOTED_KEYS)
+def test_plain_key_is_its_text_and_both_forms_are_read(key, text):
+    read = deserializer_for(type(key), "key_type")
+
+    assert key_bytes(key, ProducerSettings(plain_keys=True)) == text
+    assert repr(read(text)) == repr(read(b'"%b"' % text)) == repr(key)
+
+
+@pytest.mark.parametrize("plain_keys", [None, True])
+@pytest.mark.parametrize("key", ['"a"', b'"a"', bytearray(b'"a"'), 7, {"id": UUID(int=7)}, None])
+def test_other_keys_keep_their_bytes_without_a_warning(key, plain_keys):
+    assert key_bytes(key, ProducerSettings(plain_keys=plain_keys)) == to_bytes("key", key, None)
+
+
+def test_key_that_is_not_json_is_still_rejected_as_any_object():
+    with pytest.raises(ValueError, match="JSON"):
+        deserializer_for(object, "key_type")(b"text")

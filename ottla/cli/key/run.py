@@ -207,6 +207,10 @@ class KeyCommand:
             return
         if frame_of(example.key):
             say("note: the topic's keys are binary; specify --key-schema or --hex")
+        elif example.key.startswith(b'"') and not (key or b"").startswith(b'"'):
+            say(
+                f"note: the topic has keys like {shown_key(example.key)}; include the double quotes"
+            )
         elif (shape := _shape(example.key)) and shape != _shape(key):
             fields = ",".join(f"{name}=VALUE" for name, _ in shape)
             say(

@@ -30,7 +30,7 @@ from ottla.client.keys.settings import KeysOptions, KeysSettings
 from ottla.client.keys.values import ANY, AnyOffset, Appended, KeyPage, KeyRecord
 from ottla.client.producer.declaring import serialized
 from ottla.client.schemas.reading import SchemaPendingError, TypedRecords
-from ottla.client.serialization import GivenHeaders, checked_headers, deserializer_for, to_bytes
+from ottla.client.serialization import GivenHeaders, checked_headers, deserializer_for, key_bytes
 from ottla.client.settings import BOOTSTRAP_DEFAULT, read_settings
 from ottla.grpc_common.keys import version_message
 from ottla.model.errors import ConflictError, OttlaError
@@ -409,7 +409,7 @@ class Keys:
         settings = self._settings
         if settings.key_schema is not None:
             key, _ = await self._run(lambda own: own.schemas.encode(self._topic, key, None))
-        raw = to_bytes("key", key, settings.key_serializer, is_strict=settings.strict_values)
+        raw = key_bytes(key, self._writing)
         if raw is None:
             raise TypeError("key is None; every record of a topic with a key index needs a key")
         return raw

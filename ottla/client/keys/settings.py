@@ -26,6 +26,7 @@ class KeysOptions(SchemaOptions, total=False):
     value_schema: SchemaFormat
     declare_types: bool
     strict_values: bool
+    plain_keys: bool | None
     key_deserializer: Deserializer | None
     value_deserializer: Deserializer | None
     key_type: object
@@ -42,6 +43,7 @@ class KeysSettings(SchemaSettings):
     value_schema: SchemaFormat = None
     declare_types: bool = False
     strict_values: bool = False
+    plain_keys: bool | None = None
     key_deserializer: Deserializer | None = None
     value_deserializer: Deserializer | None = None
     key_type: object = None

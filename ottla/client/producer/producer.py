@@ -40,7 +40,7 @@ from ottla.client.producer.delivery import RecordHandle, RecordMetadata
 from ottla.client.producer.scheduling import Delay, DueTime, Later, ScheduleId, send_cancellation
 from ottla.client.producer.session import ProducerSession
 from ottla.client.producer.transactions import TransactionManager
-from ottla.client.serialization import GivenHeaders, check_timestamp, checked_headers, to_bytes
+from ottla.client.serialization import GivenHeaders, check_timestamp, checked_headers, key_bytes
 from ottla.client.settings import (
     BOOTSTRAP_DEFAULT,
     ProducerOptions,
@@ -163,7 +163,7 @@ class Producer:
         if session.schemas is not None:
             key, value = await session.schemas.encode(topic, key, value)
         if type(key) is not bytes or self._key_serializer is not None:
-            key = to_bytes("key", key, self._key_serializer, is_strict=self._settings.strict_values)
+            key = key_bytes(key, self._settings)
         if type(value) is not bytes or self._value_serializer is not None:
             value, headers = serialized(self._settings, value, headers)
         headers = checked_headers(headers) if headers else ()
@@ -232,7 +232,7 @@ class Producer:
                 )
             key, value = encoded
         if key is not None or self._key_serializer is not None:
-            key = to_bytes("key", key, self._key_serializer, is_strict=self._settings.strict_values)
+            key = key_bytes(key, self._settings)
         if type(value) is not bytes or self._value_serializer is not None:
             value, headers = serialized(self._settings, value, headers)
         headers = checked_headers(headers) if headers else ()

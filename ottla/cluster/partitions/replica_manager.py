@@ -60,6 +60,7 @@ from ottla.cluster.partitions.partition import Partition, PartitionContext
 from ottla.cluster.partitions.settings import PartitionSettings, SettingsOf, TopicSettingsCache
 from ottla.cluster.partitions.size_limits import SizeLimits
 from ottla.metrics.instruments import Instruments
+from ottla.model.administration import KeyIndexStatus
 from ottla.model.errors import (
     NotLeaderOrFollowerError,
     OttlaError,
@@ -651,6 +652,9 @@ class ReplicaManager:
             settings = self._settings.of(image.topics[topic_partition.topic], image)
             if settings is not partition.settings:
                 partition.reconfigure(settings)
+                if settings.has_key_index and partition.key_index is None:
+                    partition.key_index = KeyIndexStatus()  # which holds compaction back at once
+                    self.index_needed(partition)
             if part.archive != partition.archive:
                 partition.archive = part.archive
                 partition.notify_readers()

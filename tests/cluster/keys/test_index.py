@@ -363,3 +363,13 @@ async def test_deletion_fails_waiting_requests_and_a_new_topic_inherits_nothing(
     table.partition = table.world.partition("table")
     table.index = table.indexes.of(table.partition)
     assert await table.offset_of(b"a") is None
+
+
+async def test_index_that_is_enabled_later_starts_without_a_request(world):
+    needed = []
+    world.replicas.index_needed = needed.append
+    await world.create_topic("table")
+    await world.alter_topic("table", key_index="true")
+
+    assert needed == [world.partition("table")]
+    assert needed[0].key_index.checkpoint_offset == 0
