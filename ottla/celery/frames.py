@@ -49,6 +49,14 @@ class Settle(_Frame, frozen=True):
     outcome: Literal["accept", "release", "reject", "return"]
     reason: str = ""
     traceback: str = ""
+    run_id: int = 0
+    """If not 0, the task is still running, and a :class:`RunEnded` follows."""
+
+
+class RunEnded(_Frame, frozen=True):
+    """A task that was acknowledged at its start has a result, or needs none."""
+
+    run_id: int
 
 
 class Close(_Frame, frozen=True):
@@ -148,7 +156,7 @@ class Result(_Frame, frozen=True):
 
 
 Frame = (Consume | Cancel | Prefetch | Settle | Close | Get | Subscribe | Listen | Wake | Call) | (
-    Task | Log | Failed | Lost | Got | Broadcast | Notice | Result
+    RunEnded | Task | Log | Failed | Lost | Got | Broadcast | Notice | Result
 )
 
 _ENCODER: Final = msgpack.Encoder()

@@ -7,6 +7,8 @@ keeps replies, and sends a worker's events, for which its event loop must not wa
 
 from __future__ import annotations
 
+import logging
+import time
 from collections.abc import Iterator, Mapping
 from functools import cached_property, partial
 from pathlib import Path
@@ -18,7 +20,7 @@ from kombu.exceptions import ConnectionError as BrokerConnectionError
 from kombu.exceptions import OperationalError
 
 from ottla.celery import frames
-from ottla.celery._internal import requests, worker_hooks
+from ottla.celery._internal import patience, requests, worker_hooks
 from ottla.celery._internal.envelopes import to_queue
 from ottla.celery._internal.names import Layout
 from ottla.celery._internal.operations import Operations, UnconfirmedError, is_transient
@@ -30,12 +32,16 @@ from ottla.client.clock import monotonic_ms
 from ottla.client.errors import DeliveryTimeoutError, NoBrokersAvailableError
 from ottla.client.settings import (
     BOOTSTRAP_DEFAULT,
+    DAY_MS,
     ProducerSettings,
     connection_options,
     read_settings,
 )
 from ottla.client.sockets.local_client import LocalClient
 from ottla.model.errors import InvalidConfigError, OttlaError
+from ottla.model.limits import REQUEST_BYTES_MAX
+
+_log = logging.getLogger("ottla.celery")
 
 _PLAIN: Final = str | int | float | list | tuple | Path | None
 
@@ -57,6 +63,10 @@ class Publisher:
         self._timed_out: list[tuple[requests.Request, float, str]] = []
         self._functions = [name for name, value in options.items() if not isinstance(value, _PLAIN)]
         self._local = LocalClient(partial(Operations, options, self.layout))
+        patient = {"buffer_memory": REQUEST_BYTES_MAX, **options, "delivery_timeout_ms": DAY_MS}
+        disk_timeout_ms = self.settings.delivery_timeout_ms
+        self._patient = LocalClient(partial(Operations, patient, self.layout, disk_timeout_ms))
+        """For a worker. Only a producer that never gives up can retry without a duplicate."""
 
     @classmethod
     def of(cls, connection: Connection) -> Publisher:
@@ -72,6 +82,7 @@ class Publisher:
     def close(self) -> None:
         """Disconnect until the next request."""
         self._local.stop()
+        self._patient.stop()
 
     def publish(self, queue: str, message: Mapping[str, Any]) -> None:
         """Return when the task is replicated. A task with a future ETA is scheduled."""
@@ -79,14 +90,14 @@ class Publisher:
 
     def perform(self, request: requests.Request) -> Any:  # noqa: ANN401 -- depends on the request
         """Return the result that the request's class describes."""
-        began_ms = monotonic_ms()
+        began_ms, is_patient = monotonic_ms(), patience.waits_to_send()
         for earlier, ended_ms, text in self._timed_out:
-            if began_ms - ended_ms < _REPEAT_MS and earlier == request:
+            if began_ms - ended_ms < _REPEAT_MS and earlier == request and not is_patient:
                 raise BrokerConnectionError(text)
         try:
-            if self._needs_relay(request):
-                return self._perform_in_relay(request)
-            return self._local.call(Operations.perform, request)
+            if is_patient:
+                return self._perform_patiently(request)
+            return self._perform_once(request, self._local)
         except UnconfirmedError as error:
             raise OperationalError(str(error)) from error  # which kombu does not retry
         except OttlaError as error:
@@ -118,6 +129,29 @@ class Publisher:
     def encoded_options(self) -> bytes:
         """:meth:`relay_options` as MessagePack."""
         return msgspec.msgpack.encode(self.relay_options())
+
+    def _perform_once(self, request: requests.Request, client: LocalClient[Operations]) -> object:
+        if self._needs_relay(request):
+            return self._perform_in_relay(request)
+        return client.call(Operations.perform, request)
+
+    def _perform_patiently(self, request: requests.Request) -> object:
+        """Repeat a request through an outage, as long as it has certainly stored nothing."""
+        client = self._local
+        if isinstance(request, requests.Publish):
+            if not all(isinstance(each, requests.ToQueue) for each in request.messages):
+                return self._perform_once(request, client)
+            client = self._patient
+        while True:
+            try:
+                return self._perform_once(request, client)
+            except OttlaError as error:
+                is_unknown = client is self._patient and getattr(error, "may_be_stored", False)
+                is_outage = is_transient(error) and not patience.lacks_space(error)
+                if is_unknown or not is_outage or patience.gives_up(error):
+                    raise
+                _log.warning("a task waits until it can send the next one: %s", error)
+            time.sleep(_REPEAT_MS / 1000)
 
     def _for_kombu(self, request: requests.Request, error: OttlaError, took_ms: float) -> Any:  # noqa: ANN401 -- kombu has no types
         """If brokers responded, the client has retried, and reconnecting only adds to the wait."""

@@ -31,6 +31,7 @@ from ottla.celery._internal.intake import Intake
 from ottla.celery._internal.names import Layout
 from ottla.celery._internal.operations import Operations
 from ottla.celery._internal.options import warn_once
+from ottla.celery._internal.running import RunningTasks
 from ottla.celery._internal.streams import Replies, follow
 from ottla.client.worker.delivery import ACCEPTED, RETURNED, rejected, released
 from ottla.model.errors import OttlaError
@@ -45,6 +46,7 @@ class _Cluster(NamedTuple):
 
 
 _clusters: Final[dict[bytes, _Cluster]] = {}
+_running: Final = RunningTasks()
 
 
 class Relay(logging.Handler):
@@ -101,9 +103,13 @@ class Relay(logging.Handler):
         if not isinstance(request, requests.Post):
             self._send(result)
 
-    def _handle(self, frame: frames.Frame) -> None:  # noqa: C901
+    def _handle(self, frame: frames.Frame) -> None:  # noqa: C901, PLR0912
         match frame:
-            case frames.Settle(tag, outcome, reason, traceback) if self._intake is not None:
+            case frames.RunEnded(run_id):
+                _running.finish(run_id)
+            case frames.Settle(tag, outcome, reason, traceback, run_id) if self._intake is not None:
+                if run_id:
+                    _running.start(run_id, self._intake.job_of(tag))
                 fixed = {"accept": ACCEPTED, "return": RETURNED}.get(outcome)
                 failed = released if outcome == "release" else rejected
                 self._intake.settle(tag, fixed or failed(reason).with_traceback(traceback))
@@ -193,6 +199,7 @@ async def _serve(new_links: socket.socket) -> None:
                 await _serve_socket(sys.stdin.fileno())
             finally:
                 loop.remove_reader(new_links)
+        await _running.report()
     finally:
         for operations, replies in _clusters.values():
             await replies.stop()

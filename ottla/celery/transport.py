@@ -20,6 +20,7 @@ import selectors
 import time
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cached_property
 from queue import Empty
 from typing import Any, Final, Literal, NamedTuple
@@ -93,6 +94,7 @@ class OttlaChannel(RoutingChannel):
         self._failures: dict[int, tuple[str, str]] = {}
         self._tasks: dict[int, Callable[[], bool] | None] = {}
         """Unsettled tasks by tag, each with the function that withdraws it from Celery."""
+        self._runs: dict[int, Callable[[], int]] = {}
         self._replies: dict[int, requests.ToStream] = {}
         """Unsettled replies by tag. The tags of replies and broadcasts are negative."""
         self._own_tags = itertools.count(-1, -1)
@@ -191,6 +193,7 @@ class OttlaChannel(RoutingChannel):
                 relay.close()
             self._subscribers.clear()
             self._pending.clear()
+            self._runs.clear()
             while self._tasks:
                 self.qos.forget(self._tasks.popitem()[0])
             if RelayProcess.is_shared():  # and not a child that has inherited the channel
@@ -229,6 +232,21 @@ class OttlaChannel(RoutingChannel):
         if delivery_tag in self._tasks:
             self._failures[delivery_tag] = reason, traceback
 
+    def reject_with(self, delivery_tag: int, reason: str) -> None:
+        """Make a task a dead letter. Celery's own acknowledgement then has no effect."""
+        self._settle(delivery_tag, "reject", reason.encode(errors="backslashreplace").decode())
+
+    def follow_run(self, delivery_tag: int, run_id: Callable[[], int]) -> None:
+        """Call a function when a task is acknowledged. Unless it returns 0, the task still runs."""
+        if delivery_tag in self._tasks:
+            self._runs[delivery_tag] = run_id
+
+    def end_run(self, run_id: int) -> None:
+        """Tell the relay that such a task has ended. It may have outlasted the channel."""
+        with suppress(BrokerConnectionError):
+            if link := self.relay or (RelayProcess.is_shared() and RelayProcess.shared()):
+                link.send(frames.RunEnded(run_id))
+
     def _restore(self, message: virtual.Message) -> None:
         self._settle(message.delivery_tag, "return")
 
@@ -237,7 +255,8 @@ class OttlaChannel(RoutingChannel):
         if tag > 0:
             self._tasks.pop(tag, None)
             self.update_prefetch()
-            self._send(frames.Settle(tag, outcome, *self._failures.pop(tag, (reason, ""))))
+            run_id = run() if (run := self._runs.pop(tag, None)) and outcome == "accept" else 0
+            self._send(frames.Settle(tag, outcome, *self._failures.pop(tag, (reason, "")), run_id))
         elif (reply := self._replies.pop(tag, None)) and outcome in {"release", "return"}:
             self.publisher.perform(requests.ReturnReply(reply))
 

@@ -1,65 +1,55 @@
 """The results of Celery's and Django's tasks, as the keys of one topic.
 
-The topic is created when a call finds it missing. It is not compacted, because chords and progress
-reports are histories. A record's header has its lifetime, which readers apply by the brokers'
-time; the topic's retention frees the space later. Calls run on the caller's sockets, and so in any
-web server.
+A record's header has its lifetime, which readers apply by the brokers' time. The topic's retention
+or a worker (``result_sweep``) frees the space later. Calls run on the caller's sockets, and so in
+any web server.
 
 In an outage, a write retries for ``delivery_timeout_ms``, and a read for ``max_block_ms``.
-A full disk accepts results in a part of its reserve. After that, see :func:`until_stored`.
+A full disk accepts results in a part of its reserve. A worker then waits in :func:`until_stored`.
 """
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import math
 import time
+from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from enum import IntEnum
 from functools import partial
 from itertools import islice, takewhile
 from typing import Any, Final, TypeVar
 
-from ottla.client.admin.session import AdminSession
-from ottla.client.admin.topic_creation import ensure_topic
 from ottla.client.admin.topics import TopicAdmin
-from ottla.client.admin.values import NewTopic
 from ottla.client.errors import DeliveryTimeoutError
 from ottla.client.keys.keys import Keys
-from ottla.client.keys.session import ATTEMPT_MAX_MS, LAST_WORD_MS, KeysSession
+from ottla.client.keys.session import ATTEMPT_MAX_MS, KeysSession
 from ottla.client.keys.values import ANY, AnyOffset, KeyRecord
-from ottla.client.settings import (
-    BOOTSTRAP_DEFAULT,
-    DAY_MS,
-    ProducerSettings,
-    connection_options,
-    read_settings,
+from ottla.client.result_records import (
+    UNLIMITED_RECORDS_KEPT_MS,
+    ResultAddress,
+    ending_of,
+    expiry_ms_of,
+    headers_for,
+    progress_of,
 )
+from ottla.client.result_records import Progress as Progress  # noqa: PLC0414
+from ottla.client.result_topic import ResultTopic
+from ottla.client.settings import BOOTSTRAP_DEFAULT, ProducerSettings, read_settings
 from ottla.client.sockets.local_client import LocalClient
-from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import (
     ConflictError,
+    InvalidRequestError,
     MessageTooLargeError,
     OttlaError,
     OutcomeUnknownError,
-    RequestTimedOutError,
-    StorageError,
-    TopicAuthorizationError,
-    UnknownTopicOrPartitionError,
+    RecordListTooLargeError,
 )
 from ottla.model.keys import ABSENT, ANY_INCARNATION, KEY_RESPONSE_BYTES_MAX, KEYS_PER_RESPONSE_MAX
-from ottla.model.limits import MIB
 
 T = TypeVar("T")
 
 _log = logging.getLogger(__name__)
-
-_RECORD_BYTES_MAX: Final = 16 * MIB
-
-_RETENTION_MIN_MS: Final = 7 * DAY_MS
-"""However soon results expire, a chord may take this long."""
 
 _WAIT_MAX_S: Final = 15
 """A longer wait is renewed, because a replaced ``LocalClient`` ends its calls after 20 seconds."""
@@ -67,20 +57,16 @@ _WAIT_MAX_S: Final = 15
 _PAUSE_PER_KEY_S: Final = 0.001
 """Each wait looks up all its keys. This pause between waits bounds their share of a broker."""
 
-_RETRY_DELAY_S: Final = 0.5
+_CREATION_POLL_S: Final = 0.2
+"""How often a wait checks whether the topic exists."""
 
-_LIFETIME: Final = "ottla.lifetime.ms"
-_PROGRESS: Final = "ottla.progress"
+_REPEAT_INTERVAL_S: Final = 2
+"""Between the starts of two attempts of :func:`until_stored`."""
+
+_UNFINISHED_MAX: Final = 10_000
+"""Running tasks whose last write is remembered. Others take three round trips for their next."""
 
 _stores: Final[dict[str, ResultStore]] = {}
-
-
-class Progress(IntEnum):
-    """How far a task has got. It never goes back, and its first success is final."""
-
-    UNFINISHED = 0
-    FAILED = 1
-    SUCCEEDED = 2
 
 
 def is_outage(error: BaseException) -> bool:
@@ -89,27 +75,40 @@ def is_outage(error: BaseException) -> bool:
     return is_retriable or isinstance(error, OutcomeUnknownError | DeliveryTimeoutError)
 
 
-def until_stored(write: Callable[[], T]) -> T:
-    """Repeat a worker's write for as long as the brokers' disks reject it.
+def until_stored(
+    write: Callable[[], T], *, gives_up: Callable[[OttlaError], bool] = lambda _: False
+) -> T:
+    """Repeat a worker's call until it succeeds, unless the fault is in the result itself.
 
     The worker keeps its job meanwhile. A failure would lose the result, or use up an attempt.
     """
     while True:
+        next_s = time.monotonic() + _REPEAT_INTERVAL_S
         try:
             return write()
-        except RequestTimedOutError as error:
-            if not isinstance(error.__cause__, StorageError):
+        except (MessageTooLargeError, RecordListTooLargeError, InvalidRequestError):
+            raise
+        except OttlaError as error:
+            if gives_up(error):
                 raise
-            _log.warning("a task waits until its result can be stored: %s", error.__cause__)
+            _log.warning("a task waits until its result can be stored: %s", error)
+        time.sleep(max(0, next_s - time.monotonic()))
 
 
 class ResultStore:
-    """See above. It is thread-safe, and takes the options of a producer."""
+    """See above. It is thread-safe, and takes the options of a producer.
+
+    A record without a lifetime is kept for ``lifetime_max_s``, but at least for seven days.
+    """
 
     def __init__(self, topic: str, options: Mapping[str, Any], lifetime_max_s: float) -> None:
-        self._settings = read_settings(ProducerSettings, BOOTSTRAP_DEFAULT, options)
-        self._local = LocalClient(partial(_Topic, topic, self._settings, lifetime_max_s))
+        self.topic = topic
+        self.lifetime_max_s = lifetime_max_s
+        self._settings = settings = read_settings(ProducerSettings, BOOTSTRAP_DEFAULT, options)
+        create = partial(ResultTopic, topic, settings, settings.delivery_timeout_ms)
+        self._local = LocalClient(partial(create, may_create=settings.allow_auto_create_topics))
         self._clock_error_ms = 0
+        self._unfinished: OrderedDict[bytes, int] = OrderedDict()
 
     @classmethod
     def of(cls, topic: str, options: Mapping[str, Any], lifetime_max_s: float) -> ResultStore:
@@ -117,28 +116,43 @@ class ResultStore:
         key = repr((topic, sorted(options.items()), lifetime_max_s))
         return _stores.get(key) or _stores.setdefault(key, cls(topic, options, lifetime_max_s))
 
+    def address(
+        self, key: bytes, lifetime_s: float, *, has_followers: bool = False
+    ) -> ResultAddress:
+        """Return what a job's header says about its result."""
+        lifetime_ms = None if math.isinf(lifetime_s) else int(lifetime_s * 1000)
+        return ResultAddress(self.topic, key.decode(errors="replace"), lifetime_ms, has_followers)
+
+    def now_ms(self) -> float:
+        """Return the brokers' time, as of the last call."""
+        return time.time() * 1000 - self._clock_error_ms
+
+    # --- Reading --------------------------------------------------------------------------------
+
     def get(self, key: bytes) -> bytes | None:
         """Return a key's value, unless it is absent or has expired."""
         record = self.get_many([key]).get(key)
         return None if record is None else record.value
 
-    def get_many(self, keys: Sequence[bytes]) -> dict[bytes, KeyRecord]:
-        """Return the last records of those keys that have a value."""
-        found = self._call(lambda client: client.get_many(keys), self._settings.max_block_ms)
-        return {each.key: each for each in found if each and self.is_live(each)}
+    def get_many(self, keys: Sequence[bytes], *, ago_s: float = 0) -> dict[bytes, KeyRecord]:
+        """Return the last records of those keys that have a value; see :meth:`is_live`."""
+        found = self._read(lambda client: client.get_many(keys), self._settings.max_block_ms)
+        return {each.key: each for each in found or () if each and self.is_live(each, ago_s)}
 
-    def is_live(self, record: KeyRecord) -> bool:
-        """Return whether a record that was just read has a value that has not expired."""
-        lifetime_ms = float(dict(record.headers).get(_LIFETIME) or math.inf)
-        now_ms = time.time() * 1000 - self._clock_error_ms
-        return record.value is not None and now_ms < record.timestamp_ms + lifetime_ms
+    def is_live(self, record: KeyRecord, ago_s: float = 0) -> bool:
+        """Return whether a record has a value that had not expired ``ago_s`` seconds ago."""
+        return record.value is not None and self.now_ms() - ago_s * 1000 < expiry_ms_of(record)
 
-    def history(self, last: KeyRecord, after: int | None) -> list[KeyRecord]:
+    def history(
+        self, last: KeyRecord, after: int | None, limit: int | None = None
+    ) -> list[KeyRecord]:
         """Return a key's records after an offset, up to and including ``last``."""
-        bounds: dict[str, Any] = {"after": after, "before": last.offset + 1}
-        return self._call(
-            lambda client: client.history(last.key, **bounds, incarnation=last.incarnation)
+        bounds: dict[str, Any] = {"after": after, "before": last.offset + 1, "limit": limit}
+        found = self._read(
+            lambda client: client.history(last.key, **bounds, incarnation=last.incarnation),
+            self._settings.delivery_timeout_ms,
         )
+        return found or []
 
     def wait(self, offsets: Mapping[bytes, int], wait_s: float) -> dict[bytes, KeyRecord | None]:
         """Return keys that have changed since these offsets, or none after at most ``wait_s``."""
@@ -149,7 +163,20 @@ class ResultStore:
                 return await client.wait_any(offsets, timeout=wait_s, incarnation=ANY_INCARNATION)
             return {}
 
-        return self._call(wait, wait_s * 1000 + ATTEMPT_MAX_MS)
+        if (changed := self._read(wait, wait_s * 1000 + ATTEMPT_MAX_MS)) is None:
+            time.sleep(min(wait_s, _CREATION_POLL_S))
+        return changed or {}
+
+    def administer(self, work: Callable[[TopicAdmin], Awaitable[T]]) -> T:
+        """Return the result of ``await work(admin)``."""
+
+        async def perform(topic: ResultTopic) -> T:
+            async with topic.admin() as admin:
+                return await work(admin)
+
+        return self._local.call(perform)
+
+    # --- Writing --------------------------------------------------------------------------------
 
     def put(
         self,
@@ -159,45 +186,91 @@ class ResultStore:
         if_offset: int | AnyOffset = ANY,
     ) -> int:
         """Write a value, or delete the key with ``None``. Return the record's offset."""
-        return self._call(lambda client: _put(client, key, value, _headers(lifetime_s), if_offset))
+        self._unfinished.pop(key, None)
+        write = partial(_put, key, value, headers_for(lifetime_s * 1000), if_offset)
+        return self._write(write, 0 if value is None else lifetime_s)
 
-    def advance(self, key: bytes, value: bytes, progress: Progress, lifetime_s: float) -> None:
-        """Write a task's state, unless the stored one has got further."""
-        headers = [*_headers(lifetime_s), (_PROGRESS, b"%d" % progress)]
+    def put_once(self, values: Mapping[bytes, bytes], *, if_absent: bytes) -> None:
+        """Write several keys atomically and without a lifetime, unless one of them exists."""
+        condition = {if_absent: ABSENT}
+        with suppress(ConflictError):
+            self._write(
+                lambda keys: keys.append_many(values.items(), if_offsets=condition), math.inf
+            )
+
+    def advance(
+        self,
+        key: bytes,
+        value: bytes,
+        progress: Progress,
+        lifetime_s: float,
+        *,
+        since_ms: float = -math.inf,
+    ) -> None:
+        """Write a task's state, unless the stored one has got further.
+
+        A failure from before ``since_ms``, when this run began, is that of an earlier run.
+        """
+        headers = headers_for(lifetime_s * 1000, progress)
 
         async def write(client: Keys) -> None:
-            last = None
-            while last is None or not self.is_live(last) or _may_replace(last, progress):
+            offset = self._unfinished.pop(key, ABSENT)
+            while True:
                 with suppress(ConflictError, OutcomeUnknownError):
-                    await _put(client, key, value, headers, last.offset if last else ABSENT)
-                    return
+                    offset = await _put(key, value, headers, offset, client)
+                    break
                 last = await client.get(key)
+                if last and self.is_live(last) and not _may_replace(last, progress, since_ms):
+                    return
+                offset = last.offset if last else ABSENT
+            if progress is Progress.UNFINISHED:
+                self._unfinished[key] = offset
+                if len(self._unfinished) > _UNFINISHED_MAX:
+                    self._unfinished.popitem(last=False)
 
-        self._call(write)
+        self._write(write, lifetime_s)
 
-    def _call(self, work: Callable[[Keys], Awaitable[T]], timeout_ms: float | None = None) -> T:
-        if timeout_ms is None:
-            timeout_ms = self._settings.delivery_timeout_ms
+    def renew(self, record: KeyRecord, lifetime_s: float) -> None:
+        """Write a record again with another lifetime. Raises ``ConflictError`` if it is old."""
+        headers = headers_for(lifetime_s * 1000, progress_of(record), ending_of(record))
+        self._write(partial(_put, record.key, record.value, headers, record.offset), lifetime_s)
 
-        async def with_time(client: Keys) -> T:
-            self._clock_error_ms = await client._run(KeysSession.clock_error_ms)  # noqa: SLF001
-            return await work(client)
-
-        result: T = self._local.call(_Topic.perform, with_time, timeout_ms)
+    def _read(self, work: Callable[[Keys], Awaitable[T]], timeout_ms: float) -> T | None:
+        result: T | None = self._local.call(
+            ResultTopic.read, partial(self._timed, work), timeout_ms
+        )
         return result
+
+    def _write(self, work: Callable[[Keys], Awaitable[T]], lifetime_s: float) -> T:
+        kept_ms = lifetime_s * 1000
+        if math.isinf(lifetime_s):
+            kept_ms = max(UNLIMITED_RECORDS_KEPT_MS, self.lifetime_max_s * 1000)
+        timed, timeout_ms = partial(self._timed, work), self._settings.delivery_timeout_ms
+        result: T = self._local.call(ResultTopic.write, timed, timeout_ms, kept_ms)
+        return result
+
+    async def _timed(self, work: Callable[[Keys], Awaitable[T]], client: Keys) -> T:
+        self._clock_error_ms = await client._run(KeysSession.clock_error_ms)  # noqa: SLF001
+        return await work(client)
 
 
 class Watch:
     """Follows keys. It skips values that are already overwritten, unless ``every_value``.
 
+    A value counts unless it had expired when the caller began to expect it, which ``since_s`` gives
+    for each key on the monotonic clock.
+
     One wait covers only the first thousand, so that the work for a huge group stays linear. If none
     of them changes, the next thousand get their turn.
     """
 
-    def __init__(self, store: ResultStore, keys: Iterable[bytes], *, every_value: bool) -> None:
-        self.offsets = dict.fromkeys(keys, ABSENT)
+    def __init__(
+        self, store: ResultStore, since_s: Mapping[bytes, float], *, every_value: bool
+    ) -> None:
+        self.offsets = dict.fromkeys(since_s, ABSENT)
         """The last seen offset of each key. Remove a key to stop following it."""
         self._store = store
+        self._since_s = since_s
         self._every_value = every_value
         self._due_s = -math.inf
 
@@ -212,12 +285,15 @@ class Watch:
         for key, last in changed.items():
             if last is not None:
                 new = self._store.history(last, self.offsets[key]) if self._every_value else [last]
-                records += list(takewhile(self._store.is_live, reversed(new)))[::-1]
+                records += list(takewhile(self._counts, reversed(new)))[::-1]
             self.offsets[key] = last.offset if last else ABSENT
         size_bytes = sum(len(each.value) for each in records)
         if 2 * len(changed) >= len(first) or 2 * size_bytes >= KEY_RESPONSE_BYTES_MAX:
             self._due_s = -math.inf  # the lookups were not wasted, and more may be ready
         return records
+
+    def _counts(self, record: KeyRecord) -> bool:
+        return self._store.is_live(record, time.monotonic() - self._since_s[record.key])
 
 
 def close_stores() -> None:
@@ -226,88 +302,16 @@ def close_stores() -> None:
         store._local.stop()  # noqa: SLF001
 
 
-class _Topic:
-    """The client of a store. It belongs to the running event loop."""
-
-    def __init__(self, name: str, settings: ProducerSettings, lifetime_max_s: float) -> None:
-        options = connection_options(settings)
-        options["request_timeout_ms"] = settings.delivery_timeout_ms
-        self._keys = Keys(name, settings.bootstrap_servers, **options)
-        self._name = name
-        self._settings = settings
-        self._retention_ms = max(_RETENTION_MIN_MS, lifetime_max_s * 1000)
-        self._is_prepared = self._retention_ms == _RETENTION_MIN_MS
-        self._preparing = asyncio.Lock()
-
-    async def perform(self, work: Callable[[Keys], Awaitable[T]], timeout_ms: float) -> T:
-        """Repeat ``work`` only after errors with which nothing was written."""
-        cause: OttlaError | None = None
-        with suppress(TimeoutError):
-            async with asyncio.timeout((timeout_ms + LAST_WORD_MS) / 1000):
-                while True:
-                    try:
-                        await self._prepare()
-                        return await work(self._keys)
-                    except OttlaError as error:
-                        if isinstance(error, UnknownTopicOrPartitionError):
-                            self._is_prepared = False
-                        elif not error.retriable:
-                            raise
-                        delay_s, cause = _RETRY_DELAY_S if cause else 0, error
-                    await asyncio.sleep(delay_s)
-        reason = f" ({cause})" if cause else ""
-        raise RequestTimedOutError(
-            f"the results in topic {self._name} were unavailable for {timeout_ms / 1000:.0f} s"
-            f"{reason}; check that the brokers are running"
-        ) from cause
-
-    async def _prepare(self) -> None:
-        async with self._preparing:
-            if self._is_prepared:
-                return
-            admin = TopicAdmin()
-            admin._session = session = await AdminSession.start(self._settings)  # noqa: SLF001
-            try:
-                await self._create_or_extend(admin)
-            finally:
-                await session.stop()
-            self._is_prepared = True
-
-    async def _create_or_extend(self, admin: TopicAdmin) -> None:
-        retention = "-1" if math.isinf(self._retention_ms) else str(math.ceil(self._retention_ms))
-        configs = {
-            "key.index": "true",
-            "cleanup.policy": "delete",
-            "retention.ms": retention,
-            "segment.ms": str(DAY_MS),
-            "max.message.bytes": str(_RECORD_BYTES_MAX),
-        }
-        topic, resource = NewTopic(self._name, 1, configs=configs), ConfigResource.topic(self._name)
-        found = await ensure_topic(admin, topic, may_create=self._settings.allow_auto_create_topics)
-        if not found or self._retention_ms == _RETENTION_MIN_MS:
-            return
-        try:
-            (entry,) = (await admin.describe_configs([resource], keys=["retention.ms"]))[resource]
-            if 0 <= int(entry.value) < self._retention_ms:
-                await admin.alter_configs({resource: [ConfigChange("retention.ms", retention)]})
-        except TopicAuthorizationError as error:
-            _log.warning(
-                "results expire early unless topic %s has retention.ms=%s, which this user cannot "
-                "ensure: %s",
-                *(self._name, retention, error),
-            )
-
-
 async def _put(
-    client: Keys,
     key: bytes,
     value: bytes | None,
-    headers: list[tuple[str, bytes]],
+    headers: Iterable[tuple[str, bytes]],
     if_offset: int | AnyOffset,
+    client: Keys,
 ) -> int:
     try:
         written = await client.put(
-            key, value, headers=headers, if_offset=if_offset, incarnation=ANY_INCARNATION
+            key, value, headers=list(headers), if_offset=if_offset, incarnation=ANY_INCARNATION
         )
     except MessageTooLargeError as error:
         raise MessageTooLargeError(
@@ -317,10 +321,6 @@ async def _put(
     return written.offset
 
 
-def _headers(lifetime_s: float) -> list[tuple[str, bytes]]:
-    return [] if math.isinf(lifetime_s) else [(_LIFETIME, b"%d" % (1000 * lifetime_s))]
-
-
-def _may_replace(record: KeyRecord, progress: Progress) -> bool:
-    stored = int(dict(record.headers).get(_PROGRESS) or Progress.UNFINISHED)
-    return stored <= progress and stored != Progress.SUCCEEDED
+def _may_replace(record: KeyRecord, progress: Progress, since_ms: float) -> bool:
+    stored = progress_of(record)
+    return stored != Progress.SUCCEEDED and (stored <= progress or record.timestamp_ms < since_ms)

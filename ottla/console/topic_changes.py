@@ -11,6 +11,7 @@ from typing import Final
 
 from starlette.responses import Response
 
+from ottla.client.admin.cancelling import cancel_before_deletion
 from ottla.client.admin.consequences import of_altering
 from ottla.client.admin.emptying import plan_emptying
 from ottla.client.admin.logs import records_of_topics
@@ -130,7 +131,9 @@ async def empty_topic(page: Page) -> Response:
     """Delete records, if the name was typed."""
     form, name = await page.form(), page.path("topic")
     _check_name(form, name, "empty")
-    await (await page.admin()).delete_records(places_in(form.get("ends", ""), name))
+    admin, ends = await page.admin(), places_in(form.get("ends", ""), name)
+    await cancel_before_deletion(admin, name, ends)
+    await admin.delete_records(ends)
     (await page.viewer()).topics.changed()
     return page.go_to("topics", name, done="The records were deleted.")
 
@@ -169,7 +172,8 @@ async def delete_topic(page: Page) -> Response:
     """Delete a topic, if its name was typed."""
     form, name = await page.form(), page.path("topic")
     _check_name(form, name, "delete")
-    await (await page.admin()).delete_topics([name])
+    await cancel_before_deletion(admin := await page.admin(), name)
+    await admin.delete_topics([name])
     (await page.viewer()).topics.changed()
     return page.go_to("topics")
 

@@ -38,11 +38,11 @@ DIFFERENCES = {
         Seen("tasks.unconfirmed_publication", "error", None, "OperationalError"),
         Seen("tasks.unconfirmed_publication", "is repeated", on_redis=True, on_ottla=False),
     ],
-    "the size of a task": [Seen("tasks.arguments", "error of 2 MB", None, "MessageTooLargeError")],
+    "the size of a task": [Seen("tasks.arguments", "error of 30 MB", None, "MessageTooLargeError")],
     "the size of a result": [
         Seen("results.expiry_and_size", "error of 20 MB", None, "MessageTooLargeError")
     ],
-    "a failed task that runs again": [
+    "an unfinished state after a failure": [
         Seen("results.states", "late start after a failure", "STARTED", "FAILURE")
     ],
     "a `then` callback": [Seen("results.callbacks", "calls before it is read", 1, 0)],

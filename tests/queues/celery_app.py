@@ -7,6 +7,7 @@ import time
 from pathlib import Path
 
 from celery import Celery
+from celery.exceptions import Ignore
 from celery.signals import before_task_publish
 
 import ottla.celery  # noqa: F401
@@ -59,6 +60,16 @@ def fail(key):
 @app.task(name="text")
 def text(size):
     return "x" * size
+
+
+@app.task(name="length")
+def length(value):
+    return len(value)
+
+
+@app.task(name="ignore")
+def ignore():
+    raise Ignore
 
 
 @before_task_publish.connect

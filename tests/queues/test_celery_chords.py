@@ -28,6 +28,13 @@ class MemoryStore:
         self.records[key].append(SimpleNamespace(key=key, value=value, offset=offset))
         return offset
 
+    def put_once(self, values, if_absent):
+        self.between()
+        for key, value in () if self.records[if_absent] else values.items():
+            self.records[key].append(
+                SimpleNamespace(key=key, value=value, offset=len(self.records[key]))
+            )
+
     def get_many(self, keys):
         found = {}
         for key in keys:
@@ -114,6 +121,44 @@ def test_success_of_a_member_outranks_its_failure(failures):
         chord.join(member(0, has_failed=has_failed))
 
     assert chord.join(member(1)) == [member(0), member(1)]
+
+
+def test_task_that_was_added_but_never_sent_is_not_awaited():
+    chord = sized(1)
+    chord.add("task 1", "task 0")  # and the worker dies
+    chord.add("task 2", "task 0")
+    chord.confirm("task 2", "task 0")
+
+    assert chord.join(member(0)) is None
+    assert chord.join(member(2)) == [member(0), member(2)]
+
+
+def test_task_that_was_sent_just_before_its_adder_died_counts_if_it_returns():
+    chord = sized(1)
+    chord.add("task 1", "task 0")
+
+    assert chord.join(member(1)) is None
+    assert chord.join(member(0)) == [member(0), member(1)]
+
+
+def test_lazily_added_task_is_awaited():
+    chord = sized(1)
+    chord.add("task 1", "task 0")
+
+    assert chord.join(member(0), lazy=["task 1"]) is None
+    assert chord.join(member(1)) == [member(0), member(1)]
+
+
+def test_task_that_is_added_twice_after_a_tally_is_awaited_once():
+    chord = sized(20)
+    for index in range(19):
+        chord.join(member(index))
+    for _ in range(2):
+        chord.add("task 20", "task 19")
+    chord.confirm("task 20", "task 19")
+    chord.join(member(19))
+
+    assert len(chord.join(member(20))) == 21
 
 
 @pytest.mark.parametrize("grows", [False, True])

@@ -1,5 +1,6 @@
 """`ottla://` stores Celery's results, and chords survive the death of workers and brokers."""
 
+import asyncio
 import json
 import os
 import pickle
@@ -7,14 +8,18 @@ import signal
 import threading
 import time
 from contextlib import ExitStack
+from datetime import timedelta
 from uuid import uuid4
 
 import pytest
-from celery import Celery, chord, group
+from celery import Celery, chord, exceptions, group
 
+from ottla.celery._internal.chords import Chord
 from ottla.celery._internal.options import producer_options, result_connection
-from ottla.client import ConfigResource
+from ottla.client import ABSENT, EARLIEST, ConfigResource, TopicPartition
 from ottla.client.blocking import Admin
+from ottla.client.result_sweep import sweep
+from ottla.client.results import Progress, ResultStore
 from ottla.model.errors import MessageTooLargeError, OttlaError
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.polling import wait_until
@@ -84,17 +89,162 @@ def test_progress_reports_begin_after_a_forgotten_result(site):
     assert [each["result"] for each in seen] == ["half", "new"]
 
 
-@pytest.mark.slow
-def test_retention_grows_with_the_expiry_and_never_shrinks(site):
-    resource, seen = ConfigResource.topic(site.topic), []
+def retention_ms(site):
+    resource = ConfigResource.topic(site.topic)
     with Admin(site.address) as admin:
-        for expires in (60, 30 * DAY_S, 8 * DAY_S, None, 9 * DAY_S):
-            app = Celery(backend=site.url, set_as_current=False)
-            app.conf.result_expires = expires
-            app.backend.mark_as_done("id", 1)
-            seen += admin.describe_configs([resource], keys=["retention.ms"])[resource]
+        return int(admin.describe_configs([resource], keys=["retention.ms"])[resource][0].value)
 
-    assert [int(each.value) // (1000 * DAY_S) for each in seen] == [7, 30, 30, -1, -1]
+
+def backend_with(site, expires):
+    app = Celery(backend=site.url, set_as_current=False)
+    app.conf.result_expires = expires
+    return app.backend
+
+
+def test_retention_grows_with_the_expiry_and_never_shrinks(site):
+    seen = []
+    for expires in (60, 30 * DAY_S, 8 * DAY_S, None, 9 * DAY_S):
+        backend_with(site, expires).mark_as_done("id", 1)
+        seen.append(retention_ms(site) // 3_600_000)
+
+    assert seen == [1, 30 * 24, 30 * 24, -1, -1]
+
+
+def test_chord_extends_the_retention_to_a_week(site):
+    backend_with(site, 60).set_chord_size("group", 2)
+
+    assert retention_ms(site) == 7 * DAY_S * 1000
+
+
+def test_reader_neither_creates_the_topic_nor_changes_its_retention(site):
+    reader = backend_with(site, None)
+    assert reader.get_state("id") == "PENDING"
+    backend_with(site, DAY_S).mark_as_done("id", 1)
+
+    assert reader.wait_for("id", 60)["result"] == 1
+    assert retention_ms(site) == DAY_S * 1000
+
+
+def test_pending_resets_a_failure_but_not_a_success(site):
+    backend = site.app.backend
+    backend.mark_as_failure("failed", KeyError())
+    backend.mark_as_done("done", 1)
+    for each in ("failed", "done"):
+        backend.store_result(each, None, "PENDING")
+
+    assert list(map(backend.get_state, ("failed", "done"))) == ["PENDING", "SUCCESS"]
+
+
+def test_expire_shortens_and_extends_a_lifetime(site):
+    backend = site.app.backend
+    backend.mark_as_done("id", 1)
+    key = backend.get_key_for_task("id")
+
+    assert backend.expire(key, timedelta(days=20))
+    assert retention_ms(site) == 20 * DAY_S * 1000
+    assert backend.expire(key, 0)
+    assert backend.get_state("id") == "PENDING"
+    assert not backend.expire(key, 60)
+
+
+def test_counter_counts_from_one(site):
+    assert [site.app.backend.incr("visits") for _ in range(3)] == [1, 2, 3]
+
+
+def test_progress_reports_and_the_result_after_them_are_appended_without_a_read():
+    keys = CountingKeys()
+    store = StoreOn(keys)
+    for progress in (Progress.UNFINISHED, Progress.UNFINISHED, Progress.SUCCEEDED):
+        store.advance(b"id", b"state", progress, 60)
+
+    assert keys.calls == ["put"] * 3
+
+
+class CountingKeys:
+    def __init__(self):
+        self.calls, self.offset = [], ABSENT
+
+    async def put(self, *_, if_offset, **__):
+        self.calls.append("put")
+        assert if_offset == self.offset
+        self.offset += 1
+        return self
+
+
+class StoreOn(ResultStore):
+    def __init__(self, keys):
+        super().__init__("results", {}, 60)
+        self.keys = keys
+
+    def _write(self, work, _lifetime_s):
+        return asyncio.run(work(self.keys))
+
+
+def test_sender_gets_a_result_that_expired_before_it_asked(site):
+    site.app.conf.result_expires = 0.001
+    result = site.send("echo")
+    site.app.backend.mark_as_done(result.id, 1)
+    wait_until(lambda: site.app.backend.get_state(result.id) == "PENDING")
+
+    assert result.get(0) == 1
+
+
+def test_sender_does_not_get_the_expired_result_of_an_earlier_task_with_its_id(site):
+    site.app.conf.result_expires = 0.001
+    site.app.backend.mark_as_done("id", 1)
+    wait_until(lambda: site.app.backend.get_state("id") == "PENDING")
+
+    with pytest.raises(exceptions.TimeoutError):
+        site.send("echo", task_id="id").get(0)
+
+
+def test_sweep_deletes_expired_results_up_to_an_open_chord(site):
+    backend, log = backend_with(site, 0.001), TopicPartition(site.topic, 0)
+    backend.mark_as_done("first", 1)
+    backend.set_chord_size("group", 1)
+    backend.mark_as_done("second", 1)
+    with Admin(site.address) as admin:
+
+        def start_after_sweep():
+            sweep(backend.store, backend.is_needed, grace_s=-1)
+            return admin.list_offsets({log: EARLIEST})[log].offset
+
+        assert start_after_sweep() == 1
+        Chord(backend.store, backend.get_key_for_chord("group")).close()
+        assert start_after_sweep() == 4
+
+
+def test_sweep_keeps_the_results_of_an_application_with_a_longer_expiry(site):
+    backend, lasting = backend_with(site, 0.001), [backend_with(site, it) for it in (None, 60)]
+    for number, each in enumerate(lasting):
+        each.mark_as_done(f"kept {number}", 1)
+        backend.mark_as_done(f"brief {number}", 1)
+    sweep(backend.store, backend.is_needed, grace_s=-1)
+    assert backend.get_state("kept 0") == "SUCCESS"
+
+    backend.forget("kept 0")
+    sweep(backend.store, backend.is_needed, grace_s=-1)
+    assert backend.get_state("kept 1") == "SUCCESS"
+
+
+@pytest.mark.slow
+def test_sender_that_waits_for_a_slow_task_keeps_the_result_of_a_quick_one(site):
+    site.app.conf.result_expires = 0.001
+    slow, quick = site.send("echo"), site.send("echo")
+    site.app.backend.mark_as_done(quick.id, 1)
+    with pytest.raises(exceptions.TimeoutError):
+        slow.get(16)
+    sweep(site.app.backend.store, grace_s=0)
+
+    assert quick.get(0) == 1
+
+
+@pytest.mark.slow
+def test_exception_that_is_too_large_is_stored_shortened(site):
+    site.app.backend.mark_as_failure("id", KeyError("x" * 17_000_000))
+
+    with pytest.raises(exceptions.TaskError, match=r"^KeyError: 'xxx"):
+        site.app.AsyncResult("id").get(0)
 
 
 @pytest.mark.slow
@@ -183,6 +333,64 @@ def test_body_runs_although_its_sender_is_killed_just_before_sending(site, victi
             stack.enter_context(site.worker(BACKEND=site.url, SETTINGS=settings))
 
         assert result.get(60) == [0, 1, 2]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_new", [True, False])
+def test_large_results_are_passed_on_in_a_new_queue_and_an_existing_one(site, is_new):
+    if not is_new:
+        site.create_queue()
+    text, length = site.app.signature("text", [15_000_000]), site.app.signature("length")
+    with site.worker(BACKEND=site.url):
+        assert (text | length.clone().set(countdown=0.5)).delay().get(60) == 15_000_000
+        assert chord([text.clone(), text.clone()], app=site.app)(length.clone()).get(60) == 2
+
+
+@pytest.mark.slow
+def test_task_without_acks_late_fails_when_its_worker_is_killed(site):
+    settings = json.dumps({"task_acks_late": False})
+    with site.worker(BACKEND=site.url, SETTINGS=settings) as worker:
+        replaced, result = site.send("ignore"), site.send("hold")
+        worker.wait_for("holding")
+        with Admin(site.address) as admin:
+            wait_until(lambda: not admin.describe_queue(site.queue).unfinished)
+        os.killpg(worker.process.pid, signal.SIGKILL)
+
+        with pytest.raises(exceptions.WorkerLostError, match="no acks_late"):
+            result.get(60)
+    assert replaced.state == "PENDING"
+
+
+@pytest.mark.slow
+def test_task_that_the_worker_cannot_decode_fails_with_its_chord(site):
+    header = [site.app.signature("echo", [1], serializer="pickle"), site.app.signature("echo", [2])]
+    result = chord(header, app=site.app)(site.app.signature("echo"))
+
+    with site.worker(BACKEND=site.url):
+        assert "ContentDisallowed" in str(result.get(60, propagate=False))
+
+
+@pytest.mark.faults
+@pytest.mark.parametrize("limit", ["time_limit", "soft_time_limit"])
+def test_outage_longer_than_every_timeout_fails_no_task_and_breaks_no_chain(tmp_path, limit):
+    options = {"socket_timeout": 1, "max_block_ms": 1000, "socket_connect_timeout": 1}
+    settings = json.dumps({"broker_transport_options": options})
+    with ExitStack() as stack:
+        cluster = stack.enter_context(ClusterProcesses(size=1))
+        site = stack.enter_context(Site(cluster.bootstrap, tmp_path))
+        url = site.app.conf.result_backend = f"ottla://{site.address}"
+        worker = stack.enter_context(site.worker("-c", "2", BACKEND=url, SETTINGS=settings))
+        limited = site.send("hold", **{limit: 8})
+        chained = (
+            site.app.signature("hold") | site.app.signature("length", ["ab"], immutable=True)
+        )()
+        wait_until(lambda: worker.output.read_text().count("holding") == 2, timeout_s=60)
+        cluster.brokers[0].kill()
+        (tmp_path / "finish").touch()
+        time.sleep(12)
+        cluster.start()
+
+        assert (limited.get(60), chained.get(60)) == (None, 2)
 
 
 @pytest.mark.faults

@@ -37,7 +37,9 @@ MAY_CATCH_EVERYTHING = {
     PACKAGE / "client" / "worker" / "handler.py",  # a job's exception fails only that job
     PACKAGE / "client" / "keys" / "keys.py",  # raises it as the cause of a DeserializationError
     PACKAGE / "client" / "sockets" / "caller_loop.py",  # passes on the exception of a thread
-    PACKAGE / "celery" / "_internal" / "results.py",  # a body that cannot be sent fails its chord
+    PACKAGE / "celery" / "_internal" / "workflows.py",  # a body that cannot be sent fails its chord
+    PACKAGE / "celery" / "_internal" / "ends.py",  # unpickling may raise anything
+    PACKAGE / "client" / "end_watch.py",  # logs the error of the application's handler, and retries
     PACKAGE / "http" / "application_process.py",  # the broker logs a page's bug
     PACKAGE / "cluster" / "replication" / "send_queue.py",  # raises it in the stream's task
     # A value is read back before it is sent, and the application's validators may raise anything.

@@ -3,10 +3,13 @@
 | runs in                      | modules                                                  |
 | ---------------------------- | -------------------------------------------------------- |
 | the application              | ``options``, ``routing``, ``worker_hooks``,              |
-|                              | and the result backend: ``results``, ``chords``          |
+|                              | ``job_headers``, ``patience``, and the result backend:   |
+|                              | ``results``, ``workflows``, ``result_keys``, ``chords``, |
+|                              | ``canvas``, ``awaited``; in a worker also ``ends``       |
 | the application or its relay | ``operations``, ``topics``, ``bindings``, ``outages``,   |
 |                              | ``revocations``                                          |
 | the relay                    | ``intake`` for queues, ``streams`` for transient messages |
+|                              | and ``running`` for tasks without ``acks_late``          |
 
 ``names``, ``envelopes`` and ``requests`` are their vocabulary.
 """

@@ -14,13 +14,18 @@ from typing import Any, Final
 from celery._state import get_current_worker_task
 from kombu.utils.json import JSONEncoder
 
+from ottla.celery._internal.job_headers import header_of
 from ottla.celery._internal.names import Layout
 from ottla.celery._internal.requests import ToQueue
+from ottla.model.limits import MIB
 
 _ENCODER: Final = JSONEncoder()
 
 _DELAY_MAX: Final = timedelta(days=365)
 """Brokers schedule up to 366 days ahead. A worker waits for the rest."""
+
+_SCHEDULED_BYTES_MAX: Final = 6 * MIB
+"""Brokers schedule up to 7 MiB. A task with a larger body waits in a worker."""
 
 _IS_SCHEDULED: Final = "ottla_scheduled"
 """Marks an envelope that the brokers hold until its ETA."""
@@ -40,9 +45,10 @@ def to_queue(layout: Layout, queue: str, message: Mapping[str, Any]) -> ToQueue:
     step = 0
     with suppress(KeyError, TypeError, ValueError):  # as on Redis, that is the default priority
         step = layout.step_of(int(message["properties"]["priority"]))
-    if (eta := _future_eta(message)) is None:
+    header, eta = header_of(message), _future_eta(message)
+    if eta is None or len(message["body"]) > _SCHEDULED_BYTES_MAX:
         is_from_task = get_current_worker_task() is not None
-        return ToQueue(queue, encode(message), step, is_from_task=is_from_task)
+        return ToQueue(queue, encode(message), step, is_from_task=is_from_task, header=header)
     due = min(eta, datetime.now(UTC) + _DELAY_MAX)
     value, due_ms = (
         encode({**message, _IS_SCHEDULED: due == eta}),
@@ -50,7 +56,7 @@ def to_queue(layout: Layout, queue: str, message: Mapping[str, Any]) -> ToQueue:
     )
     task_id = message["headers"].get("id")
     is_usable = isinstance(task_id, str) and _TASK_ID.fullmatch(task_id)
-    return ToQueue(queue, value, step, due_ms, task_id if is_usable else None)
+    return ToQueue(queue, value, step, due_ms, task_id if is_usable else None, header=header)
 
 
 def end_wait(envelope: dict[str, Any]) -> None:

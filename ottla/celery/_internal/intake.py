@@ -24,6 +24,7 @@ from typing import Final
 from ottla.celery import frames
 from ottla.celery._internal.former_names import watch_former_name
 from ottla.celery._internal.operations import Operations, is_transient
+from ottla.client.consumer.record import ConsumerRecord
 from ottla.client.tasks import ClientTasks
 from ottla.client.worker.consumer import ShareConsumer
 from ottla.client.worker.delivery import ACCEPTED, RETURNED, Delivery, Outcome
@@ -127,6 +128,12 @@ class Intake:
     def get(self, queue: str) -> None:
         """Respond with one task of a queue, if it has any."""
         self._tasks.spawn(self._get(queue))
+
+    def job_of(self, tag: int) -> tuple[Operations, str, ConsumerRecord] | None:
+        """Return the cluster, the topic and the record of a task that has its lock."""
+        if (handed := self._handed.get(tag)) is None or handed.delivery is None:
+            return None
+        return self._operations, handed.source.topic, handed.delivery.record
 
     def settle(self, tag: int, outcome: Outcome) -> None:
         """Acknowledge a task."""

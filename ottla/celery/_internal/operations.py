@@ -18,7 +18,7 @@ from ottla.celery._internal.options import warn_once
 from ottla.celery._internal.outages import OutageWatch
 from ottla.celery._internal.revocations import Revocations
 from ottla.celery._internal.topics import Topics
-from ottla.client.admin.session import session_of
+from ottla.client.admin.session import AdminSession, session_of
 from ottla.client.clock import monotonic_ms
 from ottla.client.errors import BufferFullError, DeliveryTimeoutError
 from ottla.client.producer.delivery import RecordHandle, wait_for_outcome
@@ -26,7 +26,13 @@ from ottla.client.producer.task_producer import TaskProducer
 from ottla.client.settings import (
     connection_options,
 )
-from ottla.model.errors import GroupIdNotFoundError, OttlaError, TopicFullError
+from ottla.model.errors import (
+    GroupIdNotFoundError,
+    MessageTooLargeError,
+    OttlaError,
+    TopicFullError,
+)
+from ottla.model.limits import BATCH_BYTES_MAX
 
 if TYPE_CHECKING:
     from ottla.client.admin.admin import Admin
@@ -40,6 +46,10 @@ STOP_TIMEOUT_S: Final = 3
 _POST_WAIT_S: Final = 1
 """How long an event may delay a process that has no relay to send it in the background."""
 
+_LIMIT_POLL_S: Final = 0.25
+_LIMIT_POLLS_MAX: Final = 20
+"""Until the brokers and the producer have a queue's new size limit."""
+
 
 class UnconfirmedError(OttlaError):
     """A publication failed, but its messages may be stored."""
@@ -51,9 +61,16 @@ def is_transient(error: OttlaError) -> bool:
 
 
 class Operations:
-    """See above. It belongs to the running event loop, and connects at its first request."""
+    """See above. It belongs to the running event loop, and connects at its first request.
 
-    def __init__(self, options: Mapping[str, Any], layout: Layout) -> None:
+    With ``disk_timeout_ms``, it sends the tasks of a worker. Its ``delivery_timeout_ms`` outlasts
+    an outage, so a full disk needs that shorter one.
+    """
+
+    def __init__(
+        self, options: Mapping[str, Any], layout: Layout, disk_timeout_ms: int | None = None
+    ) -> None:
+        self._disk_timeout_ms = disk_timeout_ms
         self._producer = producer = TaskProducer(options)
         self.settings = settings = producer.settings
         self.layout = layout
@@ -69,6 +86,10 @@ class Operations:
     async def connect(self) -> None:
         """Connect, unless that is done."""
         await self._producer.start()
+
+    def admin_session(self) -> AdminSession:
+        """Return the connections, once they are made."""
+        return session_of(self._producer.admin)
 
     async def stop(self) -> None:
         """Wait briefly for posted messages, and disconnect."""
@@ -151,7 +172,33 @@ class Operations:
         self, messages: list[requests.Outgoing], handles: list[RecordHandle]
     ) -> None:
         records = [(await self._topic(message), message) for message in messages]
-        if any(isinstance(each, requests.ToQueue) and each.task_id for each in messages):
+        if self._disk_timeout_ms is not None and len(records) == 1:
+            await self._pass_on(records, handles)
+        else:
+            await self._store_with_ids(records, handles)
+
+    async def _pass_on(
+        self, records: list[tuple[str, requests.Outgoing]], handles: list[RecordHandle]
+    ) -> None:
+        """The task may carry results, for which its queue was not made."""
+        ((topic, message),) = records
+        for _ in range(_LIMIT_POLLS_MAX):
+            try:
+                return await self._store_with_ids(records, handles)
+            except MessageTooLargeError:
+                fits = (
+                    isinstance(message, requests.ToQueue) and len(message.value) < BATCH_BYTES_MAX
+                )
+                if not (fits and await self.topics.allow_large_tasks(topic)):
+                    raise
+            handles.clear()
+            await asyncio.sleep(_LIMIT_POLL_S)
+        return await self._store_with_ids(records, handles)
+
+    async def _store_with_ids(
+        self, records: list[tuple[str, requests.Outgoing]], handles: list[RecordHandle]
+    ) -> None:
+        if any(isinstance(each, requests.ToQueue) and each.task_id for _, each in records):
             async with self.revocations.without_used_ids(records) as checked:
                 await self._store(checked, handles)
         else:
@@ -174,12 +221,16 @@ class Operations:
                 self._producer.send_soon(handles[-1])
             for index, (topic, message) in enumerate(records):
                 try:
+                    if self._disk_timeout_ms is not None:
+                        await self._producer.wait_for_disk(handles[index], self._disk_timeout_ms)
                     await handles[index]
                 except TopicFullError:
                     if not (isinstance(message, requests.ToQueue) and message.is_from_task):
                         raise
                     # Celery would drop the rest of a chain. A scheduled record waits for space.
-                    handles[index] = await self._producer.send(topic, message.value, delay=0)
+                    handles[index] = await self._producer.send(
+                        topic, message.value, headers=_headers(message), delay=0
+                    )
                     await handles[index]
         except OttlaError as error:
             for handle in handles:
@@ -235,4 +286,10 @@ async def _send(producer: TaskProducer, topic: str, message: requests.Outgoing) 
         timing = await producer.timing(None)
         return await producer.send(topic, message.value, key=message.key, partition=0, **timing)
     timing = await producer.timing(message.due_ms)
-    return await producer.send(topic, message.value, schedule_id=message.task_id, **timing)
+    return await producer.send(
+        topic, message.value, headers=_headers(message), schedule_id=message.task_id, **timing
+    )
+
+
+def _headers(message: requests.ToQueue) -> list[tuple[str, bytes]]:
+    return [message.header] if message.header else []

@@ -21,6 +21,8 @@ class ToQueue(_Request, frozen=True):
     task_id: str | None = None
     is_from_task: bool = False
     """Whether a running task sends it, for example as the next step of its chain."""
+    header: tuple[str, bytes] | None = None
+    """The address of the task's result."""
 
 
 class ToStream(_Request, frozen=True):

@@ -1,114 +1,69 @@
-"""The result backend, on the keys of one topic.
+"""The result backend. This top layer replaces Celery's polling with waits in the broker.
 
-Celery's base class names the keys and encodes the values. This class replaces its polling with
-waits in the broker, its check for a finished state with a condition, and its counter with
-``chords``.
+``result_keys`` stores states, and ``workflows`` acts on the end of a task.
 """
 
 from __future__ import annotations
 
-import logging
 import math
-import operator
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator
-from functools import cached_property, partial
-from typing import Any
+from contextlib import suppress
+from functools import cached_property
+from typing import Any, Final
 
-from celery import exceptions, maybe_signature, states
-from celery._state import get_current_worker_task
-from celery.backends.base import KeyValueStoreBackend
-from celery.result import ResultSet, allow_join_result
-from celery.utils.functional import _regen
-from kombu.utils.encoding import ensure_bytes
+from celery import exceptions, states
+from celery._state import task_join_will_block
+from celery.result import ResultSet
 
-from ottla.celery._internal.chords import Added, Chord, Returned, Sized
-from ottla.celery._internal.options import (
-    layout_of,
-    producer_options,
-    result_connection,
-    without_passwords,
-)
-from ottla.client.results import Progress, ResultStore, Watch, is_outage, until_stored
+from ottla.celery._internal import job_headers
+from ottla.celery._internal.awaited import Awaited
+from ottla.celery._internal.workflows import WorkflowBackend
+from ottla.client.results import Watch
+from ottla.model.errors import RequestTimedOutError
 
-_log = logging.getLogger("ottla.celery")
+_PAUSE_MAX_S: Final = 0.5
+"""Waits that follow each other within this time count as one, as those of ``join`` must."""
+
+_EXPIRY_SETTINGS: Final = (None, "result_failure_expires")
 
 _Meta = dict[str, Any]
 
 
-class ResultBackend(KeyValueStoreBackend):
-    """Celery creates one per thread or greenlet. Those with equal settings share their store."""
+class ResultBackend(WorkflowBackend):
+    """See above."""
 
-    supports_autoexpire = True
-    supports_failure_expires = True
     supports_native_join = True
-    supports_result_compression = True
     is_async = True  # a group then calls its `then` callbacks
 
-    def __init__(self, app: Any, url: str | None = None, **options: Any) -> None:
-        super().__init__(app, url=url or "ottla://", **{"expires_type": float, **options})
-
-    def __reduce__(self, args: Any = (), kwargs: Any = None) -> Any:
-        return super().__reduce__(args, {"url": self.url, "expires": self.expires})
-
-    def as_uri(self, include_password: bool = False) -> Any:  # noqa: FBT001, FBT002
-        return self.url if include_password else without_passwords(self.url)
-
-    def exception_safe_to_retry(self, exc: Exception) -> bool:
-        return is_outage(exc)
+    _waited_from_s = _waited_until_s = -math.inf
 
     @cached_property
-    def _store(self) -> ResultStore:
-        connection = result_connection(self.url, self.app.conf)
-        kinds = (None, "result_failure_expires", "result_chord_expires")
-        return ResultStore.of(
-            layout_of(connection).shared_topic("states"),
-            producer_options(connection),
-            max(map(self._lifetime_s, kinds)),
-        )
+    def _awaited(self) -> Awaited:
+        return Awaited.of(self.store)
 
-    def _lifetime_s(self, setting: str | None = None) -> float:
-        own = setting and self.app.conf.get(setting)
-        return (self.expires if own is None else self.prepare_expires(own, float)) or math.inf
+    def cleanup(self) -> None:
+        """Free the space of expired results now. Workers do that regularly."""
+        from ottla.client.result_sweep import sweep  # noqa: PLC0415 -- senders do not need it
 
-    # --- Keys -----------------------------------------------------------------------------------
+        while sweep(self.store, self.is_needed):
+            pass
 
-    def get(self, key: str | bytes) -> bytes | None:
-        return self._store.get(ensure_bytes(key))
+    # --- Expecting ------------------------------------------------------------------------------
 
-    def mget(self, keys: Iterable[str | bytes]) -> list[bytes | None]:
-        wanted = list(map(ensure_bytes, keys))
-        found = self._store.get_many(wanted)
-        return [found[key].value if key in found else None for key in wanted]
+    def on_task_call(self, producer: Any, task_id: str) -> None:  # noqa: ARG002
+        job_headers.last_call.set((task_id, self))
+        if not task_join_will_block():
+            self._awaited.add(self.get_key_for_task(task_id), is_sent=True)
 
-    def set(self, key: str | bytes, value: str | bytes) -> None:
-        self._store.put(ensure_bytes(key), ensure_bytes(value), self._lifetime_s())
+    def add_pending_result(self, result: Any, weak: bool = False, **_: Any) -> Any:  # noqa: ARG002, FBT001, FBT002
+        if result.id and not task_join_will_block():
+            self._awaited.add(self.get_key_for_task(result.id))
+        return result
 
-    def delete(self, key: str | bytes) -> None:
-        self._store.put(ensure_bytes(key), None)
-
-    def _store_result(
-        self,
-        task_id: str,
-        result: Any,
-        state: str,
-        traceback: str | None = None,
-        request: Any = None,
-        **_: Any,
-    ) -> Any:
-        meta = self._get_result_meta(result, state, traceback, request) | {"task_id": task_id}
-        progress = Progress.FAILED if state in states.READY_STATES else Progress.UNFINISHED
-        write = partial(
-            self._store.advance,
-            self.get_key_for_task(task_id),
-            ensure_bytes(self.encode(meta)),
-            Progress.SUCCEEDED if state == states.SUCCESS else progress,
-            self._lifetime_s("result_failure_expires" if state == states.FAILURE else None),
-        )
-        if get_current_worker_task() is None:  # a sender, or a worker's main loop
-            write()
-        else:
-            until_stored(write)
+    def remove_pending_result(self, result: Any) -> Any:
+        if result.id and "_awaited" in vars(self):  # a finalizer must not read the settings
+            self._awaited.remove(self.get_key_for_task(result.id))
         return result
 
     # --- Waiting --------------------------------------------------------------------------------
@@ -197,82 +152,35 @@ class ResultBackend(KeyValueStoreBackend):
         """Yield tasks as they finish. ``interval`` only paces ``on_interval``."""
         ids = {self.get_key_for_task(each): each for each in task_ids}
         deadline_s = math.inf if timeout is None else time.monotonic() + timeout
-        watch, iterations = Watch(self._store, ids, every_value=on_message is not None), 0
+        watch, iterations = self._watch(ids, every_value=on_message is not None), 0
         step_s = (interval or 0.5) if on_interval or max_iterations else math.inf
+        records = list(filter(None, map(self._awaited.take, ids)))
+        watch.offsets |= {each.key: each.offset for each in records}
         while (unfinished := len(watch.offsets)) and iterations < (max_iterations or math.inf):
-            for record in watch.take(min(step_s, deadline_s - time.monotonic())):
-                meta = self.decode_result(record.value)
+            records = records or watch.take(min(step_s, deadline_s - time.monotonic()))
+            for record in records:
+                meta = self.decode_result(self._value_of(record))
                 if on_message:
                     on_message(meta)
                 if meta["status"] in READY_STATES and record.offset == watch.offsets[record.key]:
                     del watch.offsets[record.key]
+                    self._waited_until_s = time.monotonic()
                     yield ids[record.key], meta
+            records = []
             if len(watch.offsets) == unfinished:  # otherwise the response may have been full
                 iterations += 1
                 if time.monotonic() >= deadline_s:
                     raise exceptions.TimeoutError("The operation timed out.")
+                with suppress(RequestTimedOutError):  # the wait itself outlasts an outage
+                    self._awaited.collect(min(map(self._lifetime_s, _EXPIRY_SETTINGS)))
             if watch.offsets and on_interval:
                 on_interval()
 
-    # --- Chords ---------------------------------------------------------------------------------
-
-    def apply_chord(self, header_result_args: Any, body: Any, **_: Any) -> None:  # noqa: ARG002
-        """Save the shape of a header with nested groups. A generator must not be consumed here."""
-        group_id, results = header_result_args
-        if not isinstance(results, _regen) and any(isinstance(it, ResultSet) for it in results):
-            shape = self.encode({"result": self.app.GroupResult(group_id, results).as_tuple()})
-            self._store.put(self.get_key_for_group(group_id), ensure_bytes(shape))
-
-    def set_chord_size(self, group_id: str, chord_size: int) -> None:
-        self._chord(group_id).note(Sized(chord_size))
-
-    def add_to_chord(self, group_id: str, result: Any) -> None:
-        self._chord(group_id).note(Added(str(result.id)))
-
-    def on_chord_part_return(self, request: Any, state: str, result: Any, **_: Any) -> None:
-        if not request.id or not request.group:
-            return
-        encoded = ensure_bytes(self.encode([self.encode_result(result, state)]))
-        has_failed = state in states.PROPAGATE_STATES
-        member = Returned(str(request.id), request.group_index, has_failed, encoded)
-        chord = self._chord(request.group)
-        retrying = getattr(self, "_ensure_retryable", operator.call)  # new in Celery 5.7
-        if (members := retrying(until_stored, partial(chord.join, member))) is None:
-            return
-        body = maybe_signature(request.chord, app=self.app)
-        try:
-            self._send_body(body, request.group, members)
-        except exceptions.ChordError as error:
-            _log.exception("chord %s failed", request.group)
-            self.chord_error_from_stack(body, error)
-        retrying(chord.close)
-
-    def rejoin_chord(self, request: Any) -> None:
-        """Complete the part of a task whose process may have died after it stored its success."""
-        meta = self.get_task_meta(request.id)
-        if meta["status"] == states.SUCCESS:
-            self.on_chord_part_return(request, states.SUCCESS, meta["result"])
-
-    def _chord(self, group_id: str) -> Chord:
-        return Chord(self._store, self.get_key_for_chord(group_id))
-
-    def _send_body(self, body: Any, group_id: str, members: list[Returned]) -> None:
-        """The errors begin as those of Celery's own backends, because applications match them."""
-        values = [self.decode(each.result)[0] for each in members]
-        for member, value in zip(members, values, strict=True):
-            if member.has_failed:
-                cause = self.exception_to_python(value)
-                raise exceptions.ChordError(
-                    f"Dependency {member.task_id} raised {cause!r}"
-                ) from cause
-        try:
-            header = self.restore_group(group_id)
-            if header and any(isinstance(each, ResultSet) for each in header):
-                with allow_join_result():
-                    values = header.join_native(self.app.conf.result_chord_join_timeout)
-            getattr(self.app.amqp, "_retry_publish", operator.call)(body.delay, values)
-        except Exception as error:
-            raise exceptions.ChordError(f"Callback error: {error!r}") from error
+    def _watch(self, keys: Iterable[bytes], *, every_value: bool) -> Watch:
+        if time.monotonic() > self._waited_until_s + _PAUSE_MAX_S:
+            self._waited_from_s = time.monotonic()
+        since_s = {key: self._awaited.since_s(key, self._waited_from_s) for key in keys}
+        return Watch(self.store, since_s, every_value=every_value)
 
 
 def _tasks_of(results: Iterable[Any]) -> Iterator[Any]:

@@ -11,12 +11,13 @@ from uuid import UUID
 from ottla.celery._internal.names import Layout, Stream
 from ottla.celery._internal.options import warn_once
 from ottla.client.admin.logs import describe_existing
-from ottla.client.admin.queue_creation import ensure_queue
+from ottla.client.admin.queue_creation import ensure_queue, own_configs
 from ottla.client.admin.share_groups import QueuePartition, ShareGroupAdmin, describe_delivery
 from ottla.client.admin.topic_creation import ensure_topic
 from ottla.client.admin.values import NewTopic
 from ottla.client.offset_lookup import LATEST
 from ottla.client.settings import ProducerSettings
+from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import (
     ClusterAuthorizationError,
     GroupAuthorizationError,
@@ -26,8 +27,13 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import TopicPartition
+from ottla.model.limits import BATCH_BYTES_MAX
 
 DENIED: Final = (ClusterAuthorizationError, GroupAuthorizationError, TopicAuthorizationError)
+
+_SIZE_LIMIT: Final = "max.message.bytes"
+_QUEUE_CONFIGS: Final = {_SIZE_LIMIT: str(BATCH_BYTES_MAX)}
+"""A task's arguments can be any result, or all those of a chord."""
 
 _STREAM_CONFIGS: Final = {
     "retention.ms": "600000",  # readers start at the end, so this only has to bridge an outage
@@ -75,6 +81,19 @@ class Topics:
                     f"the messages in {each.topic_partition} cannot be counted: {each.error}"
                 )
         return found
+
+    async def allow_large_tasks(self, topic: str) -> bool:
+        """Give an existing queue the size limit of a new one; return whether it has that.
+
+        A limit that is set for the topic itself is an operator's choice, and stays.
+        """
+        resource, wanted = ConfigResource.topic(topic), _QUEUE_CONFIGS[_SIZE_LIMIT]
+        with suppress(*DENIED):
+            if (own := (await own_configs(self._admin, resource)).get(_SIZE_LIMIT)) is not None:
+                return own == wanted
+            await self._admin.alter_configs({resource: [ConfigChange(_SIZE_LIMIT, wanted)]})
+            return True
+        return False
 
     async def shared(self, purpose: Stream | Literal["bindings"]) -> TopicPartition:
         """Return the partition of a shared topic, after creating it if that is allowed."""
@@ -129,7 +148,7 @@ class Topics:
     async def _create(self, names: list[str]) -> str:
         for name in names[:-1]:
             with suppress(InvalidTopicError):  # it collides with another topic
-                await ensure_queue(self._admin, name)
+                await ensure_queue(self._admin, name, _QUEUE_CONFIGS)
                 return name
-        await ensure_queue(self._admin, names[-1])
+        await ensure_queue(self._admin, names[-1], _QUEUE_CONFIGS)
         return names[-1]

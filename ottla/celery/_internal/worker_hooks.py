@@ -6,11 +6,13 @@ attributes of its requests. The tests run it with every pool.
 
 from __future__ import annotations
 
+import itertools
 import os
 import threading
+import time
 import weakref
 from collections.abc import Callable
-from functools import partial
+from functools import lru_cache, partial
 from traceback import format_exception_only
 from typing import Any, Final
 
@@ -20,6 +22,7 @@ from celery._state import _get_active_apps
 from ottla.model.errors import OttlaError
 
 _worker_pids: Final[set[int]] = set()
+_run_ids: Final = itertools.count(1)
 
 
 class _WithdrawnError(Exception):
@@ -31,6 +34,12 @@ def install() -> None:
     signals.worker_init.connect(_worker_starts)
     signals.task_received.connect(_task_received)
     signals.task_received.connect(_protect_chord)
+    signals.task_received.connect(_follow_run)
+
+
+def is_ours(backend: Any) -> bool:
+    """Return whether a result backend is Ottla's, without importing that."""
+    return getattr(backend, "is_ottla", False) is True
 
 
 def is_worker() -> bool:
@@ -55,6 +64,15 @@ def _worker_starts(sender: Any, **_: Any) -> None:
         step.compatible_transports = {*step.compatible_transports, "ottla"}
     if sender.app.conf.get("worker_disable_prefetch"):
         prefetch.install(sender.app)
+    if is_ours(sender.app.backend):
+        from ottla.celery._internal.ends import WatchEnds  # noqa: PLC0415
+
+        sender.app.steps["consumer"].add(WatchEnds)
+        signals.task_prerun.connect(_task_starts)
+
+
+def _task_starts(task: Any, **_: Any) -> None:
+    task.request._ottla_began_s = time.monotonic()  # noqa: SLF001
 
 
 def _task_received(sender: Any, request: Any, **_: Any) -> None:
@@ -72,12 +90,61 @@ def _task_received(sender: Any, request: Any, **_: Any) -> None:
 
 def _protect_chord(request: Any, **_: Any) -> None:
     """In two places, Celery skips a task whose success is stored, and with it the chord's body."""
-    if not request.chord or not hasattr(request.task.backend, "rejoin_chord"):
+    if not request.chord or not is_ours(request.task.backend):
         return
     request._success_was_stored = partial(_success_was_stored, weakref.ref(request))  # noqa: SLF001
     is_redelivered = request.delivery_info.get("redelivered")
     if is_redelivered and request.app.conf.worker_deduplicate_successful_tasks:
         request.delivery_info["redelivered"] = _has_rejoined(request)  # or else it runs again
+
+
+def _follow_run(request: Any, **_: Any) -> None:
+    """Tell the relay when a task that is acknowledged at its start has ended; see ``running``."""
+    follow = getattr(request.message.channel, "follow_run", None)
+    if follow is None or request.task.acks_late or not is_ours(request.task.backend):
+        return
+    if request.store_errors or any((request._payload[2] or {}).values()):  # noqa: SLF001
+        request.__class__ = _followed(request.__class__)
+        follow(request.message.delivery_tag, partial(_run_id_at_ack, weakref.ref(request)))
+
+
+@lru_cache(maxsize=1024)
+def _followed(base: Any) -> type:
+    from celery.worker import state  # noqa: PLC0415
+
+    class Request(base):
+        run_id, has_ended = 0, False
+
+        def on_success(self, *arguments: Any, **options: Any) -> Any:
+            super().on_success(*arguments, **options)
+            self._end_run()
+
+        def on_failure(self, *arguments: Any, **options: Any) -> Any:
+            super().on_failure(*arguments, **options)
+            self._end_run()
+
+        def on_timeout(self, soft: bool, timeout: float) -> None:  # noqa: FBT001
+            super().on_timeout(soft, timeout)
+            if not soft:
+                self._end_run()
+
+        def _end_run(self) -> None:
+            """In a cold shutdown, Celery ends tasks without a final result."""
+            if self.has_ended or self._already_cancelled or state.should_terminate is not None:
+                return
+            self.has_ended = True
+            if self.run_id:
+                self.message.channel.end_run(self.run_id)
+
+    return Request
+
+
+def _run_id_at_ack(reference: Callable[[], Any]) -> int:
+    """Return 0 unless the task is running. It may end in another thread at any moment."""
+    if (request := reference()) is None or not request.time_start:
+        return 0
+    request.run_id = run_id = next(_run_ids)
+    return 0 if request.has_ended else run_id
 
 
 def _success_was_stored(reference: Callable[[], Any]) -> Any:

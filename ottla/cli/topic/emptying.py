@@ -9,6 +9,7 @@ from ottla.cli.arguments import AtTime
 from ottla.cli.confirmation import confirm
 from ottla.cli.connection import Connection
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.cancelling import cancel_before_deletion
 from ottla.client.admin.emptying import Emptying, plan_emptying
 from ottla.client.admin.logs import total_of
 from ottla.client.admin.session import session_of
@@ -24,12 +25,17 @@ def empty_topics(
         before_ms = None if before is None else before.earliest_ms(now_ms)
         return {name: await plan_emptying(admin, name, before_ms=before_ms) for name in names}
 
+    async def delete(admin: Admin) -> None:
+        for name in names:
+            await cancel_before_deletion(admin, name, ends)
+        await admin.delete_records(ends)
+
     plans = with_admin(connection, plan)
     ends = {partition: end for each in plans.values() for partition, end in each.ends.items()}
     if ends:
         total = total_of(each.deleted for each in plans.values())
         listed = ", ".join(f"{each.deleted.records:,} of {name}" for name, each in plans.items())
         confirm(f"Permanently delete {total.text()} ({listed})?", yes=yes)
-        with_admin(connection, lambda admin: admin.delete_records(ends))
+        with_admin(connection, delete)
     for name, each in plans.items():
         print(f"deleted {each.deleted.text()} of topic {name}")

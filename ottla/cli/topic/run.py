@@ -13,6 +13,7 @@ from ottla.cli.connection import Connection
 from ottla.cli.output import ByteCount, print_facts, print_json, print_table, say
 from ottla.client.admin import consequences
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.cancelling import cancel_before_deletion
 from ottla.client.admin.logs import Count, records_of_topics
 from ottla.client.admin.queue_retention import LIMITS, retention_warning
 from ottla.client.admin.size_limits import percent_used, usage_of
@@ -222,6 +223,7 @@ def delete(connection: Connection, names: Sequence[str], *, if_exists: bool) -> 
     async def call(admin: Admin) -> None:
         for name in names:
             try:
+                await cancel_before_deletion(admin, name)
                 await admin.delete_topics([name])
             except UnknownTopicOrPartitionError:
                 if not if_exists:

@@ -17,6 +17,7 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
+from ottla.client.admin.job_ends import EndReporter
 from ottla.client.admin.letter_topic import (
     LetterState,
     LetterTopic,
@@ -31,6 +32,7 @@ from ottla.client.admin.session import session_of
 from ottla.client.admin.share_groups import ShareGroupAdmin
 from ottla.client.admin.values import NewTopic
 from ottla.client.backoff import Retries
+from ottla.client.result_records import UNLIMITED_RECORDS_KEPT_MS, Ending, ResultAddress, cursor_key
 from ottla.client.settings import connection_options
 from ottla.model import dead_letters as names
 from ottla.model.errors import (
@@ -67,6 +69,9 @@ REMEMBERED_MAX: Final = 200_000
 
 SKIPPED_MAX: Final = 10_000
 """A run stops after this many letters that cannot be resent."""
+
+_UNADDRESSED_MAX: Final = 100
+"""After this many letters without a result, and none with one, the queue is not one of tasks."""
 
 _POLL_INTERVAL_MS: Final = 10
 _DIGITS_MAX: Final = 18
@@ -177,12 +182,43 @@ async def resolve(
     ) as producer:
         run = _Run(admin, producer, topic, await read_state(admin, topic))
         selected = _selected(run.state, topic, wanted)
+        if resend_to is None:
+            await end_results(admin, topic, selected)
         if resend_to is None and topic.is_own:
             await run.commit(selected, ())
         else:
             await run.resolve_each(selected, resend_to)
         await run.finish()
     return Resolution(run.count, run.skipped)
+
+
+async def end_results(admin: ShareGroupAdmin, topic: LetterTopic, offsets: OffsetSet) -> None:
+    """Give the tasks among some letters a final result, before workers can no longer see them."""
+    oldest_ms = await session_of(admin).metadata.brokers_time_ms() - UNLIMITED_RECORDS_KEPT_MS
+    handled: dict[tuple[str, bytes], int] = {}
+    unaddressed = 0
+    async with (
+        EndReporter(session_of(admin)) as reporter,
+        aclosing(letters_at(admin, topic, offsets)) as letters,
+    ):
+        async for letter in letters:
+            address = ResultAddress.of(letter.headers)
+            unaddressed += address is None
+            if reporter.has_failed or (unaddressed >= _UNADDRESSED_MAX and not handled):
+                return
+            if address is not None and letter.timestamp_ms > oldest_ms:
+                ((number, offset, _),) = OffsetSet.parse([letter.id])
+                place = address.topic, cursor_key(f"{topic.group}:{number}")
+                if place not in handled:
+                    handled[place] = await reporter.cursor_offset(*place)
+                if offset >= handled[place]:
+                    await reporter.add(topic.group, letter.value, letter.headers, ending_of(letter))
+
+
+def ending_of(letter: DeadLetter) -> Ending:
+    """Return what the result of a dead letter's task says."""
+    reason = f"the task is a dead letter after attempt {letter.attempts}: {letter.cause}"
+    return Ending("dead", reason, letter.traceback)
 
 
 class _Run:

@@ -120,7 +120,7 @@ async def describe_job(admin: ShareGroupAdmin, name: str, job_id: str) -> JobDes
     members, partitions = await members_and_partitions(admin, name)
     if (schedule_id := schedule_id_of(job_id)) is not None:
         request = pb.ListScheduledRequest(topic=name, limit=1, schedule_ids=[schedule_id])
-        return next(iter((await _scheduled(admin, request)).jobs), None)
+        return next(iter((await scheduled_jobs(admin, request)).jobs), None)
     partition, offset = position_of(job_id)
     states: tuple[JobState, ...] = ("waiting", "running", "retrying", "waiting", "running")
     for state in states if partition in partitions else ():  # It may change its state meanwhile.
@@ -164,22 +164,23 @@ async def _scheduled_page(
     except ValueError:
         raise InvalidRequestError(f"{cursor[:300]!r} is not a cursor of scheduled jobs") from None
     if not search:
-        return await _scheduled(admin, request)
+        return await scheduled_jobs(admin, request)
     if not cursor:
         ids = [schedule_id_of(search) or search.encode(errors="replace")]
         exact = pb.ListScheduledRequest(topic=name, limit=1, schedule_ids=ids)
-        if (page := await _scheduled(admin, exact)).jobs:
+        if (page := await scheduled_jobs(admin, exact)).jobs:
             return page
     request.limit = JOBS_PER_REQUEST_MAX
-    page = await _scheduled(admin, request)
+    page = await scheduled_jobs(admin, request)
     matching = [index for index, job in enumerate(page.jobs) if _matches(job, search)]
     if len(matching) > limit:  # Only the broker can make the cursor of a shorter page.
         request.limit = matching[limit]
-        page = await _scheduled(admin, request)
+        page = await scheduled_jobs(admin, request)
     return JobPage([job for job in page.jobs if _matches(job, search)], page.next_cursor)
 
 
-async def _scheduled(admin: ShareGroupAdmin, request: pb.ListScheduledRequest) -> JobPage:
+async def scheduled_jobs(admin: ShareGroupAdmin, request: pb.ListScheduledRequest) -> JobPage:
+    """Return the response to one request."""
     found = await ask_scheduler(
         session_of(admin), lambda to: to.share_groups.ListScheduled, request
     )
@@ -239,13 +240,21 @@ async def _live(
     start, last_offset = position_of(cursor) if cursor else (TopicPartition("", 0), -1)
     for partition in (each for each in partitions if each >= start):
         first = last_offset + 1 if partition == start else 0
-        while ranges := await _ranges(admin, name, partition, state, first, limit=_RANGES_MAX):
-            async with aclosing(_records(admin, partition, ranges)) as records:
+        async for ranges in ranges_of(admin, name, partition, state, first):
+            async with aclosing(records_in(admin, partition, ranges)) as records:
                 async for record, its in records:
                     yield _live_job(partition, record, state, its, workers)
-            if len(ranges) < _RANGES_MAX:
-                break
-            first = ranges[-1].end_offset
+
+
+async def ranges_of(
+    admin: ShareGroupAdmin, name: str, partition: TopicPartition, state: JobState, first: int = 0
+) -> AsyncGenerator[Sequence[pb.ListJobsResponse.Range]]:
+    """Yield pages with the offsets of a partition's jobs in one state."""
+    while ranges := await _ranges(admin, name, partition, state, first, limit=_RANGES_MAX):
+        yield ranges
+        if len(ranges) < _RANGES_MAX:
+            return
+        first = ranges[-1].end_offset
 
 
 async def _ranges(
@@ -302,7 +311,7 @@ def _live_job(
     )
 
 
-async def _records(
+async def records_in(
     admin: ShareGroupAdmin, partition: TopicPartition, ranges: Sequence[pb.ListJobsResponse.Range]
 ) -> AsyncGenerator[tuple[Record, pb.ListJobsResponse.Range]]:
     """Yield each record with its range. Ranges that are close together are read at once."""

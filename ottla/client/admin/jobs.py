@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from typing import TypeVar
 
 from ottla.client.admin import job_lists, job_requests
+from ottla.client.admin.cancelling import cancellation, change_partition
 from ottla.client.admin.job_lists import (
     JobDescription,
     JobPage,
@@ -15,13 +16,14 @@ from ottla.client.admin.job_lists import (
     position_of,
     schedule_id_of,
 )
-from ottla.client.admin.job_requests import ask_leader
 from ottla.client.admin.queue_state import members_and_partitions
-from ottla.client.admin.share_groups import ShareGroupAdmin, alter_start_offsets
-from ottla.model.errors import GroupIdNotFoundError, InvalidRequestError, NonEmptyGroupError
+from ottla.client.admin.share_groups import ShareGroupAdmin
+from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import TopicPartition
 from ottla.model.jobs import JOBS_PER_REQUEST_MAX
 from ottla.v1 import share_groups_pb2 as pb
+
+T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,11 +85,13 @@ class JobAdmin(ShareGroupAdmin):
         """
         _, partitions = await members_and_partitions(self, name)
         count = 0
-        if any(each.topic == name for each in partitions):
-            count = await job_requests.purge_scheduled(self._usable(), name)
-        for partition in partitions:
-            count += await self._change_partition(name, partition, pb.JOB_ACTION_PURGE, ())
-        return count
+        async with cancellation(self, name, f"queue {name} was purged") as run:
+            if any(each.topic == name for each in partitions) and not await run.scheduled():
+                count = await job_requests.purge_scheduled(self._usable(), name)
+            for partition in partitions:
+                if not await run.all(partition):
+                    count += await change_partition(self, name, partition, pb.JOB_ACTION_PURGE, ())
+        return count + run.count
 
     async def count_scheduled(self, topic: str) -> int:
         """Return the number of scheduled records that wait for delivery to a topic."""
@@ -128,38 +132,21 @@ class JobAdmin(ShareGroupAdmin):
                     f"queue {name} does not read {partition}; specify an id from its lists of jobs"
                 )
             offsets[partition].append(offset)
-        count, step = 0, JOBS_PER_REQUEST_MAX
-        for start in range(0, len(scheduled), step):
-            request = pb.ChangeScheduledRequest(
-                topic=name, action=action, schedule_ids=scheduled[start : start + step]
-            )
-            count += await job_requests.change_scheduled(self._usable(), request)
-        for partition, its in offsets.items():
-            for start in range(0, len(its), step):
-                count += await self._change_partition(
-                    name, partition, action, its[start : start + step]
-                )
-        return count
+        count, cancels = 0, action == pb.JOB_ACTION_CANCEL
+        async with cancellation(self, name, f"the task was cancelled in queue {name}") as run:
+            for some in _in_requests(scheduled):
+                if not (cancels and await run.scheduled(some)):
+                    request = pb.ChangeScheduledRequest(
+                        topic=name, action=action, schedule_ids=some
+                    )
+                    count += await job_requests.change_scheduled(self._usable(), request)
+            for partition, its in offsets.items():
+                for piece in _in_requests(its):
+                    if others := await run.some(partition, piece) if cancels else piece:
+                        count += await change_partition(self, name, partition, action, others)
+        return count + run.count
 
-    async def _change_partition(
-        self,
-        name: str,
-        partition: TopicPartition,
-        action: pb.JobAction,
-        offsets: Sequence[int],
-    ) -> int:
-        request = pb.ChangeJobsRequest(
-            group_id=name, action=action, offsets=offsets, **partition._asdict()
-        )
 
-        async def change() -> int:
-            done = await ask_leader(
-                self._usable(), partition, lambda to: to.share_groups.ChangeJobs, request
-            )
-            return done.count
-
-        with suppress(GroupIdNotFoundError):
-            return await change()
-        with suppress(NonEmptyGroupError):  # No worker has joined yet; this creates the group.
-            await alter_start_offsets(self._usable(), name, {})
-        return await change()
+def _in_requests(items: Sequence[T]) -> Iterator[Sequence[T]]:
+    for start in range(0, len(items), JOBS_PER_REQUEST_MAX):
+        yield items[start : start + JOBS_PER_REQUEST_MAX]

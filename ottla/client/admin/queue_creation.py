@@ -131,10 +131,12 @@ async def create_queue(admin: ShareGroupAdmin, wanted: NewTopic) -> bool:
     return changed
 
 
-async def ensure_queue(admin: ShareGroupAdmin, name: str) -> None:
+async def ensure_queue(
+    admin: ShareGroupAdmin, name: str, configs: Mapping[str, str] | None = None
+) -> None:
     """Create the missing parts of a queue. Without permission, an existing topic is enough."""
     try:
-        await create_queue(admin, NewTopic(name, 0, 0))
+        await create_queue(admin, NewTopic(name, 0, 0, configs or {}))
     except (
         ClusterAuthorizationError,
         GroupAuthorizationError,

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 
 from ottla.client.admin import dead_letters, queue_creation, queue_state
+from ottla.client.admin.cancelling import cancel_before_deletion, cancellation
 from ottla.client.admin.dead_letters import DeadLetter, Resolution
 from ottla.client.admin.queue_state import QueueDescription
 from ottla.client.admin.share_groups import ShareGroupAdmin, alter_start_offsets
 from ottla.client.admin.values import NewTopic
+from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 
 
@@ -77,6 +80,10 @@ class QueueAdmin(ShareGroupAdmin):
 
         Raises NonEmptyGroupError while the queue has members.
         """
+        if await self._is_idle(name):
+            async with cancellation(self, name, f"a reset of queue {name} skipped the task") as run:
+                for partition, offset in offsets.items():
+                    await run.all(partition, offset)
         await alter_start_offsets(self._usable(), name, offsets)
 
     async def delete_queue(self, name: str, *, keep_topic: bool = False) -> None:
@@ -85,4 +92,22 @@ class QueueAdmin(ShareGroupAdmin):
         Of a share group that is not a queue, no topic is deleted. Errors: GroupIdNotFoundError,
         NonEmptyGroupError.
         """
+        if await self._is_idle(name):
+            await self._end_results(name, keep_topic=keep_topic)
         await queue_state.delete_queue(self, name, keep_topic=keep_topic)
+
+    async def _is_idle(self, name: str) -> bool:
+        """Otherwise a reset or a deletion fails, and must not have cancelled jobs."""
+        with suppress(OttlaError):
+            members, _ = await queue_state.members_and_partitions(self, name)
+            return not members
+        return False
+
+    async def _end_results(self, name: str, *, keep_topic: bool) -> None:
+        with suppress(OttlaError):  # a broken queue can be deleted
+            if not keep_topic:
+                await cancel_before_deletion(self, name)
+            letters = await queue_state.letters_of(self, name)
+            if letters.is_own:
+                pending = await dead_letters.pending_letters(self, letters)
+                await dead_letters.end_results(self, letters, pending)

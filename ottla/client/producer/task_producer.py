@@ -9,6 +9,8 @@ from typing import Any, Final
 
 from ottla.client.admin.session import AdminSession
 from ottla.client.admin.share_groups import ShareGroupAdmin
+from ottla.client.clock import monotonic_ms
+from ottla.client.errors import DeliveryTimeoutError
 from ottla.client.producer.delivery import RecordHandle, wait_for_outcome
 from ottla.client.producer.producer import Producer
 from ottla.model.errors import OttlaError, StorageError
@@ -86,6 +88,15 @@ class TaskProducer(Producer):
             hindrance = self._usable().accumulator.hindrance_of(handle.batch)
             if isinstance(hindrance, StorageError):
                 return hindrance
+
+    async def wait_for_disk(self, handle: RecordHandle, timeout_ms: float) -> None:
+        """Wait for a record, but fail it if its leader's disk still rejects it after a time."""
+        deadline_ms = monotonic_ms() + timeout_ms
+        while hindrance := await self.wait_unless_disk_is_full(handle):
+            if monotonic_ms() >= deadline_ms:
+                error = DeliveryTimeoutError(f"the last error was {hindrance.name}: {hindrance}")
+                error.__cause__, error.may_be_stored = hindrance, handle.batch.was_sent
+                self._usable().accumulator.fail_batch(handle.batch, error)
 
     async def _start(self) -> None:
         await super().start()

@@ -32,7 +32,7 @@ def arguments(stage):
     for label in calls:
         (entry,) = stage.journal(label)
         stage.see(label, [entry["arguments"], entry["delivery"], entry["header"]])
-    stage.see("error of 2 MB", stage.error_of(send, app, "note", "x" * 2_000_000, queue="large"))
+    stage.see("error of 30 MB", stage.error_of(send, app, "note", "x" * 30_000_000, queue="large"))
 
 
 def order(stage):

@@ -1,0 +1,310 @@
+"""A worker's thread that handles the jobs which have ended without a worker, and sweeps results.
+
+Ends come from the dead letters of the worker's queues, and from keys to which other clients append
+them (``admin/job_ends``). Each of these sequences has a cursor beside the results. A worker claims
+a cursor with a conditional write, and another takes over if it stops advancing. So each end is
+handled at least once, and normally once.
+
+A letter that is already resolved is skipped: it runs again, or its discarder has reported it.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+import threading
+import time
+from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import aclosing, suppress
+from functools import lru_cache, partial
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from ottla.client.admin.dead_letters import DeadLetter, ending_of, letters_at
+from ottla.client.admin.letter_topic import LetterTopic, read_state
+from ottla.client.admin.logs import Logs, describe_existing
+from ottla.client.admin.offset_sets import OffsetSet, Span
+from ottla.client.admin.queue_creation import DEAD_LETTER_PREFIX, DEAD_LETTER_TOPIC, own_configs
+from ottla.client.admin.session import AdminSession
+from ottla.client.admin.share_groups import ShareGroupAdmin
+from ottla.client.keys.values import KeyRecord
+from ottla.client.result_records import (
+    ENDS_KEY,
+    UNLIMITED_RECORDS_KEPT_MS,
+    Cursor,
+    JobEnd,
+    ResultAddress,
+    cursor_in,
+    cursor_key,
+    ends_key,
+)
+from ottla.client.result_sweep import sweep
+from ottla.client.results import ResultStore, is_outage
+from ottla.client.settings import BOOTSTRAP_DEFAULT, ProducerSettings, read_settings
+from ottla.client.sockets.local_client import LocalClient
+from ottla.model.administration import ConfigResource
+from ottla.model.errors import (
+    ConflictError,
+    GroupAuthorizationError,
+    OttlaError,
+    TopicAuthorizationError,
+)
+from ottla.model.keys import ABSENT
+from ottla.model.limits import MIB
+
+_log = logging.getLogger("ottla.client.results")
+
+POLL_INTERVAL_S: Final = 2
+
+CLAIM_S: Final = 20
+"""A worker saves its cursor after a quarter of this time."""
+
+ATTEMPTS_MAX: Final = 5
+"""An end is skipped after this many, because its error callback may kill every worker."""
+
+_ENDS_AT_ONCE: Final = 100
+_LETTER_BYTES_AT_ONCE: Final = 8 * MIB
+
+_SETTINGS_INTERVAL_S: Final = 60
+"""How often a queue's settings are read, and a denied request is repeated."""
+
+_SWEEP_INTERVAL_MIN_S: Final = 10
+_SWEEP_INTERVAL_MAX_S: Final = 600
+
+_UNADDRESSED_AGE_MAX_MS: Final = 600_000
+"""A new cursor skips older letters of jobs from before 0.6.0. Of other jobs, it skips those that an
+expired cursor may have covered."""
+
+_STOP_TIMEOUT_S: Final = 2
+
+_Batch = tuple[list[tuple[int, JobEnd]], int]
+"""Ends with their offsets, and the offset after them."""
+
+
+class _Source(NamedTuple):
+    cursor_key: bytes
+    topic_id: str
+    end_offset: int
+    read: Callable[[Cursor], _Batch]
+
+
+class EndWatch:
+    """See above.
+
+    Args:
+        store: the results.
+        options: those of a producer for the cluster with the queues.
+        queues: returns the queues that the worker consumes; they need not exist.
+        handle: stores the final result of a job, unless it has one.
+        accepts: whether to handle an end of another queue, and not to leave it to its workers.
+        is_needed: as for :func:`~ottla.client.result_sweep.sweep`.
+        claim_s: after this time without progress, another worker's cursor is taken over.
+    """
+
+    def __init__(
+        self,
+        store: ResultStore,
+        options: Mapping[str, Any],
+        queues: Callable[[], Collection[str]],
+        handle: Callable[[JobEnd], None],
+        *,
+        accepts: Callable[[JobEnd], bool] = lambda _: False,
+        is_needed: Callable[[bytes], bool] = lambda _: True,
+        claim_s: float = CLAIM_S,
+    ) -> None:
+        self._claim_s = claim_s
+        self._store = store
+        self._queues = queues
+        self._handle = handle
+        self._accepts = accepts
+        self._is_needed = is_needed
+        settings = read_settings(ProducerSettings, BOOTSTRAP_DEFAULT, options)
+        self._letters = LocalClient(partial(_Letters, settings))
+        self._began_s = time.monotonic()
+        self._due_s: dict[Callable[[], bool], float] = {}
+        self._stopping = threading.Event()
+        self._thread = threading.Thread(target=self._run, name="ottla-job-ends", daemon=True)
+
+    def start(self) -> None:
+        """Start the thread."""
+        self._thread.start()
+
+    def stop(self) -> None:
+        """End the thread, without waiting for unavailable brokers."""
+        self._stopping.set()
+        if self._thread.is_alive():
+            self._thread.join(_STOP_TIMEOUT_S)
+        self._letters.stop()
+
+    def handle_letters(self) -> bool:
+        """Handle some dead letters, and return whether there were any."""
+        found = self._letters.call(_Letters.ends, self._queues())
+        return self._work_on(
+            _Source(cursor_key(f"{topic.group}:{number}"), topic_id, end_offset, read)
+            for topic, topic_id, number, end_offset in found
+            for read in [partial(self._read_letters, topic, number, end_offset)]
+        )
+
+    def handle_reports(self) -> bool:
+        """Handle some ends that clients have reported, and return whether there were any."""
+        found = self._store.get_many([ENDS_KEY, *map(ends_key, self._queues())])
+        return self._work_on(
+            _Source(cursor_key(key), "", last.offset + 1, partial(self._read_reports, last))
+            for key, last in found.items()
+        )
+
+    def _run(self) -> None:
+        sweep_s = min(
+            max(self._store.lifetime_max_s / 10, _SWEEP_INTERVAL_MIN_S), _SWEEP_INTERVAL_MAX_S
+        )
+        while not self._stopping.is_set():
+            self._if_due(self.handle_letters, POLL_INTERVAL_S, "dead letters get no result")
+            self._if_due(self.handle_reports, POLL_INTERVAL_S, "cancelled jobs strand their chords")
+            self._if_due(self._sweep, sweep_s, "expired results stay for their topic's retention")
+            self._stopping.wait(max(0, min(self._due_s.values()) - time.monotonic()))
+
+    def _sweep(self) -> bool:
+        return not math.isinf(self._store.lifetime_max_s) and sweep(self._store, self._is_needed)
+
+    def _if_due(self, work: Callable[[], bool], interval_s: float, consequence: str) -> None:
+        if self._stopping.is_set() or time.monotonic() < self._due_s.setdefault(work, 0):
+            return
+        try:
+            pause_s = 0 if work() else interval_s
+        except OttlaError as error:
+            pause_s = interval_s if is_outage(error) else max(interval_s, _SETTINGS_INTERVAL_S)
+            if not is_outage(error):  # which the worker reports
+                _warn_once(f"{consequence}: {error}")
+        except Exception:  # noqa: BLE001 -- the application's serializer may raise anything
+            pause_s = max(interval_s, CLAIM_S)
+            _log.exception("%s until this error ends", consequence)
+        self._due_s[work] = time.monotonic() + pause_s
+
+    def _work_on(self, given: Iterable[_Source]) -> bool:
+        if not (sources := list(given)):
+            return False
+        records, has_worked = self._store.get_many([each.cursor_key for each in sources]), False
+        for source in sources:
+            record = records.get(source.cursor_key)
+            cursor = cursor_in(record)
+            if record is None or cursor.topic_id != source.topic_id:
+                began_ms = self._store.now_ms() - (time.monotonic() - self._began_s) * 1000
+                cursor = Cursor(0, source.topic_id, int(began_ms))
+            idle_ms = self._store.now_ms() - record.timestamp_ms if record else math.inf
+            is_claimed = cursor.attempts and idle_ms < self._claim_s * 1000
+            if not is_claimed and cursor.offset != source.end_offset:
+                with suppress(ConflictError):
+                    has_worked |= self._advance(source, cursor, record.offset if record else ABSENT)
+        return has_worked
+
+    def _advance(self, source: _Source, cursor: Cursor, version: int) -> bool:
+        def save(offset: int, attempts: int) -> int:
+            value = msgspec.json.encode(
+                msgspec.structs.replace(cursor, offset=offset, attempts=attempts)
+            )
+            return self._store.put(source.cursor_key, value, if_offset=version)
+
+        ends, next_offset = source.read(cursor)
+        if next_offset == cursor.offset:
+            return False
+        if cursor.attempts and ends:  # one at a time, so that only the culprit is skipped
+            ends, next_offset = ends[:1], ends[0][0] + 1
+            if cursor.attempts >= ATTEMPTS_MAX:
+                _log.error("a job of queue %s keeps failing to get its result", ends.pop()[1].queue)
+        if ends:
+            version = save(cursor.offset, cursor.attempts + 1)
+        deadline_s = time.monotonic() + CLAIM_S / 4
+        for offset, end in ends:
+            if time.monotonic() > deadline_s or self._stopping.is_set():
+                next_offset = offset
+                break
+            if end.queue in self._queues() or self._accepts(end):
+                self._handle(end)
+            else:
+                self._store.put(ends_key(end.queue), msgspec.msgpack.encode(end))
+        save(next_offset, 0)
+        return True
+
+    def _read_reports(self, last: KeyRecord, cursor: Cursor) -> _Batch:
+        if (offset := cursor.offset) > last.offset:  # another worker has been faster
+            return [], offset
+        records = self._store.history(last, offset - 1 if offset else None, _ENDS_AT_ONCE)
+        ends = [(each.offset, msgspec.msgpack.decode(each.value, type=JobEnd)) for each in records]
+        return ends, (records[-1] if records else last).offset + 1
+
+    def _read_letters(self, topic: LetterTopic, number: int, end: int, cursor: Cursor) -> _Batch:
+        letters, next_offset = self._letters.call(_Letters.read, topic, number, cursor.offset, end)
+        ends = []
+        for at, letter in letters:
+            is_addressed = ResultAddress.of(letter.headers) is not None
+            age_max_ms = UNLIMITED_RECORDS_KEPT_MS if is_addressed else _UNADDRESSED_AGE_MAX_MS
+            if letter.value and letter.timestamp_ms > cursor.since_ms - age_max_ms:
+                ending = ending_of(letter)
+                ends.append((at, JobEnd(topic.group, letter.value, ending, letter.timestamp_ms)))
+        return ends, next_offset
+
+
+class _Letters:
+    """Reads dead letters. It belongs to the running event loop."""
+
+    def __init__(self, settings: ProducerSettings) -> None:
+        self._settings = settings
+        self._admin = ShareGroupAdmin()
+        self._topics: dict[str, LetterTopic] = {}
+        self._read_s = time.monotonic()
+
+    async def ends(self, queues: Collection[str]) -> list[tuple[LetterTopic, str, int, int]]:
+        """Return topic, topic id, number and end offset of each partition that has had letters."""
+        admin = await self._connected()
+        if time.monotonic() > self._read_s + _SETTINGS_INTERVAL_S:
+            self._topics, self._read_s = {}, time.monotonic()
+        for queue in set(queues) - self._topics.keys():
+            name = None
+            with suppress(GroupAuthorizationError):
+                name = (await own_configs(admin, ConfigResource.group(queue))).get(
+                    DEAD_LETTER_TOPIC
+                )
+            self._topics[queue] = LetterTopic(name or DEAD_LETTER_PREFIX + queue, queue)
+        wanted = [self._topics[queue] for queue in queues]
+        described = await describe_existing(admin, sorted({each.name for each in wanted}))
+        logs, ids = Logs(admin, described), {each.name: each.topic_id.hex for each in described}
+        bounds = await logs.bounds(each for name in ids for each in logs.partitions(name))
+        for error in logs.errors.values():
+            if isinstance(error, TopicAuthorizationError):
+                _warn_once(f"dead letters get no result: {error}")
+        return [
+            (topic, ids[topic.name], partition.partition, offsets.stop)
+            for topic in wanted
+            for partition, offsets in bounds.items()
+            if partition.topic == topic.name and offsets
+        ]
+
+    async def read(
+        self, topic: LetterTopic, number: int, offset: int, end_offset: int
+    ) -> tuple[list[tuple[int, DeadLetter]], int]:
+        """Return some unresolved letters with their offsets, and the offset after them."""
+        admin = await self._connected()
+        state = await read_state(admin, topic)
+        if offset > end_offset:  # another worker has been faster, or the log has lost letters
+            written = (each.end_offset for each in state.written if each.partition == number)
+            return [], min(offset, max(written, default=0))
+        found: list[tuple[int, DeadLetter]] = []
+        wanted, size_bytes = state.pending & OffsetSet([Span(number, offset, end_offset)]), 0
+        async with aclosing(letters_at(admin, topic, wanted)) as letters:
+            async for letter in letters:
+                found.append((int(letter.id.rpartition(":")[2]), letter))
+                size_bytes += letter.size_bytes
+                if len(found) == _ENDS_AT_ONCE or size_bytes > _LETTER_BYTES_AT_ONCE:
+                    return found, found[-1][0] + 1
+        return found, end_offset
+
+    async def _connected(self) -> ShareGroupAdmin:
+        if self._admin._session is None:  # noqa: SLF001
+            self._admin._session = await AdminSession.start(self._settings)  # noqa: SLF001
+        return self._admin
+
+
+@lru_cache(maxsize=256)
+def _warn_once(text: str) -> None:
+    _log.warning("%s", text)
