@@ -152,7 +152,9 @@ async def put_together(**settings: str) -> dict[str, object]:
         parts.control.membership._broker_epoch = BrokerEpoch(1)  # as if it had registered
         confirmed = parts.control.settings
         confirmed.count({}, Electorate.of_all((), me=config.node.node_id))
-        demoter = DegradationParts(config, parts.control, broker._directory).demoter
+        demoter = DegradationParts(
+            config, parts.control, broker._directory, parts.waiters.commits
+        ).demoter
         archiving = replace(parts.control.metadata.image, metadata_level=ARCHIVE)
         asked_later = (
             parts.settings_of({}, archiving),
