@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
 from functools import cached_property, partial
 from typing import Any, Final
@@ -18,6 +19,7 @@ from django.utils import timezone
 
 from ottla.client.admin.queue_creation import ensure_queue
 from ottla.client.producer.task_producer import TaskProducer
+from ottla.client.results import is_outage
 from ottla.client.settings import BOOTSTRAP_DEFAULT, ProducerSettings, WorkerSettings, read_settings
 from ottla.client.sockets.local_client import LocalClient
 from ottla.django.commits import send_on_commit
@@ -38,7 +40,15 @@ from ottla.django.options import (
     worker_options,
 )
 from ottla.django.records import TaskRecord, encode, import_task
-from ottla.django.results import Results, result_of, state_of, task_of, update_result
+from ottla.django.results import (
+    ResultRecord,
+    Results,
+    described,
+    result_of,
+    state_of,
+    task_of,
+    update_result,
+)
 from ottla.model.errors import InvalidTopicError, OttlaError
 from ottla.model.replacing import replace
 from ottla.model.topic_names import check_topic_name
@@ -100,9 +110,16 @@ class OttlaBackend(BaseTaskBackend):
         update_result(result, enqueued_at=None)
 
         def send() -> None:
+            state, due = state_of(record, task.queue_name), _due_time(task.run_after)
             if results:  # first, so that a failure here means that the task was not sent
-                results.save(state_of(record, task.queue_name))
-            sender.call(_Sender.send, queue, value, record.id, _due_time(task.run_after))
+                results.save(state)
+            try:
+                headers = [results.header(record.id)] if results else []
+                sender.call(_Sender.send, queue, value, headers, record.id, due)
+            except OttlaError as error:
+                if results and not is_outage(error):  # `enqueue` may have returned the result
+                    _fail_unsent(results, state, error)
+                raise
             update_result(result, enqueued_at=record.enqueued_at)
             signals.task_enqueued.send(type(self), task_result=result)
 
@@ -145,7 +162,14 @@ class _Sender:
         self._producer = TaskProducer(options)
         self._creations: dict[str, asyncio.Task[None]] = {}
 
-    async def send(self, queue: str, value: bytes, task_id: str, due: datetime | None) -> None:
+    async def send(
+        self,
+        queue: str,
+        value: bytes,
+        headers: list[tuple[str, bytes]],
+        task_id: str,
+        due: datetime | None,
+    ) -> None:
         producer = self._producer
         await producer.start()
         if producer.settings.allow_auto_create_topics:
@@ -156,7 +180,9 @@ class _Sender:
             await shield(creation)
         schedule_id = None if due is None else task_id
         timing = await producer.timing(None if due is None else milliseconds_of(due))
-        await producer.send_and_wait(queue, value, schedule_id=schedule_id, **timing)
+        await producer.send_and_wait(
+            queue, value, headers=headers, schedule_id=schedule_id, **timing
+        )
 
 
 _senders: Final[dict[str, LocalClient[_Sender]]] = {}
@@ -169,6 +195,12 @@ def _sender_of(options: Mapping[str, Any]) -> LocalClient[_Sender]:
         read_settings(ProducerSettings, BOOTSTRAP_DEFAULT, own)  # raises before a commit would
         _senders.setdefault(key, LocalClient(partial(_Sender, own)))
     return _senders[key]
+
+
+def _fail_unsent(results: Results, state: ResultRecord, error: OttlaError) -> None:
+    failed = replace(state, status="FAILED", finished_at=timezone.now(), errors=[described(error)])
+    with suppress(OttlaError):
+        results.save(failed)
 
 
 def _check_importable(task: base.Task) -> None:

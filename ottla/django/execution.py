@@ -8,18 +8,18 @@
 | is malformed, or names anything else | is a dead letter at once                          |
 
 Signals report the status of an attempt. The stored status is that of the task, so it is ``READY``
-after a failure that is retried.
+after a failure that is retried. An attempt waits for unavailable results, outside its time limit.
 """
 
 from __future__ import annotations
 
 import os
 import socket
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from traceback import format_exception
-from typing import Final
+from typing import Final, TypeVar
 
 from django.db import close_old_connections
 from django.utils import timezone
@@ -27,11 +27,13 @@ from msgspec import structs
 
 from ottla.client.results import until_stored
 from ottla.client.worker.job import Job, JobEnded, chosen_outcome
+from ottla.client.worker.time_limit import untimed
 from ottla.django.framework import BaseTaskBackend, InvalidTask, base, normalize_json, signals
 from ottla.django.records import decode
 from ottla.django.results import (
     ResultRecord,
     Results,
+    described,
     result_of,
     state_of,
     task_error,
@@ -40,6 +42,8 @@ from ottla.django.results import (
 )
 from ottla.model.errors import MessageTooLargeError
 from ottla.v1.share_groups_pb2 import Acknowledgement
+
+T = TypeVar("T")
 
 UNKNOWN_WORKER: Final = "unknown"
 """Stands for the worker of an earlier attempt. Django counts attempts by their workers."""
@@ -57,7 +61,8 @@ class _Attempt:
     """The state of a task during one attempt. Without ``results``, nothing is stored."""
 
     def __init__(self, results: Results | None, new: ResultRecord, job: Job) -> None:
-        earlier, now = (results and results.load(new.id)) or new, timezone.now()
+        earlier = (results and _patiently(partial(results.load, new.id))) or new
+        now = timezone.now()
         workers = [*earlier.worker_ids, *[UNKNOWN_WORKER] * job.attempt][: job.attempt - 1]
         self._results, self._job = results, job
         self.state = structs.replace(
@@ -72,7 +77,8 @@ class _Attempt:
 
     def save(self, **changes: object) -> None:
         if self._results:
-            until_stored(partial(self._results.save, structs.replace(self.state, **changes)))
+            state = structs.replace(self.state, **changes)
+            _patiently(partial(self._results.save, state, self._job.record.timestamp_ms))
 
     def save_success(self, value: object) -> None:
         """Store the return value. If it is invalid or too large, fail the task without a retry."""
@@ -87,7 +93,7 @@ class _Attempt:
             raise
 
     def save_failure(self, error: BaseException) -> None:
-        errors, outcome = [*self.state.errors, _described(error)], chosen_outcome(self._job)
+        errors, outcome = [*self.state.errors, described(error)], chosen_outcome(self._job)
         if self._job.is_last_attempt or (outcome and outcome.type == Acknowledgement.REJECT):
             self.save(status="FAILED", finished_at=timezone.now(), errors=errors)
         else:
@@ -132,7 +138,7 @@ def _run(sender: type, result: base.TaskResult, attempt: _Attempt, job: Job) -> 
             attempt.save_success(value)
     except BaseException as error:
         if not _is_postponed(job):
-            result.errors.append(task_error(*_described(error)))
+            result.errors.append(task_error(*described(error)))
             try:
                 attempt.save_failure(error)
             finally:
@@ -145,8 +151,9 @@ def _run(sender: type, result: base.TaskResult, attempt: _Attempt, job: Job) -> 
         _finish(sender, result, base.TaskResultStatus.SUCCESSFUL)
 
 
-def _described(error: BaseException) -> tuple[str, str]:
-    return f"{type(error).__module__}.{type(error).__qualname__}", "".join(format_exception(error))
+def _patiently(call: Callable[[], T]) -> T:
+    with untimed():
+        return until_stored(call)
 
 
 def _is_postponed(job: Job) -> bool:

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import os
 import sys
 import time
 from importlib import import_module
@@ -63,6 +64,18 @@ def hold():
     while not Path("finish").exists():
         time.sleep(0.02)
     show("held")
+
+
+@task
+def crash():
+    os._exit(9)
+
+
+@task(takes_context=True)
+def hold_if_mended(context):
+    if not Path("mended").exists():
+        context.job.reject("not mended")
+    hold.call()
 
 
 @task

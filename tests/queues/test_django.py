@@ -12,6 +12,7 @@ from uuid import uuid4
 import pytest
 
 from ottla.client.blocking import Admin, Producer
+from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.testing.broker_process import free_port
 from tests.queues.programs import running
 
@@ -439,6 +440,109 @@ def test_result_has_the_errors_of_all_attempts_and_fails_only_with_the_last(proj
         "FAILED 1 None JobEnded",
         "FAILED 3 None JobEnded",
     ]
+
+
+def enqueue(project, call):
+    project.run(f"Path('id').write_text({call}.id)")
+
+
+def wait_for_result(project, status):
+    """Return the classes of the result's errors, and the last line of the last one."""
+    output = project.run(
+        "result = echo.get_backend().get_result(Path('id').read_text())\n"
+        f"while result.status != {status!r}: time.sleep(0.05); result.refresh()\n"
+        "assert result.is_finished == bool(result.finished_at)\n"
+        "assert not result.finished_at or result.enqueued_at < result.finished_at\n"
+        "names = [each.exception_class.__name__ for each in result.errors]\n"
+        "show('errors', json.dumps([names, names and result.errors[-1].traceback]))"
+    )
+    names, traceback = json.loads(re.findall(r"^errors (.*)", output, re.MULTILINE)[-1])
+    return names, traceback and traceback.splitlines()[-1]
+
+
+@pytest.mark.parametrize("settings", ["", "USE_TZ = False\nTIME_ZONE = 'Asia/Tokyo'"])
+@pytest.mark.parametrize("options", ["", "run_after=timezone.now() + timedelta(1)"])
+def test_purged_task_fails_without_a_worker(project, options, settings):
+    project.configure(settings, store_results=True)
+    queue = project.queue()
+    enqueue(project, f"echo.using({options}).enqueue()")
+
+    with Admin(project.broker.grpc) as admin:
+        admin.purge_queue(queue.name)
+
+    assert wait_for_result(project, "FAILED") == (
+        ["CancelledError"],
+        f"concurrent.futures.CancelledError: queue {queue.name} was purged",
+    )
+
+
+def test_task_that_kills_its_worker_in_the_last_attempt_fails(project):
+    project.configure(store_results=True)
+    project.broker.queue(f"{project.prefix}default", share_delivery_count_limit="1")
+    enqueue(project, "crash.enqueue()")
+    project.finish("-m", "django", "ottla_worker", status=9)
+
+    with project.worker():
+        names, line = wait_for_result(project, "FAILED")
+
+    assert names == ["JobEnded"]
+    assert "dead letter" in line
+
+
+def test_resent_task_runs_again_and_replaces_its_failure(project):
+    project.configure(store_results=True)
+    queue = project.queue()
+    enqueue(project, "hold_if_mended.enqueue()")
+    with project.worker(), Admin(project.broker.grpc) as admin:
+        queue.wait()
+        (project.directory / "mended").touch()
+        admin.resend_dead_letters(queue.name)
+        wait_for_result(project, "RUNNING")
+        (project.directory / "finish").touch()
+
+        assert wait_for_result(project, "SUCCESSFUL")[0] == ["JobEnded"]
+
+
+def test_task_that_is_rejected_after_the_commit_fails(project):
+    project.configure(store_results=True, enqueue_on_commit=True)
+    project.broker.queue(f"{project.prefix}default", max_message_bytes="1000")
+
+    project.run(
+        "from django.db.transaction import atomic\n"
+        "with atomic(): Path('id').write_text(echo.enqueue('x' * 2000).id)",
+        status=1,
+    )
+
+    assert wait_for_result(project, "FAILED")[0] == ["MessageTooLargeError"]
+
+
+def test_task_waits_for_unavailable_results_beyond_its_time_limit(project):
+    limits = {"time_limit_ms": 1000, "request_timeout_ms": 500, "delivery_timeout_ms": 1000}
+    project.configure(store_results=True, **limits)
+    project.queue()
+    enqueue(project, "echo.enqueue()")
+    states = ConfigResource.topic(f"{project.prefix}django---states")
+    with Admin(project.broker.grpc) as admin:
+        admin.alter_configs({states: [ConfigChange("max.topic.bytes", "1")]})
+        with project.worker() as worker:
+            worker.wait_for("waits until its result can be stored", 2)
+            admin.alter_configs({states: [ConfigChange("max.topic.bytes", "-1")]})
+
+            assert wait_for_result(project, "SUCCESSFUL")[0] == []
+    assert signals_of(worker.output.read_text(), "echo")[-1] == "SUCCESSFUL 1"
+
+
+def test_reader_does_not_change_the_retention_of_results(project):
+    project.configure(store_results=True)
+    enqueue(project, "echo.enqueue()")
+    project.configure(store_results=True, result_expires=None)
+
+    wait_for_result(project, "READY")
+
+    states = ConfigResource.topic(f"{project.prefix}django---states")
+    with Admin(project.broker.grpc) as admin:
+        (entry,) = admin.describe_configs([states], keys=["retention.ms"])[states]
+    assert int(entry.value) > 0
 
 
 def test_unknown_and_expired_results_do_not_exist(project):

@@ -4,6 +4,8 @@ The function runs in a second task or thread, for which the slot waits. At the l
 cancelled, or an exception is raised in the thread. A thread notices that only while it runs Python
 code, so a job that has not ended a moment later is *abandoned*: its attempt fails, and its slot
 takes the next job. An interrupted thread is never used again.
+
+A thread's time in :func:`untimed` does not count.
 """
 
 from __future__ import annotations
@@ -14,8 +16,9 @@ import ctypes
 import logging
 import sys
 import threading
+import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import partial
 from queue import Empty, SimpleQueue
 from traceback import walk_stack
@@ -32,6 +35,9 @@ CANCEL_TIMEOUT_MS: Final = 1_000
 ABANDONED_JOBS_MAX: Final = 100
 """Beyond one per slot. Each keeps its memory and connections, so then the worker stops."""
 
+_PAUSED_POLL_MIN_S: Final = 0.05
+"""How often a slot looks at a clock that was stopped with no time left."""
+
 _log = logging.getLogger(__name__)
 
 
@@ -47,6 +53,50 @@ class _Ended(NamedTuple):
         if self.error is not None:
             raise self.error
         return self.result
+
+
+class _Clock:
+    """The time that a job's thread has left."""
+
+    def __init__(self, limit_s: float) -> None:
+        self._lock = threading.Lock()
+        self._deadline_s = time.monotonic() + limit_s
+        self._paused_s: float | None = None
+
+    def wait_s(self) -> float:
+        """Return how long the slot may wait before it asks again; 0 at the limit."""
+        with self._lock:
+            if self._paused_s is not None:
+                return max(self._deadline_s - self._paused_s, _PAUSED_POLL_MIN_S)
+            return max(0, self._deadline_s - time.monotonic())
+
+    def pause(self) -> None:
+        with self._lock:
+            self._paused_s = time.monotonic()
+
+    def resume(self) -> None:
+        with self._lock:
+            assert self._paused_s is not None
+            self._deadline_s += time.monotonic() - self._paused_s
+            self._paused_s = None
+
+
+_clock: Final[contextvars.ContextVar[_Clock | None]] = contextvars.ContextVar(
+    "ottla_job_clock", default=None
+)
+
+
+@contextmanager
+def untimed() -> Iterator[None]:
+    """Stop the clock of this thread's job, for work that is not the job's own. Do not nest it."""
+    if (clock := _clock.get()) is None:
+        yield
+        return
+    clock.pause()
+    try:
+        yield
+    finally:
+        clock.resume()
 
 
 class _JobThread:
@@ -114,14 +164,17 @@ class TimeLimit:
     def call(self, *arguments: object) -> object:
         """Call a plain function; raises what it raises, or :exc:`TimeoutError`."""
         runner: _JobThread = vars(self._slot).pop("runner", None) or _JobThread()
-        runner.calls.put(partial(contextvars.copy_context().run, self._run, arguments))
-        try:
-            ended = runner.ends.get(timeout=self._limit_ms / 1000)
-        except Empty:
-            ended = self._interrupt(runner)
-        else:
+        clock, context = _Clock(self._limit_ms / 1000), contextvars.copy_context()
+        context.run(_clock.set, clock)
+        runner.calls.put(partial(context.run, self._run, arguments))
+        while wait_s := clock.wait_s():
+            try:
+                ended = runner.ends.get(timeout=wait_s)
+            except Empty:
+                continue
             self._slot.runner = runner
-        return ended.unwrap()
+            return ended.unwrap()
+        return self._interrupt(runner).unwrap()
 
     def _interrupt(self, runner: _JobThread) -> _Ended:
         timeout = self._timeout_at(runner.interrupt())

@@ -10,7 +10,7 @@ import pytest
 from ottla.client.settings import WorkerSettings
 from ottla.client.worker.delivery import ACCEPTED, rejected
 from ottla.client.worker.handler import Handler
-from ottla.client.worker.time_limit import ABANDONED_JOBS_MAX
+from ottla.client.worker.time_limit import ABANDONED_JOBS_MAX, untimed
 from ottla.model.errors import InvalidConfigError
 from ottla.simulation.loop import run_in_virtual_time
 from tests.client.worker.test_handler import delivery, handler
@@ -33,6 +33,19 @@ def test_busy_thread_is_interrupted_and_cleans_up():
 
     assert (outcome.reason, cleaned) == (TIMED_OUT, [True])
     assert outcome.traceback.splitlines()[1].endswith("in spin")
+
+
+def test_untimed_work_does_not_count_against_the_limit():
+    passed = []
+
+    def run(_):
+        with untimed():
+            threading.Event().wait(0.3)
+        passed.append(True)
+        while True:
+            sum(range(100))
+
+    assert (handler(run, time_limit_ms=200).run(delivery()).reason, passed) == (TIMED_OUT, [True])
 
 
 @pytest.mark.slow

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from argparse import ArgumentParser
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
@@ -48,7 +50,8 @@ class Command(BaseCommand):
                 Worker(backend.ottla_queue(name), partial(run_task, backend, name), **options)
                 for name in names
             ]
-            asyncio.run(self._run(workers, names))
+            with _watching_ends(backend, names):
+                asyncio.run(self._run(workers, names))
         except OttlaError as error:
             raise CommandError(str(error)) from error
 
@@ -63,6 +66,20 @@ class Command(BaseCommand):
                 self.stdout.flush()
         except ExceptionGroup as errors:
             raise errors.exceptions[0] from None
+
+
+@contextmanager
+def _watching_ends(backend: OttlaBackend, names: list[str]) -> Iterator[None]:
+    """Meanwhile, tasks that have become dead letters get their results."""
+    if (results := backend._results) is None:  # noqa: SLF001
+        yield
+        return
+    watch = results.watch({backend.ottla_queue(name): name for name in names})
+    watch.start()
+    try:
+        yield
+    finally:
+        watch.stop()
 
 
 def _backend(alias: str) -> OttlaBackend:
