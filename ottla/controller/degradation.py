@@ -5,11 +5,11 @@ so that a new controller continues where the old one stopped. Only the controlle
 
 A broker is demoted
 
-* if it is a suspect (:mod:`ottla.controller.suspects`), or its clock is wrong, in most of its
-  recent reports. A single pause spoils few reports, because a paused broker makes none;
+* if in most of its recent reports it is a suspect (:mod:`ottla.controller.suspects`), its clock is
+  wrong, or its disk is full or has failed. A single pause spoils few reports, because a paused
+  broker makes none;
 * if it is a suspect for longer than a pause could last without fencing, however few its reports;
-* if it *stalls*, for a second or until it is fenced, and did so before within a minute;
-* if its disk is full or has failed, unless most are.
+* if it *stalls*, for a second or until it is fenced, and did so before within a minute.
 
 It returns when it has been healthy for its probation, which doubles with each relapse. At most one
 rack is demoted or, without racks, a minority of the brokers.
@@ -205,7 +205,7 @@ def _is_proven(history: _History, now_ms: int, *, is_silent: bool) -> bool:
     if history.suspect_since_ms is not None and now_ms - history.suspect_since_ms >= SUSPECT_MAX_MS:
         return True
     needed = BAD_REPORTS_BEFORE_SILENCE if is_silent else BAD_REPORTS_MIN
-    return sum(history.is_bad) >= needed or _is_unwritable(history.last)
+    return sum(history.is_bad) >= needed
 
 
 def _lasting_fault(broker_id: BrokerId, reports: Mapping[BrokerId, Delays]) -> Symptom | None:

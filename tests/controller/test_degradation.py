@@ -285,9 +285,9 @@ FULL = {"is_disk_full": True}
     ("report", "reason"),
     [(FULL, "broker 2's disk filled up"), ({"has_disk_failed": True}, "broker 2's disk failed")],
 )
-def test_a_broker_that_cannot_write_is_demoted_at_its_first_report(report, reason):
+def test_a_broker_that_cannot_write_is_demoted_for_its_disk(report, reason):
     cluster = Cluster()
-    cluster.reports({2: report}, BEAT_MS)
+    cluster.reports({2: report})
     assert (cluster.demotion(2).cause, cluster.demotion(2).reason) == (DemotionCause.DISK, reason)
 
 

@@ -8,6 +8,7 @@ import sys
 from contextlib import suppress
 from functools import partial
 from queue import SimpleQueue
+from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
 import grpc
@@ -101,7 +102,9 @@ def cluster(roomy, transactions, application):
 
 
 def is_full(broker):
-    return "is full" in call(broker, "/readyz")
+    with suppress(HTTPError):  # It is not ready until the others have noticed their full disks.
+        return "is full" in call(broker, "/readyz")
+    return False
 
 
 def call(broker, path, body=None):
