@@ -14,6 +14,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from typing import Final, TypeVar
 
+from ottla.client import slow_links
 from ottla.client.admin.session import AdminSession
 from ottla.client.admin.topic_creation import MissingTopicError, ensure_topic
 from ottla.client.admin.topics import TopicAdmin
@@ -113,7 +114,7 @@ class ResultTopic:
         """Only after errors with which nothing was written."""
         cause: OttlaError | None = None
         with suppress(TimeoutError):
-            async with asyncio.timeout((timeout_ms + LAST_WORD_MS) / 1000):
+            async with slow_links.timeout(timeout_ms + LAST_WORD_MS):
                 while True:
                     try:
                         return await attempt()

@@ -7,6 +7,7 @@ from celery import chord, exceptions, group
 from celery.app.trace import build_tracer
 
 from ottla.celery._internal.ends import watch_for
+from ottla.celery._internal.worker_hooks import _task_starts
 from ottla.client import TopicPartition
 from ottla.client.blocking import Admin, Producer
 from ottla.client.end_watch import ATTEMPTS_MAX
@@ -230,6 +231,23 @@ def test_resent_letter_replaces_its_failure_and_continues_its_chain(shop):
 
 
 @pytest.mark.slow
+def test_run_that_begins_after_a_failure_replaces_it_with_its_progress(shop):
+    @shop.app.task(name="report", bind=True, shared=False)
+    def report(self, seen):
+        _task_starts(self)
+        self.update_state(state="PROGRESS")
+        seen.append(self.backend.get_state("id"))
+        self.backend.mark_as_revoked("id")
+        self.update_state(state="PROGRESS")
+        seen.append(self.backend.get_state("id"))
+
+    shop.app.backend.mark_as_failure("id", KeyError())
+    build_tracer("report", report, app=shop.app)("id", [seen := []], {}, {"id": "id"})
+
+    assert seen == ["PROGRESS", "REVOKED"]
+
+
+@pytest.mark.slow
 def test_end_is_taken_over_from_a_killed_worker_unless_it_kills_each_one(shop):
     results = [shop.step.apply_async(link_error=shop.on_error) for _ in range(2)]
     for _ in results:
@@ -262,3 +280,13 @@ def test_failure_inside_a_nested_member_fails_the_outer_chord(shop, shape):
 
     assert shop.state(result) == "FAILURE"
     assert shop.errors.count(result.id) == 1
+
+
+@pytest.mark.slow
+def test_error_callback_of_an_inner_and_its_outer_chord_runs_once(shop):
+    inner = chord([shop.step.s(fails=True)], shop.step.s().on_error(shop.on_error))
+    result = chord([inner, shop.step.s()], app=shop.app)(shop.step.s().on_error(shop.on_error))
+    for _ in range(2):
+        shop.run(shop.take())
+
+    assert (shop.state(result), len(shop.errors)) == ("FAILURE", 1)

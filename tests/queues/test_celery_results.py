@@ -1,10 +1,13 @@
 """`ottla://` stores Celery's results, and chords survive the death of workers and brokers."""
 
+import ast
 import asyncio
+import inspect
 import json
 import os
 import pickle
 import signal
+import textwrap
 import threading
 import time
 from contextlib import ExitStack
@@ -16,6 +19,7 @@ from celery import Celery, chord, exceptions, group
 
 from ottla.celery._internal.chords import Chord
 from ottla.celery._internal.options import producer_options, result_connection
+from ottla.celery._internal.results import ResultBackend
 from ottla.client import ABSENT, EARLIEST, ConfigResource, TopicPartition
 from ottla.client.blocking import Admin
 from ottla.client.result_sweep import sweep
@@ -145,6 +149,18 @@ def test_expire_shortens_and_extends_a_lifetime(site):
     assert backend.expire(key, 0)
     assert backend.get_state("id") == "PENDING"
     assert not backend.expire(key, 60)
+
+
+def test_only_optional_hooks_of_celerys_backend_are_left_empty():
+    def is_empty(function):
+        (definition,) = ast.parse(textwrap.dedent(inspect.getsource(function))).body
+        code = definition.body[bool(ast.get_docstring(definition)) :]
+        return not code or ast.unparse(code[0]).startswith(("pass", "return None", "raise NotImpl"))
+
+    methods = inspect.getmembers(ResultBackend, inspect.isfunction)
+
+    hooks = {"ensure_chords_allowed", "on_backend_retryable_error", "process_cleanup"}
+    assert {name for name, function in methods if is_empty(function)} <= hooks
 
 
 def test_counter_counts_from_one(site):

@@ -13,7 +13,7 @@ from __future__ import annotations
 import logging
 import operator
 import time
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final
@@ -22,7 +22,7 @@ from celery import exceptions, maybe_signature, signals, states
 from celery.app.task import Context
 from celery.backends.base import KeyValueStoreBackend
 from celery.result import ResultSet, allow_join_result
-from celery.utils.functional import _regen
+from celery.utils.functional import _regen, maybe_list
 from kombu.exceptions import EncodeError
 from kombu.utils.encoding import ensure_bytes
 
@@ -115,6 +115,7 @@ class WorkflowBackend(KeyBackend):
         *,
         state: str = states.FAILURE,
         trusts_bodies: bool = True,
+        called: Collection[str] = (),
         **_: Any,
     ) -> None:
         """Unlike Celery's, this reaches into groups and chords. The last step comes first."""
@@ -129,7 +130,7 @@ class WorkflowBackend(KeyBackend):
             if not is_final and self.stores_failure(signature.get("task"), options):
                 self.store_result(task_id, exc, state, traceback=traceback, request=request)
             if membership:
-                request.group = membership.group_id
+                request.group, request._ottla_called = membership.group_id, called  # noqa: SLF001
                 request.chord = membership.body if trusts_bodies else self.body_of(request.group)
                 if request.chord:
                     self.on_chord_part_return(request, state, exc)
@@ -237,12 +238,17 @@ class WorkflowBackend(KeyBackend):
             self._retrying(self._chord(request.group).close)
 
     def chord_error_from_stack(self, callback: Any, exc: BaseException | None = None) -> Any:
-        """Also fail the steps of the body, and an outer chord that waits for it."""
+        """Also fail the steps of the body, and an outer chord that waits for it.
+
+        Celery may have copied the outer chord's error callbacks to this body. They run only here.
+        """
+        called = list(map(_identity, _errbacks_of(callback)))
         with patience.finishing():
             info = super().chord_error_from_stack(callback, exc)
             has_failed_chain = hasattr(KeyValueStoreBackend, "_fail_chain")  # new in Celery 5.7
             chain = () if has_failed_chain else callback.options.get("chain") or ()
-            self._fail_chain([*chain, callback], exc or exceptions.ChordError("the chord failed"))
+            error = exc or exceptions.ChordError("the chord failed")
+            self._fail_chain([*chain, callback], error, called=called)
             return info
 
     def is_needed(self, key: bytes) -> bool:
@@ -258,7 +264,9 @@ class WorkflowBackend(KeyBackend):
         return Chord(self.store, self.get_key_for_chord(group_id))
 
     def _join(self, request: Any, state: str, result: Any) -> list[Returned] | None:
-        encoded = ensure_bytes(self.encode([self.encode_result(result, state)]))
+        """A member's value is a list: its result, and the error callbacks that it has called."""
+        called = getattr(request, "_ottla_called", ())
+        encoded = ensure_bytes(self.encode([self.encode_result(result, state), *called]))
         has_failed = state in states.PROPAGATE_STATES
         member = Returned(str(request.id), request.group_index, has_failed, encoded)
         lazy = () if has_failed else getattr(request, "_ottla_unsent", ())
@@ -267,7 +275,12 @@ class WorkflowBackend(KeyBackend):
 
     def _send_body(self, body: Any, group_id: str, members: list[Returned]) -> None:
         """The errors begin as those of Celery's own backends, because applications match them."""
-        values = [self.decode(each.result)[0] for each in members]
+        decoded = [self.decode(each.result) for each in members]
+        values = [each[0] for each in decoded]
+        if called := {errback for each in decoded for errback in each[1:]}:
+            body.options["link_error"] = [
+                each for each in _errbacks_of(body) if _identity(each) not in called
+            ]
         for member, value in zip(members, values, strict=True):
             if member.has_failed:
                 cause = self.exception_to_python(value)
@@ -284,6 +297,14 @@ class WorkflowBackend(KeyBackend):
             despite_soft_limit(partial(publish, body.delay, values))
         except Exception as error:
             raise exceptions.ChordError(f"Callback error: {error!r}") from error
+
+
+def _errbacks_of(signature: Signature) -> list[Signature]:
+    return list(maybe_list(signature["options"].get("link_error")) or ())
+
+
+def _identity(errback: Signature) -> str:
+    return repr((errback["task"], list(errback.get("args") or ()), errback.get("kwargs") or {}))
 
 
 def _confirm_addition(headers: Any, body: Any, **_: Any) -> None:
