@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import Executor
 from functools import partial
 from itertools import starmap
@@ -76,10 +76,7 @@ async def scan_log(
 
 
 def _joined(batches: Iterable[RecordBatch], records_max: int) -> Iterator[RecordBatch]:
-    """Yield the batches, with consecutive small ones as one: a scan costs as much as ten records.
-
-    Only the keys and the positions of a joined batch's records are valid.
-    """
+    """Yield the batches, with consecutive small ones as one, which costs less to scan."""
     group: list[RecordBatch] = []
     count = 0
     for batch in batches:
@@ -93,7 +90,7 @@ def _joined(batches: Iterable[RecordBatch], records_max: int) -> Iterator[Record
             and header.base_offset == group[0].header.base_offset + count
             and count + header.record_count <= records_max
         ):
-            yield _as_one(group, count)
+            yield as_one(group)
             group, count = [], 0
         if is_plain:
             group.append(batch)
@@ -101,13 +98,15 @@ def _joined(batches: Iterable[RecordBatch], records_max: int) -> Iterator[Record
         else:
             yield batch
     if group:
-        yield _as_one(group, count)
+        yield as_one(group)
 
 
-def _as_one(group: list[RecordBatch], count: int) -> RecordBatch:
-    first, *others = group
+def as_one(batches: Sequence[RecordBatch]) -> RecordBatch:
+    """Join uncompressed batches without gaps. Only its records' keys and positions are valid."""
+    first, *others = batches
     if not others:
         return first
+    count = sum([each.header.record_count for each in batches])
     content = b"".join([first.view, *[each.view[HEADER_BYTES:] for each in others]])
     header = replace(
         first.header,

@@ -6,7 +6,9 @@ A new leader needs no other rule, because its log has everything that was ever c
 
 **An append** first gathers the state of its keys. Then, without waiting in between, it checks for a
 repeat, compares and appends. It needs no confirmation, because its commit is one. A conflict is a
-read. **A wait** is a read that is repeated whenever one of its keys has a new record, or expires.
+read. Concurrent appends take these steps together (:mod:`ottla.cluster.keys.append_groups`).
+
+**A wait** is a read that is repeated whenever one of its keys has a new record, or expires.
 **A listing** is a read of the whole log's end, after which the index alone has every key.
 """
 
@@ -34,6 +36,13 @@ from ottla.cluster.api.services import PartitionToAppend
 from ottla.cluster.deadline import Deadline
 from ottla.cluster.forwarding.leader import addressed_partition
 from ottla.cluster.forwarding.repeats import confirm_repeat
+from ottla.cluster.keys.append_groups import (
+    GROUP_WAIT_MAX_MS,
+    AppendGroups,
+    Member,
+    independent,
+    may_join,
+)
 from ottla.cluster.keys.conditions import Observation
 from ottla.cluster.keys.expiry import KeyExpiry
 from ottla.cluster.keys.indexes import KeyIndexes
@@ -60,6 +69,7 @@ from ottla.model.errors import (
 )
 from ottla.model.keys import ABSENT
 from ottla.model.limits import PRODUCE_TIMEOUT_MAX_MS
+from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch
 from ottla.record.records import Record
 from ottla.replication.leader import ACKS_ALL, PartitionLeader
@@ -114,6 +124,7 @@ class LocalKeys:
         self._limits = limits or LeaderLimits()
         self._led: dict[PartitionLeader, LedKeys] = {}
         self._keys_in_use = 0
+        self._groups = AppendGroups(self._append_together, tasks)
         self._context = LeaderContext(
             waiters=waiters,
             clock=clock,
@@ -281,7 +292,61 @@ class LocalKeys:
     async def append(
         self, at: KeyPartition, batch: bytes, conditions: Mapping[bytes, int]
     ) -> tuple[int, bool]:
-        sent = RecordBatch.at(batch)
+        sent, led = RecordBatch.at(batch), self._led_keys(at)
+        if led.calls and may_join(at, sent, conditions):
+            base_offset = await self._groups.join(led.leader, at, sent, conditions)
+            if base_offset is not None:
+                return base_offset, False
+        return await self._append_alone(at, sent, conditions)
+
+    async def _append_together(self, at: KeyPartition, members: Sequence[Member]) -> None:
+        keys = {key: None for each in members for key in each.conditions}
+        call = None
+        try:
+            async with self._call(replace(at, timeout_ms=GROUP_WAIT_MAX_MS), keys) as entered:
+                led, call, digests = entered
+                partition = led.partition
+                await led.index.room()
+                parts = {
+                    each: await self._produce.prepared(each.batch, partition) for each in members
+                }
+                led.check_leads()
+                seen = await led.observe_at_end(call, digests) if keys else Observation({})
+                # From here to the append, nothing waits.
+                members = independent(
+                    each
+                    for each, part in parts.items()
+                    if part.refusal is None and self._is_due(partition, each, seen)
+                )
+                for each in parts:
+                    if each not in members:
+                        each.end(None)
+                if members:
+                    part = _together([parts[each] for each in members])
+                    timeout_ms = min(each.timeout_ms for each in members)
+                    call.renew_deadline(timeout_ms)
+                    await self._commit(led, call, part, seen, timeout_ms)
+        except OttlaError as error:
+            for each in members:
+                each.end(error if call is not None and call.is_in_log else None)
+            return
+        base_offset = call.committed_offset
+        for each in members:
+            assert base_offset is not None, "otherwise the call has raised"
+            each.end(base_offset)
+            base_offset += each.batch.header.record_count
+
+    def _is_due(self, partition: Partition, member: Member, seen: Observation) -> bool:
+        """Return whether a member is still awaited and new, and its conditions hold."""
+        try:
+            is_new = self.find_repeat(partition, member.batch) is None
+        except OttlaError:
+            return False
+        return is_new and not member.outcome.done() and seen.conflict(member.conditions) is None
+
+    async def _append_alone(
+        self, at: KeyPartition, sent: RecordBatch, conditions: Mapping[bytes, int]
+    ) -> tuple[int, bool]:
         async with self._call(at, conditions) as (led, call, digests):
             partition = led.partition
             await led.index.room()
@@ -299,29 +364,34 @@ class LocalKeys:
             if part.refusal is None and (conflict := seen.conflict(conditions)):
                 await self._confirmed(led, call, digests, seen)
                 raise conflict
-            await self._commit(led, call, part, at.timeout_ms)
-            if seen.low_watermark > led.leader.low_watermark:
-                await led.wait_deleted(call, seen.low_watermark)
+            await self._commit(led, call, part, seen, at.timeout_ms)
         base_offset = call.committed_offset
         assert base_offset is not None, "otherwise the call has raised"
         return base_offset, False
 
     async def _commit(
-        self, led: LedKeys, call: LeaderCall, part: PartitionToAppend, timeout_ms: int
+        self,
+        led: LedKeys,
+        call: LeaderCall,
+        part: PartitionToAppend,
+        seen: Observation,
+        timeout_ms: int,
     ) -> None:
         led.partition.check_can_append(ACKS_ALL, led.partition.producers_use)
         base_offset = led.partition.log.log_end_offset
         timeout_ms = min(timeout_ms, PRODUCE_TIMEOUT_MAX_MS)
         pending = self._produce.begin_produce([part], acks=ACKS_ALL, timeout_ms=timeout_ms)
         assert pending is not None, "it is prepared"
-        if led.partition.log.log_end_offset > base_offset:
-            led.scan.appended(part.batches[0], base_offset)
         call.awaited, call.pending = Awaited.COMMIT, pending
-        call.is_in_log = pending.results() is None
+        call.is_in_log = led.partition.log.log_end_offset > base_offset
+        if call.is_in_log and (pending.results() is None or call.committed_offset is not None):
+            led.scan.appended(part.batches, base_offset)
         (result,) = await pending.wait()
         if isinstance(result, OttlaError):
             call.is_in_log |= isinstance(result, StorageError)  # Recovery may find a failed write.
             raise result
+        if seen.low_watermark > led.leader.low_watermark:
+            await led.wait_deleted(call, seen.low_watermark)
 
     async def _confirm_repeat(
         self, led: LedKeys, call: LeaderCall, sent: RecordBatch, first: Duplicate
@@ -397,6 +467,14 @@ class LocalKeys:
     def _tail_records_max(self) -> int:
         limits = self._limits
         return min(limits.tail_records_max, limits.tails_records_max // max(1, len(self._led)))
+
+
+def _together(parts: Sequence[PartitionToAppend]) -> PartitionToAppend:
+    return replace(
+        parts[0],
+        batches=[batch for part in parts for batch in part.batches],
+        only_deletes=all(part.only_deletes for part in parts),
+    )
 
 
 async def _digests(keys: Iterable[bytes]) -> dict[bytes, bytes]:

@@ -70,6 +70,12 @@ class LeaderCall:
         if self.interruption is None and not self.timeout.expired():
             self.timeout.reschedule(None)
 
+    def renew_deadline(self, timeout_ms: int) -> None:
+        """Give the call another timeout, from now on."""
+        self._timeout_ms = timeout_ms
+        if self.interruption is None and not self.timeout.expired():
+            self.timeout.reschedule(asyncio.get_running_loop().time() + timeout_ms / 1000)
+
     def failure(self, partition: Partition) -> OttlaError:
         """Return the retriable error for a call whose timeout has expired."""
         if self.interruption is not None:

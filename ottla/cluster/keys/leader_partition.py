@@ -15,6 +15,7 @@ from msgspec import Struct
 from ottla.cluster.keys.conditions import Observation
 from ottla.cluster.keys.expiry import KeyExpiry
 from ottla.cluster.keys.index import KeyIndex
+from ottla.cluster.keys.index_store import KEYS_PER_LOOKUP
 from ottla.cluster.keys.leader_call import Awaited, LeaderCall
 from ottla.cluster.keys.listing import KeyListing
 from ottla.cluster.keys.records import RecordReader
@@ -27,7 +28,7 @@ from ottla.cluster.partitions.shared import Waiters
 from ottla.cluster.replication.confirmations import leadership_ended
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset
-from ottla.model.keys import ABSENT, UNPACED_ITEMS
+from ottla.model.keys import ABSENT
 from ottla.runtime.clock import Clock
 from ottla.runtime.scheduler import give_way
 from ottla.runtime.tasks import TaskSupervisor
@@ -173,7 +174,7 @@ class LedKeys:
         call.awaited = Awaited.LOG
         await self.scan.catch_up()
         lookup = self._context.look_in_tail(self.partition, self.scan.tail, digests.values())
-        if 0 < len(lookup.missing) <= UNPACED_ITEMS:
+        if 0 < len(lookup.missing) <= KEYS_PER_LOOKUP:
             lookup.add(self.index.latest_now(lookup.missing, lookup.index_end_offset))
         return lookup
 

@@ -7,24 +7,24 @@ any other. What is too long to scan, or may have been compacted, is left to the 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Sequence
 from functools import partial
 from itertools import chain
 from typing import Final
 
 from ottla.cluster.keys.index import KeyIndex
+from ottla.cluster.keys.index_scan import as_one
 from ottla.cluster.keys.records import RecordReader
 from ottla.cluster.keys.tail import KeyTail
 from ottla.cluster.keys.waiting import KeyWaiters
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.replication.confirmations import leadership_ended
 from ottla.model.replacing import replace
-from ottla.record.batch import BatchHeader, RecordBatch, iterate_batches
-from ottla.record.compression import Codec
-from ottla.runtime.decoding import INLINE_BYTES_MAX, STEP_BYTES
+from ottla.record.batch import CODEC_MASK, BatchHeader, RecordBatch, iterate_batches
+from ottla.runtime.decoding import INLINE_BYTES_MAX
 from ottla.runtime.files import Buffer
 from ottla.runtime.scheduler import Work, give_way
-from ottla.storage.keys.entries import scan_batch
+from ottla.storage.keys.entries import STEP_RECORDS, scan_batch
 
 RESCANNED_RECORDS_MAX: Final = 100
 """Indexed records that are scanned again, because skipping them wakes every waiting request."""
@@ -70,10 +70,14 @@ class TailScan:
         if partition.leadership is not self._leader:
             raise leadership_ended(partition)
 
-    def appended(self, batch: RecordBatch, base_offset: int) -> None:
-        """Add a small batch that continues the tail, which spares the next request a read."""
-        is_small = batch.header.codec is Codec.NONE and batch.view.nbytes <= STEP_BYTES
-        if is_small and base_offset == self.tail.end_offset and self._scanned is None:
+    def appended(self, batches: Sequence[RecordBatch], base_offset: int) -> None:
+        """Add small batches that continue the tail, which spares the next request a read."""
+        if base_offset != self.tail.end_offset or self._scanned is not None:
+            return
+        if any(each.header.attributes & CODEC_MASK for each in batches):
+            return
+        batch = as_one(batches)
+        if batch.view.nbytes <= INLINE_BYTES_MAX and batch.header.record_count <= STEP_RECORDS:
             header = replace(batch.header, base_offset=base_offset)
             self._extend(header, [*chain(*scan_batch(header, bytes(batch.records)))])
             self._drop_before(header.next_offset - self._records_max())
