@@ -52,7 +52,7 @@ def _run(task, *received, step, prefix=""):
 
 def _misbehave(task, step):  # noqa: C901 -- one case per end
     match step.end:
-        case "raises" | "raises unacknowledged":
+        case "raises" | "raises unacknowledged" | "has a dying errback":
             raise PlannedError(step.id)
         case "retries" if not task.request.retries:
             raise task.retry(countdown=0.2)
@@ -64,12 +64,15 @@ def _misbehave(task, step):  # noqa: C901 -- one case per end
             raise Reject(step.id, requeue=False)
         case "is requeued once" if is_first(step.id):
             raise Reject(step.id, requeue=True)
-        case "is always requeued":
+        case "is always requeued" | "is dead with a dying errback":
             raise Reject(step.id, requeue=True)
         case "is killed once" if is_first(step.id):
             record.die(step.id)
         case "is always killed" | "is lost":
             record.die(step.id)
+        case "is acknowledged early" if record.FAULTS.exists():
+            time.sleep(0.3)
+            record.die(step.id, "worker")
         case "is terminated" | "exceeds soft limit" | "exceeds hard limit":
             time.sleep(_OVERRUN_S)
 
@@ -88,6 +91,7 @@ def _extend(task, step):
 _VARIANTS = {
     "returns": {},
     "is tracked": {"track_started": True},
+    "is acknowledged early": {"acks_late": False},
     "is lost": {"reject_on_worker_lost": False},
     "raises unacknowledged": {"acks_on_failure_or_timeout": False},
     "exceeds soft limit": {"soft_time_limit": 1},
@@ -98,12 +102,14 @@ for _name, _options in _VARIANTS.items():
 
 
 @app.task(name="task")
-def _errback(*, owner):
+def _errback(*, owner, dies):
     note(owner, "errback")
 
 
 @app.task(name="inline")
-def _inline_errback(request, error, traceback, owner):
+def _inline_errback(request, error, traceback, owner, dies):
+    if dies and record.FAULTS.exists() and is_first(f"errback of {owner}"):
+        record.die(owner)
     note(owner, "errback")
 
 
@@ -118,7 +124,8 @@ def _canvas(node, *, has_ids):
         signature = celery.chord(header, _canvas(node.body, has_ids=has_ids))
     if node.errback:
         is_task = node.errback == "task"
-        signature.link_error(app.signature(node.errback, (), {"owner": node.id}, immutable=is_task))
+        keywords = {"owner": node.id, "dies": getattr(node, "end", "").endswith("dying errback")}
+        signature.link_error(app.signature(node.errback, (), keywords, immutable=is_task))
     return signature
 
 

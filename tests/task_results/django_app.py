@@ -16,7 +16,8 @@ from tests.task_results.judge import Result
 from tests.task_results.plans import POSTPONED, UNATTENDED, Step
 from tests.task_results.record import PlannedError, is_first, note
 
-RISKY = ("is killed once", "is always killed", "exceeds soft limit", "exceeds hard limit")
+_KILLERS = ("is killed once", "is always killed", "always dies late")
+_SLOW = ("exceeds soft limit", "exceeds hard limit")
 _LIMIT_S = 1
 
 
@@ -92,7 +93,7 @@ def _misbehave(job, step):  # noqa: C901 -- one case per end
 
 def send(step):
     task = {"is async": run_async, "is unknown": unknown}.get(step.end, run)
-    if step.end in RISKY:
+    if step.end in _KILLERS + _SLOW:
         task = task.using(backend="risky", queue_name="risky")
     if step.end in UNATTENDED:
         task = task.using(queue_name=UNATTENDED[step.end])

@@ -17,7 +17,9 @@ FINAL = ("SUCCESS", "FAILURE", "REVOKED")
 _WITHDRAWN = ("expires", "is purged", "is purged scheduled", "is flushed")
 _CERTAIN_CAUSES = {
     **dict.fromkeys(_WITHDRAWN, "removed"),
-    **dict.fromkeys(("is lost", "exceeds soft limit", "exceeds hard limit"), "dead"),
+    **dict.fromkeys(
+        ("is lost", "is acknowledged early", "exceeds soft limit", "exceeds hard limit"), "dead"
+    ),
     **dict.fromkeys(("is unknown", "returns an object", "returns too much"), "dead"),
 }
 """Nothing can record these reliably. They count as those events."""
@@ -81,10 +83,10 @@ class _Graph:
         if isinstance(node, Group):
             return outputs, before, before
         adders = [it for it in node.parts if isinstance(it, Step) and it.end.startswith("adds")]
-        body = steps_of(node.body)[0].id
-        self.added[body] = [each.inner.id for each in adders]
-        if any(isinstance(each, Group) for each in node.parts):  # Celery reverses its members
-            self.unordered.add(body)
+        for body in _ids(_first_steps(node.body)):
+            self.added[body] = [each.inner.id for each in adders]
+            if any(isinstance(each, Group) for each in node.parts):  # Celery reverses its members
+                self.unordered.add(body)
         return self._add(node.body, outputs, before, before)
 
     def _add_step(self, step, inputs, before, joined):
@@ -207,12 +209,13 @@ class _Trial:
 
     def _of_chord(self, chord):
         steps = steps_of(chord)
-        body = self._graph.places[steps_of(chord.body)[0].id]
-        if self._has(chord.id, "errback") and not self._ever & {*body.before, *_ids(steps)}:
+        bodies = _ids(_first_steps(chord.body))
+        involved = {*self._graph.places[bodies[0]].before, *_ids(steps)}
+        if self._has(chord.id, "errback") and not self._ever & involved:
             yield f"false error callback: chord {chord.id} has no cause"
         has_begun = any(self._has(it.id, "sent") or self._has(it.id, "started") for it in steps)
-        has_ended = self._has(body.step.id, "started") or self._has_errback(chord.id)
-        if has_begun and not has_ended and not self._is_withdrawn(body.step.id):
+        has_run = all(self._has(each, "started") or self._is_withdrawn(each) for each in bodies)
+        if has_begun and not has_run and not self._has_errback(chord.id):
             yield f"stranded chord: {chord.id} ran neither its body nor its error callback"
 
 
@@ -240,6 +243,10 @@ def differences(ours, theirs):
         for name in sorted({*there, *(here if is_finished or event == "started" else ())}):
             if here[name] != there[name]:
                 yield f"differs from Redis: {here[name]} times {event} of {name}, not {there[name]}"
+
+
+def _first_steps(body):
+    return body.parts if isinstance(body, Group) else steps_of(body)[:1]
 
 
 def _ids(steps):

@@ -23,7 +23,7 @@ LATE_QUEUES = {
     for name in sorted(set(UNATTENDED.values()))
     if prefix + name != "django.flushed"
 }
-ATTEMPTS = 4
+_CONFIGS = {"share.delivery.count.limit": "4", "share.retry.backoff.ms": "100"}
 _REPEAT_S = 5
 """A revocation is lost if the workers are dead."""
 
@@ -34,11 +34,12 @@ class Operator:
     def __init__(self, steps, app, admin):
         self._steps, self._app, self._admin = steps, app, admin
         self._letters, self._revoked_s = set(), {}
+        self.may_delete = False
+        """A job that is sent while its queue is deleted is not promised anything."""
 
     def create_queues(self):
-        configs = {"share.delivery.count.limit": str(ATTEMPTS), "share.retry.backoff.ms": "100"}
         for name in (*QUEUES, *LATE_QUEUES):
-            self._admin.create_queue(name, configs=configs)
+            self._admin.create_queue(name, configs=_CONFIGS)
 
     def react(self, entries):
         for entry in entries:
@@ -103,7 +104,7 @@ class Operator:
         kind = LATE_QUEUES[queue]
         jobs = list(self._jobs(queue, "waiting"))
         jobs += self._jobs(queue, "scheduled") if kind == "purged" else ()
-        if not jobs:
+        if not jobs or (kind == "deleted" and not self.may_delete):
             return
         for _, name in jobs:
             note(name, "removed", kind)
@@ -111,6 +112,9 @@ class Operator:
             self._admin.cancel_jobs(queue, [job.id for job, _ in jobs])
         elif kind == "purged":
             self._admin.purge_queue(queue)
+        elif kind == "deleted":
+            self._admin.delete_queue(queue)
+            self._admin.create_queue(queue, configs=_CONFIGS)
         elif kind == "skipped":
             positions = sorted(position_of(job.id) for job, _ in jobs)
             self._admin.reset_queue(queue, {where: offset + 1 for where, offset in positions})

@@ -18,20 +18,21 @@ ON_REDIS = (
     *("raises unacknowledged", "expires", "is revoked", "is terminated", "exceeds soft limit"),
     *("exceeds hard limit", "adds", "adds and dies", "is replaced", "is discarded"),
 )
-BY_OPERATOR = (
+_OF_BOTH = (
     *("is cancelled waiting", "is cancelled scheduled", "is cancelled retrying", "is purged"),
-    *("is purged scheduled", "is skipped", "is resent"),
+    *("is purged scheduled", "is skipped", "is deleted", "is resent", "always dies late"),
 )
 OF_CELERY = (
     *ON_REDIS,
-    *BY_OPERATOR,
+    *_OF_BOTH,
     *("is flushed", "is always killed", "is always requeued", "is unknown", "returns too much"),
+    *("is acknowledged early", "has a dying errback", "is dead with a dying errback"),
 )
 OF_DJANGO = (
     *("returns", "raises", "raises once", "retries", "retries in vain", "is rejected"),
     *("returns much", "returns too much", "returns an object", "is async", "is killed once"),
     *("is always killed", "exceeds soft limit", "exceeds hard limit", "is unknown", "is discarded"),
-    *BY_OPERATOR,
+    *_OF_BOTH,
 )
 UNATTENDED = {
     "is cancelled waiting": "cancelled",
@@ -39,6 +40,7 @@ UNATTENDED = {
     "is purged scheduled": "purged",
     "is skipped": "skipped",
     "is flushed": "flushed",
+    "is deleted": "deleted",
 }
 """The queues in which jobs with these ends wait, because their workers start late."""
 POSTPONED = ("is revoked", "is cancelled scheduled", "is purged scheduled")
@@ -60,7 +62,7 @@ class Step(Struct, tag=True):
     victim: str = ""
     """With faults, its ``process`` or ``worker`` dies in its first run."""
     writes: int = 0
-    """How many writes to sockets precede that death."""
+    """How many writes to sockets precede that death, or each one if it ``always dies late``."""
 
 
 class Chain(Struct, tag=True):
@@ -76,7 +78,7 @@ class Group(Struct, tag=True):
 class Chord(Struct, tag=True):
     id: str
     parts: "list[Step | Chain | Group | Chord]"
-    body: Step | Chain
+    body: Step | Chain | Group
     errback: str
 
 
@@ -149,6 +151,8 @@ def workflow(seed, number):
     shapes, end = _Shapes(chance, f"c{number}"), _in_turn(OF_CELERY, seed, number)
     kind = "chord" if end.startswith("adds") else chance.choice(["chain", "group", *["chord"] * 3])
     root = shapes.chain(1, may_fan_out=True) if kind == "chain" else getattr(shapes, kind)(2)
+    if kind == "chord" and chance.random() < 0.15:
+        root.body = shapes.group(0)
     steps = steps_of(root)
     for step in steps:
         step.end = chance.choice(CHEAP) if chance.random() < 0.06 else "returns"
@@ -162,6 +166,8 @@ def workflow(seed, number):
         kinds = [lambda _: shapes.step(), shapes.chain, shapes.group, shapes.chord]
         featured.inner = chance.choice(kinds)(0)
     featured.end = end
+    if end.endswith("dying errback"):
+        featured.errback = "inline"
     for step in steps_of(featured.inner) if featured.inner else ():
         step.end = chance.choice(["raises", "retries", *["returns"] * 6])
     for step in steps_of(root):
@@ -180,6 +186,8 @@ def _doom(chance, step, weight):
     shares = [weight * _PROCESS_DEATHS, weight * _WORKER_DEATHS]
     step.victim = chance.choices(["process", "worker", ""], [*shares, 1 - sum(shares)])[0]
     step.writes = chance.randint(0, _WRITES_MAX) if step.victim else 0
+    if step.end == "always dies late":
+        step.victim, step.writes = "process", chance.randint(0, _WRITES_MAX // 2)
 
 
 def generated(seed, name):

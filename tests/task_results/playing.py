@@ -141,8 +141,10 @@ class _Player:
     def settle(self):
         self._wait_for_quiet(_QUIET_S)
         if self._cluster:
-            queues = ",".join(each for each in LATE_QUEUES if "." not in each)
-            of_django = ",".join(name for each, name in LATE_QUEUES.items() if "." in each)
+            self._operator.may_delete = True
+            late = {each: name for each, name in LATE_QUEUES.items() if name != "deleted"}
+            queues = ",".join(each for each in late if "." not in each)
+            of_django = ",".join(name for each, name in late.items() if "." in each)
             self._start(("celery", "late", queues, "1"), ("django", "default", of_django, "1"))
         doubtful = self._sent
         while True:

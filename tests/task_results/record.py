@@ -127,7 +127,8 @@ class _Countdown:
 
 def begin(step, received=()):
     note(step.id, "started", short(received))
-    if step.victim and FAULTS.exists() and is_first(f"{step.id} doomed"):
+    is_doomed = step.victim and FAULTS.exists() and is_first(f"{step.id} doomed")
+    if is_doomed or step.end == "always dies late":
         sys.setprofile(_Countdown(step))
 
 
