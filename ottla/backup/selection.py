@@ -15,7 +15,12 @@ from ottla.backup.metadata import decode_metadata
 from ottla.backup.store import BackupStore
 from ottla.config.key_index_rules import ExistingTopic, check_key_index, missing_defaults
 from ottla.config.settings import SETTINGS
-from ottla.config.topic_settings import TopicSettings, canonical_values, resolve_topic_settings
+from ottla.config.topic_settings import (
+    TopicSettings,
+    canonical_values,
+    key_ttl_ms,
+    resolve_topic_settings,
+)
 from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS, INTERNAL_TOPICS, TRANSACTION_STATE
 from ottla.model.wording import counted, duration, named
@@ -171,6 +176,11 @@ class Selection:
                 f"records of {named(expired)} are older than retention.ms, so the brokers may "
                 "delete them within minutes; --config retention.ms=-1 keeps them"
             )
+        if expired := [topic.name for topic in self.topics if self._has_old_keys(topic, now_ms)]:
+            yield (
+                f"keys of {named(expired)} are older than key.ttl.ms, so they will be absent; "
+                "--config key.ttl.ms=-1 keeps them"
+            )
         age_ms = now_ms - min(self.manifest.time_ms, self.until_ms or now_ms)
         has_groups = any(topic.name == CONSUMER_OFFSETS for topic in self.topics)
         if has_groups and age_ms > int(SETTINGS["offsets.retention.minutes"].default) * 60_000:
@@ -214,8 +224,11 @@ class Selection:
         settings = self.settings_of(topic)
         if "delete" not in settings.cleanup_policy or settings.retention_ms < 0:
             return False
-        oldest_ms = now_ms - settings.retention_ms
-        return any(0 <= chunk.max_timestamp_ms < oldest_ms for chunk in topic.chunks())
+        return _has_records_before(topic, now_ms - settings.retention_ms)
+
+    def _has_old_keys(self, topic: TopicBackup, now_ms: int) -> bool:
+        ttl_ms = key_ttl_ms(self.configs_of(topic))
+        return ttl_ms is not None and _has_records_before(topic, now_ms - ttl_ms)
 
     def _deleted_since(self, earlier: Manifest) -> list[str]:
         """Return the topics with a partition that has lost all the records that it had then."""
@@ -288,3 +301,7 @@ def _choose(
         raise BackupError(f"{store.location} has no complete backup; check the path")
     where = f"no backup in {store.location} has a" if number is None else f"backup {number} has no"
     raise BackupError(f"{where} topic {topic!r}; check the name")
+
+
+def _has_records_before(topic: TopicBackup, time_ms: int) -> bool:
+    return any(0 <= chunk.max_timestamp_ms < time_ms for chunk in topic.chunks())

@@ -19,12 +19,17 @@ KEY_FAULTS: Final[Mapping[str, PlantedFault]] = {
     name: PlantedFault(
         what=what,
         profile=replace(_FAILOVERS, machinery=Machinery(key_leader=FAULTY_LEADERS[name])),
-        found_by=frozenset({invariant}),
+        found_by=frozenset(invariants),
         seeds_max=20,
     )
-    for name, what, invariant in (
+    for name, what, *invariants in (
         ("unconfirmed-leader", "a deposed leader responds to reads by key", "Linearizable"),
-        ("ignored-tail", "conditions are compared with committed records only", "ConditionHeld"),
+        (
+            "ignored-tail",
+            "reads and conditions see committed records only",
+            "ConditionHeld",
+            "Linearizable",
+        ),
         ("ignored-repeat", "a retry conflicts with its own first attempt", "RejectedIsAbsent"),
     )
 }

@@ -253,6 +253,15 @@ async def test_restore_warns_only_of_records_that_retention_would_delete(
     assert ("older than retention.ms" in warnings(cluster, now_ms, configs=configs)) is warns
 
 
+@pytest.mark.parametrize(("now_ms", "warns"), [(15, False), (16, True)])
+@in_virtual_time
+async def test_restore_warns_of_keys_that_have_outlived_their_ttl(now_ms, warns):
+    cluster = await backups_at(with_records(5), 100)
+    configs = {"key.index": "true", "key.ttl.ms": "10"}
+
+    assert ("older than key.ttl.ms" in warnings(cluster, now_ms, configs=configs)) is warns
+
+
 @in_virtual_time
 async def test_age_of_group_offsets_counts_from_the_point_in_time():
     cluster = Scripted()
