@@ -114,7 +114,7 @@ class ResultTopic:
         """Only after errors with which nothing was written."""
         cause: OttlaError | None = None
         with suppress(TimeoutError):
-            async with slow_links.timeout(timeout_ms + LAST_WORD_MS):
+            async with slow_links.timeout((timeout_ms + LAST_WORD_MS) / 1000):
                 while True:
                     try:
                         return await attempt()

@@ -96,10 +96,10 @@ class Timer:
 
 
 @asynccontextmanager
-async def timeout(duration_ms: float) -> AsyncIterator[None]:
+async def timeout(duration_s: float) -> AsyncIterator[None]:
     """Like :func:`asyncio.timeout`, but the time of slow transfers does not count."""
     async with asyncio.timeout(None) as limit:
-        timer = Timer(duration_ms, limit.reschedule, 0)
+        timer = Timer(duration_s * 1000, limit.reschedule, 0)
         try:
             yield
         finally:

@@ -18,7 +18,7 @@ async def test_timeout_is_extended_by_the_time_of_transfers_and_then_expires():
     began_s, before_ms = loop.time(), slow_links.transfer_ms()
 
     with pytest.raises(TimeoutError):  # noqa: PT012
-        async with slow_links.timeout(1):
+        async with slow_links.timeout(0.001):
             slow_links.count_transfer(40)
             await asyncio.Event().wait()
 

@@ -203,7 +203,7 @@ class KeysSession:
         limit_ms = max(timeout_ms + LAST_WORD_MS, ATTEMPT_MAX_MS)
         try:
             with suppress(TimeoutError):
-                async with slow_links.timeout(limit_ms):
+                async with slow_links.timeout(limit_ms / 1000):
                     while tasks:
                         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
                         tasks.remove(ended := next(each for each in tasks if each.done()))
