@@ -11,10 +11,11 @@ Appends wait until the followers of some waiting partition have acknowledged all
 that they share messages and journal writes. A slow follower therefore delays only the partitions
 that it replicates, and those by ``WAIT_MAX_S`` at most.
 
-On a broker with spare time, a late round means a slow link or disk, and waiting saves nothing that
-is scarce. So its rounds *overlap*, a few milliseconds apart. A broker that is busy with writes
-waits longer instead. There a late round means a lack of CPU time, and overlapping rounds would cost
-more of it: followers append and acknowledge their parts one by one.
+If rounds wait for a slow link or disk, they *overlap* instead, a few milliseconds apart
+(:mod:`ottla.cluster.partitions.round_overlap`).
+
+A broker that is busy with writes waits longer. There a late round means a lack of CPU time, and
+overlapping rounds would cost more of it: followers append and acknowledge their parts one by one.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from collections.abc import Callable, Iterable
 from typing import Final, Protocol
 
 from ottla.cluster.partitions.log_flushes import LogFlushes
+from ottla.cluster.partitions.round_overlap import RoundOverlap, interval_s
 from ottla.model.ids import BrokerId
 from ottla.model.limits import MIB
 from ottla.runtime.scheduler import Work, running_scheduler
@@ -37,15 +39,6 @@ BUSY_WAITS_MAX: Final = 8
 BUSY_SHARE: Final = 0.1
 """A broker is busy if writes took this much of a wait. Their commits take several times as long."""
 
-LOAD_WINDOW_S: Final = 0.1
-"""A broker has spare time if all its turns took less than ``BUSY_SHARE`` of this period."""
-
-OVERLAP_INTERVAL_MIN_S: Final = 0.002
-"""The least time between overlapping rounds. Fast links and disks need no longer for a round."""
-
-OVERLAP_INTERVAL_PER_ROUND_S: Final = 0.0005
-"""The interval per round in flight, so that a distant or slow follower does not collect many."""
-
 WAITING_BYTES_MAX: Final = 1 * MIB
 """Bytes of appends that begin a round at once: a larger one would save nothing."""
 
@@ -57,25 +50,6 @@ class RoundStream(Protocol):
         """Send the parts that its partitions have joined; return whether there were any."""
 
 
-class _Load:
-    """How much of the event loop's time its turns have recently taken."""
-
-    def __init__(self, now_s: float) -> None:
-        self._lanes = running_scheduler().lanes.values()
-        self._from_s, self._used_s = now_s, self._total_s()
-        self._has_spare_time = True
-
-    def has_spare_time(self, now_s: float) -> bool:
-        if (elapsed_s := now_s - self._from_s) >= LOAD_WINDOW_S:
-            used_s = self._total_s()
-            self._has_spare_time = used_s - self._used_s < BUSY_SHARE * elapsed_s
-            self._from_s, self._used_s = now_s, used_s
-        return self._has_spare_time
-
-    def _total_s(self) -> float:
-        return sum(lane.used_s for lane in self._lanes)
-
-
 class OutgoingRounds:
     """The appends of one data directory that wait for a round. Used on the event loop."""
 
@@ -85,10 +59,9 @@ class OutgoingRounds:
         self._request = request
         self._loop = asyncio.get_running_loop()
         self._streams: dict[BrokerId, RoundStream] = {}
-        self._in_flight: dict[BrokerId, int] = {}
-        """The number of unacknowledged rounds of each follower that has any."""
+        self._in_flight: dict[BrokerId, list[float]] = {}
+        """When the unacknowledged rounds were sent, for each follower that has any."""
         self._busy = self._in_flight.keys()
-        self._sent_at_s = 0.0
         self._waiting: dict[LogFlushes, None] = {}
         self._waiting_bytes = 0
         self._awaited: set[frozenset[BrokerId]] = set()
@@ -101,26 +74,34 @@ class OutgoingRounds:
         self._busy_waits = 0
         self._timer: asyncio.TimerHandle | None = None
         self._overlap_timer: asyncio.TimerHandle | None = None
-        self._load = _Load(self._loop.time())
+        lanes = running_scheduler().lanes.values()
+        self.overlap: Final = RoundOverlap(
+            lambda: sum(lane.used_s for lane in lanes), self._loop.time()
+        )
 
     # --- Followers ---
 
     def add_stream(self, follower: BrokerId, stream: RoundStream) -> None:
         """Send rounds to ``follower`` through ``stream`` from now on."""
         self._streams[follower] = stream
-        self.acknowledged(follower)
+        self._release(follower)
 
     def remove_stream(self, follower: BrokerId, stream: RoundStream) -> None:
         """Forget a stream that has ended; the follower may have opened another."""
         if self._streams.get(follower) is stream:
             del self._streams[follower]
-            self.acknowledged(follower)
+            self._release(follower)
 
     def acknowledged(self, follower: BrokerId, in_flight: int = 0) -> None:
         """Record that a follower has acknowledged all but ``in_flight`` of its rounds."""
-        if in_flight:
-            self._in_flight[follower] = in_flight
-            return
+        sent_at_s = self._in_flight.get(follower, [])
+        if (count := len(sent_at_s) - in_flight) > 0:  # A replaced stream may still report.
+            self.overlap.on_acknowledged(follower, sent_at_s[count - 1], self._loop.time())
+            del sent_at_s[:count]
+        if not in_flight:
+            self._release(follower)
+
+    def _release(self, follower: BrokerId) -> None:
         self._in_flight.pop(follower, None)
         if any(map(self._busy.isdisjoint, self._awaited)):
             self._make_due()
@@ -139,7 +120,7 @@ class OutgoingRounds:
             self._awaited.add(awaited)
             if self._busy.isdisjoint(awaited) or self._waiting_bytes >= WAITING_BYTES_MAX:
                 self._make_due()
-            elif is_first:
+            elif is_first and self.overlap.is_worthwhile:
                 self._overlap(awaited)
         return True
 
@@ -153,11 +134,8 @@ class OutgoingRounds:
     @property
     def may_precede_journal(self) -> bool:
         """Whether the round that is due is worth sending before the journal can take it."""
-        return (
-            self._is_due
-            and self._waiting_bytes < WAITING_BYTES_MAX
-            and self._load.has_spare_time(self._loop.time())
-        )
+        is_small = self._waiting_bytes < WAITING_BYTES_MAX
+        return self._is_due and is_small and self.overlap.is_worthwhile
 
     def has_any(self, logs: Iterable[LogFlushes]) -> bool:
         """Return whether an append to one of ``logs`` waits for a round."""
@@ -177,10 +155,10 @@ class OutgoingRounds:
 
     def send(self) -> None:
         """Send the round that was taken."""
-        self._sent_at_s = self._loop.time()
+        now_s = self._loop.time()
         for follower, stream in self._streams.items():
             if stream.send():
-                self._in_flight[follower] = self._in_flight.get(follower, 0) + 1
+                self._in_flight.setdefault(follower, []).append(now_s)
 
     def close(self) -> None:
         """Stop the timers."""
@@ -193,13 +171,10 @@ class OutgoingRounds:
         self._begin()
 
     def _overlap(self, awaited: frozenset[BrokerId]) -> None:
-        """Begin the next round without the acknowledgements, if there is spare time."""
-        now_s = self._loop.time()
-        if not self._load.has_spare_time(now_s):
-            return
-        in_flight = max(self._in_flight.get(follower, 0) for follower in awaited)
-        interval_s = max(OVERLAP_INTERVAL_MIN_S, in_flight * OVERLAP_INTERVAL_PER_ROUND_S)
-        if (due_s := self._sent_at_s + interval_s) <= now_s:
+        """Begin the next round without the acknowledgements of the earlier ones."""
+        sent_at_s = max((self._in_flight[each] for each in self._busy & awaited), key=len)
+        due_s = sent_at_s[-1] + interval_s(len(sent_at_s))
+        if due_s <= self._loop.time():
             self._make_due()
         else:
             self._overlap_timer = self._loop.call_at(due_s, self._make_due)

@@ -24,8 +24,8 @@ from ottla.model.ids import BrokerId
 from ottla.v1.replication_pb2 import ExcludedPart
 
 ROUNDS_IN_FLIGHT_MAX: Final = 64
-"""Rounds that a follower may leave unacknowledged: about a second. It then gets no more, so that
-the acknowledgements of other followers do not wait for it.
+"""Rounds that a follower may leave unacknowledged: a second's worth if they overlap. It then gets
+no more, so that the acknowledgements of other followers do not wait for it.
 """
 
 

@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from ottla.cluster.partitions.flusher import JOURNAL_ENTRY_BYTES_MAX, SLOW_WRITE_S, Flusher
+from ottla.cluster.partitions.flusher import JOURNAL_ENTRY_BYTES_MAX, Flusher
 from ottla.cluster.partitions.log_syncs import LogSyncs
 from ottla.cluster.partitions.round_cycle import GATHER_MAX_S
 from ottla.model.errors import DiskFullError, StorageError
@@ -176,14 +176,13 @@ async def test_overlapping_appends_are_gathered_for_a_bounded_time_and_a_lone_on
     assert [logs for logs, _ in site.rounds] == sizes
 
 
-@pytest.mark.parametrize(
-    ("write_s", "parts"), [(SLOW_WRITE_S / 2, []), (2 * SLOW_WRITE_S, ["ahead"])]
-)
+@pytest.mark.parametrize(("overlaps", "parts"), [(False, []), (True, ["ahead"])])
 @in_virtual_time
-async def test_round_is_sent_during_a_write_of_a_slow_journal_and_is_durable_after_the_next(
-    write_s, parts
+async def test_only_an_overlapping_round_is_sent_during_a_write_and_is_durable_after_the_next(
+    overlaps, parts
 ):
-    site = Site(step_s=write_s)
+    site = Site()
+    site.flusher.outgoing.overlap.is_worthwhile = overlaps
     other, led = await site.journaled(), site.host()
     site.writer.is_held = True
     other.write()

@@ -15,12 +15,12 @@ from ottla.cluster.partitions.journal_writer import JournalWriter
 from ottla.cluster.partitions.log_flushes import LogFlushes
 from ottla.cluster.partitions.outgoing_rounds import (
     BUSY_WAITS_MAX,
-    LOAD_WINDOW_S,
     WAIT_MAX_S,
     WAITING_BYTES_MAX,
     OutgoingRounds,
 )
 from ottla.cluster.partitions.readers import Readers, Watch, Watchlist
+from ottla.cluster.partitions.round_overlap import WINDOW_S, WINDOWS_IN_A_ROW
 from ottla.cluster.partitions.write_behind import WRITE_BEHIND_BYTES, WriteBehind
 from ottla.model.errors import DiskFullError, StorageError, ThrottlingQuotaExceededError
 from ottla.model.limits import WRITE_BEHIND_INTERVAL_MS
@@ -33,6 +33,8 @@ from tests.virtual_time import in_virtual_time
 
 CLOCK = SimpleNamespace(now_ms=now_ms)
 ONE, TWO, BOTH = frozenset({1}), frozenset({2}), frozenset({1, 2})
+ROUND_MS = round(WINDOW_S * 1000) + 1
+DISTANT_MS = WINDOWS_IN_A_ROW * ROUND_MS
 
 
 class Log:
@@ -74,19 +76,12 @@ class Stream:
         return self.has_parts
 
 
-async def outgoing_with_busy_follower(*, busy_with=Work.READ):
-    """Follower 1 has not acknowledged its last round; follower 2 was sent none.
-
-    The times at which rounds became due count from that round.
-    """
+def outgoing_with_busy_follower():
+    """Follower 1 has not acknowledged its last round; follower 2 was sent none."""
     begun, busy, idle = [], Stream(), Stream()
     rounds = OutgoingRounds(
-        begin=lambda: begun.append(now_ms() - round(LOAD_WINDOW_S * 1000) - 1),
-        request=lambda log: log.calls.append("flush"),
+        begin=lambda: begun.append(now_ms()), request=lambda log: log.calls.append("flush")
     )
-    if busy_with is not None:
-        running_scheduler().lanes[busy_with].used_s += LOAD_WINDOW_S / 2
-    await let_pass(round(LOAD_WINDOW_S * 1000) + 1)
     idle.has_parts = False
     rounds.add_stream(1, busy)
     rounds.add_stream(2, idle)
@@ -94,28 +89,36 @@ async def outgoing_with_busy_follower(*, busy_with=Work.READ):
     return rounds, begun, busy
 
 
+async def outgoing_with_distant_follower(*, in_flight=1):
+    """Follower 1 took a whole window for each round, and has just been sent more."""
+    rounds, begun, _ = outgoing_with_busy_follower()
+    for count in [1] * (WINDOWS_IN_A_ROW - 1) + [in_flight]:
+        await let_pass(ROUND_MS)
+        for _ in range(count):
+            rounds.send()
+        rounds.acknowledged(1, count)
+    return rounds, begun
+
+
 @pytest.mark.parametrize(
     ("in_flight", "after_ms", "due_ms"), [(1, 0, 2), (1, 7, 7), (20, 0, 10), (200, 0, 50)]
 )
 @in_virtual_time
-async def test_rounds_of_a_broker_with_spare_time_overlap_the_less_the_more_are_in_flight(
+async def test_rounds_to_a_distant_follower_overlap_the_less_the_more_are_in_flight(
     in_flight, after_ms, due_ms
 ):
-    rounds, begun, _ = await outgoing_with_busy_follower(busy_with=None)
-    for _ in range(in_flight):
-        rounds.send()
-    rounds.acknowledged(1, in_flight)
+    rounds, begun = await outgoing_with_distant_follower(in_flight=in_flight)
     await let_pass(after_ms)
 
     rounds.add(Log(), BOTH, 1)
     await let_pass(60)
 
-    assert begun == [due_ms]
+    assert begun == [DISTANT_MS + due_ms]
 
 
 @in_virtual_time
 async def test_round_that_has_begun_leaves_no_timer_for_the_next():
-    rounds, begun, _ = await outgoing_with_busy_follower(busy_with=None)
+    rounds, begun = await outgoing_with_distant_follower()
     rounds.add(Log(), ONE, 1)
 
     rounds.take(even_if_not_due=True)
@@ -124,15 +127,10 @@ async def test_round_that_has_begun_leaves_no_timer_for_the_next():
     assert begun == []
 
 
-@pytest.mark.parametrize(
-    ("busy_with", "size_bytes", "may_precede"),
-    [(None, 1, True), (None, WAITING_BYTES_MAX, False), (Work.WRITE, 1, False)],
-)
+@pytest.mark.parametrize(("size_bytes", "may_precede"), [(1, True), (WAITING_BYTES_MAX, False)])
 @in_virtual_time
-async def test_only_a_small_round_of_a_broker_with_spare_time_precedes_the_journal(
-    busy_with, size_bytes, may_precede
-):
-    rounds, _, _ = await outgoing_with_busy_follower(busy_with=busy_with)
+async def test_only_a_small_round_precedes_the_journal(size_bytes, may_precede):
+    rounds, _ = await outgoing_with_distant_follower()
 
     rounds.add(Log(), TWO, size_bytes)
 
@@ -141,7 +139,7 @@ async def test_only_a_small_round_of_a_broker_with_spare_time_precedes_the_journ
 
 @in_virtual_time
 async def test_broker_that_is_busy_with_writes_waits_longer_before_it_overlaps_rounds():
-    (rounds, begun, _), scheduler = await outgoing_with_busy_follower(), running_scheduler()
+    (rounds, begun, _), scheduler = outgoing_with_busy_follower(), running_scheduler()
     rounds.add(Log(), ONE, 1)
 
     for _ in range(100):
@@ -164,7 +162,7 @@ async def test_broker_that_is_busy_with_writes_waits_longer_before_it_overlaps_r
 )
 @in_virtual_time
 async def test_appends_wait_for_a_busy_follower_until_something_begins_their_round(release):
-    (rounds, begun, stream), log = await outgoing_with_busy_follower(), Log()
+    (rounds, begun, stream), log = outgoing_with_busy_follower(), Log()
     assert rounds.add(log, BOTH, WAITING_BYTES_MAX - 1)
     rounds.acknowledged(2)
     rounds.remove_stream(1, Stream())
@@ -178,7 +176,7 @@ async def test_appends_wait_for_a_busy_follower_until_something_begins_their_rou
 
 @in_virtual_time
 async def test_next_round_starts_afresh_and_has_its_own_deadline():
-    rounds, begun, _ = await outgoing_with_busy_follower()
+    rounds, begun, _ = outgoing_with_busy_follower()
     rounds.add(Log(), TWO, 1)
     rounds.take(even_if_not_due=False)
     await let_pass(30)
@@ -196,7 +194,7 @@ async def test_next_round_starts_afresh_and_has_its_own_deadline():
 @pytest.mark.parametrize(("is_closed", "calls"), [(False, ["replicate", "flush"]), (True, [])])
 @in_virtual_time
 async def test_journal_that_hangs_does_not_keep_records_from_the_followers(is_closed, calls):
-    (rounds, _, _), log = await outgoing_with_busy_follower(), Log()
+    (rounds, _, _), log = outgoing_with_busy_follower(), Log()
     rounds.add(log, ONE, 1)
     await let_pass(95)
     assert log.calls == []
