@@ -46,7 +46,7 @@ class Shop(Site):
 
         self.step, self.on_error = step, on_error.s()
         self.connection = self.app.connection()
-        self.watch = watch_for(self.app, self.connection, claim_s=0)
+        self.watch = watch_for(self.app, self.connection, lambda: [self.queue], claim_s=0)
 
     def __exit__(self, *_):
         self.watch.stop()

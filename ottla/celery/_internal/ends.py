@@ -45,7 +45,7 @@ class WatchEnds(bootsteps.StartStopStep):
     def start(self, parent: Any) -> None:
         """Start the thread, if the broker is Ottla's."""
         if self._watch is None and parent.connection.transport.driver_type == "ottla":
-            self._watch = watch_for(parent.app, parent.connection)
+            self._watch = watch_for(parent.app, parent.connection, partial(_consumed, parent))
             self._watch.start()
 
     def stop(self, parent: Any) -> None:
@@ -57,12 +57,19 @@ class WatchEnds(bootsteps.StartStopStep):
             self._watch.stop()
 
 
-def watch_for(app: Any, connection: Any, **options: Any) -> EndWatch:
+def _consumed(consumer: Any) -> list[str]:
+    """The application's list lacks queues that remote control adds, and can have others."""
+    return [queue.name for queue in getattr(consumer.task_consumer, "queues", ())]
+
+
+def watch_for(
+    app: Any, connection: Any, queues: Callable[[], list[str]], **options: Any
+) -> EndWatch:
     """Return the watch for a worker of an application."""
     layout = layout_of(connection)
 
     def topics() -> set[str]:
-        names = list(app.amqp.queues.consume_from)
+        names = queues()
         return {it for name in names for step in layout.steps for it in layout.topics(name, step)}
 
     def handle(end: JobEnd) -> None:
@@ -71,6 +78,8 @@ def watch_for(app: Any, connection: Any, **options: Any) -> EndWatch:
             app.backend.mark_as_ended(request, end, is_trusted=is_trusted)
 
     def accepts(end: JobEnd) -> bool:
+        if end.ending.kind != "cancelled":  # its error callbacks must run
+            return False
         with suppress(*_MALFORMED):
             envelope = loads(end.value)
             return envelope["content-type"] == _JSON and envelope["headers"]["task"] in app.tasks
