@@ -47,8 +47,15 @@ class HttpKeys:
         return _listed(await self._request("GET", "", key=keys))
 
     async def history(self, key, *, limit, **bounds):
-        given = {name: json.dumps(value) for name, value in bounds.items() if value is not None}
-        return _listed(await self._request("GET", f"/{key}/history", max_records=limit, **given))
+        records = []
+        while left := limit - len(records):  # A page is shorter if time runs out.
+            given = {name: json.dumps(value) for name, value in bounds.items() if value is not None}
+            response = await self._request("GET", f"/{key}/history", max_records=left, **given)
+            records += _listed(response)
+            if not json.loads(response.body)["has_more"]:
+                break
+            bounds["before" if bounds["newest_first"] else "after"] = records[-1].offset
+        return records
 
     async def wait_any(self, after, *, timeout):  # noqa: ASYNC109 -- the broker waits
         ((key, offset),) = after.items()
