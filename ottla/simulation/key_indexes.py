@@ -29,7 +29,9 @@ def small_limits(seed: int) -> tuple[KeyIndexSizes, LeaderLimits]:
         open_files=choice((1, 4)),
         behind_max_ms=10_000,
     )
-    return sizes, LeaderLimits(tail_records_max=choice((0, 2, 5, 50)))
+    return sizes, LeaderLimits(
+        tail_records_max=choice((0, 2, 5, 50)), group_linger_ms=choice((0, 20, 60))
+    )
 
 
 def open_database(disk: SimulatedDisk, counts: Counter[str], path: Path) -> sqlite3.Connection:

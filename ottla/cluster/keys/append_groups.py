@@ -1,8 +1,9 @@
 """Gathers the small concurrent appends of a partition, so that they share their steps.
 
 A *group* has one deadline, one lookup of its keys, one append to the log and one wait for the
-commit. It takes the appends that arrive until its turn comes, so it adds no wait to an idle broker.
-Each keeps its own batch, by which a repeat is recognized.
+commit. It takes members for as long as each pass through the waiting writes brings more, so an idle
+broker adds no wait, and a busy one has fewer rounds. Each keeps its own batch, which identifies
+a repeat.
 
 A group only ever succeeds for a member, or finds that the outcome is unknown. In every other case,
 such as a conflict, a repeat or a long wait, the member *leaves*: nothing was appended, and it is
@@ -90,10 +91,12 @@ class AppendGroups:
         self,
         serve: Callable[[KeyPartition, Sequence[Member]], Awaitable[None]],
         tasks: TaskSupervisor,
+        linger_ms: int,
     ) -> None:
         """``serve`` ends every member of a group."""
         self._serve = serve
         self._tasks = tasks
+        self._linger_ms = linger_ms
         self._open: dict[PartitionLeader, list[Member]] = {}
 
     def join(
@@ -114,7 +117,12 @@ class AppendGroups:
 
     async def _run(self, leader: PartitionLeader, at: KeyPartition, members: list[Member]) -> None:
         try:
-            await turn(Work.WRITE)
+            if self._linger_ms:
+                await asyncio.sleep(self._linger_ms / 1000)
+            count = 0
+            while count < len(members) < MEMBERS_MAX:
+                count = len(members)
+                await turn(Work.WRITE)
             if self._open.get(leader) is members:
                 del self._open[leader]
             await scheduled(self._serve(at, members), Work.WRITE)

@@ -96,6 +96,8 @@ class LeaderLimits(Struct, frozen=True, kw_only=True):
     """Records in all tails, which share them equally: about 25 MB."""
     tail_records_max: int = 5_000
     """Records in one tail, which a request may have to scan."""
+    group_linger_ms: int = 0
+    """A further wait for members of a group, for the simulation, whose brokers are never busy."""
 
 
 class LocalKeys:
@@ -124,7 +126,7 @@ class LocalKeys:
         self._limits = limits or LeaderLimits()
         self._led: dict[PartitionLeader, LedKeys] = {}
         self._keys_in_use = 0
-        self._groups = AppendGroups(self._append_together, tasks)
+        self._groups = AppendGroups(self._append_together, tasks, self._limits.group_linger_ms)
         self._context = LeaderContext(
             waiters=waiters,
             clock=clock,
