@@ -14,7 +14,7 @@ from contextlib import AbstractContextManager, aclosing, asynccontextmanager, su
 from typing import Final, TypeAlias
 
 from ottla.client.admin import job_lists, job_requests
-from ottla.client.admin.job_ends import EndReporter
+from ottla.client.admin.job_ends import EndReporter, despite_outage
 from ottla.client.admin.job_lists import JobDescription, schedule_id_of
 from ottla.client.admin.queue_creation import DEAD_LETTER_PREFIX, topic_exists
 from ottla.client.admin.queue_state import members_and_partitions
@@ -141,6 +141,7 @@ class Cancellation:
 
     async def _cancel(self, partition: TopicPartition, pieces: Sequence[_Range]) -> None:
         cancelled: list[_Range] = []
+        reported: set[int] = set()
 
         async def cancel(piece: _Range) -> None:
             offsets = range(piece.first_offset, piece.end_offset)
@@ -149,14 +150,19 @@ class Cancellation:
             ):
                 cancelled.append(_range(piece.end_offset - count, piece.end_offset))
 
+        async def report() -> None:
+            async with aclosing(job_lists.records_in(self._admin, partition, cancelled)) as records:
+                async for each, _ in records:
+                    if each.offset not in reported:
+                        reported.add(each.offset)
+                        self.count += 1
+                        await self._reporter.add(self._name, each.value, each.headers, self._ending)
+
         try:
             await for_each(pieces, cancel, at_once=_REQUESTS_AT_ONCE)
         finally:
             cancelled.sort(key=lambda each: each.first_offset)
-            async with aclosing(job_lists.records_in(self._admin, partition, cancelled)) as records:
-                async for record, _ in records:
-                    self.count += 1
-                    await self._reporter.add(self._name, record.value, record.headers, self._ending)
+            await despite_outage(report)
             await self._reporter.flush()
 
     async def _cancel_scheduled(self, jobs: Sequence[JobDescription]) -> None:

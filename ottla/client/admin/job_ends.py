@@ -1,11 +1,13 @@
 """Ends the results of jobs that a client takes from their queue; see ``result_records``.
 
-A failure only logs a warning. Cancelling must work without rights on the results, and on a full
-disk, which it may be meant to free.
+Nobody else can end them, so the client waits for an outage to pass. Any other failure only logs a
+warning. Cancelling must work without rights on the results, and on a full disk, which it may be
+meant to free.
 """
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import math
 from collections import defaultdict
@@ -17,6 +19,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Self
 import msgspec
 
 from ottla.client.admin.session import AdminSession
+from ottla.client.clock import monotonic_ms
 from ottla.client.keys.values import KeyRecord
 from ottla.client.result_records import (
     ENDS_KEY,
@@ -32,7 +35,13 @@ from ottla.client.result_records import (
     headers_for,
     progress_of,
 )
-from ottla.model.errors import ConflictError, MessageTooLargeError, OttlaError, OutcomeUnknownError
+from ottla.model.errors import (
+    ConflictError,
+    MessageTooLargeError,
+    OttlaError,
+    OutcomeUnknownError,
+    StorageError,
+)
 from ottla.model.keys import ABSENT, ANY_INCARNATION
 from ottla.model.limits import MIB
 
@@ -46,6 +55,26 @@ _JOBS_AT_ONCE: Final = 200
 """Their keys fit into one request."""
 
 _BYTES_AT_ONCE: Final = 4 * MIB
+
+_OUTAGE_MAX_MS: Final = 120_000
+"""Long enough for a restart of all brokers. Somebody waits for the command meanwhile."""
+
+_REPEAT_DELAY_S: Final = 1
+
+
+async def despite_outage(call: Callable[[], Awaitable[None]]) -> None:
+    """Repeat a call that concerns jobs which have already been taken from their queue."""
+    deadline_ms = monotonic_ms() + _OUTAGE_MAX_MS
+    while True:
+        try:
+            return await call()
+        except OttlaError as error:
+            is_outage = error.retriable or isinstance(error, OutcomeUnknownError)
+            is_full = any(isinstance(each, StorageError) for each in (error, error.__cause__))
+            if not is_outage or is_full or monotonic_ms() > deadline_ms:
+                raise
+            _log.warning("ended tasks wait for their results: %s", error)
+        await asyncio.sleep(_REPEAT_DELAY_S)
 
 
 class _Ended(NamedTuple):
@@ -91,7 +120,7 @@ class EndReporter:
         self._waiting, self._size_bytes = [], 0
         for name, ended in by_topic.items():
             try:
-                await self._write(self._topic(name), ended)
+                await despite_outage(partial(self._write, self._topic(name), ended))
             except OttlaError as error:
                 self._failed(name, error)
 
