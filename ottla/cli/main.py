@@ -59,7 +59,7 @@ _COMMANDS: Final = {
     ),
     "consume": LazyCommand("ottla.cli.records.consume:consume", "Print the records of a topic."),
     "key": LazyCommand(
-        "ottla.cli.key.commands:key_group", "Read and write single keys of a topic."
+        "ottla.cli.key.commands:key_group", "Read, write and list the keys of a topic."
     ),
     "sql": LazyCommand(
         "ottla.cli.records.sql:sql", "Query topics with SQL, and export them as CSV or Parquet."

@@ -112,7 +112,6 @@ def test_contradictory_or_malformed_options_are_usage_errors(key):
     key("put", "a", "x", "--if-absent", "--if-offset", 0, status=2)
     key("put", "a", "x", "--if-offset", "", status=2)
     key("put", "a", "x", "--if-offset", -1, status=2)
-    key("put", "a", "x", "--if-offset", 0, "--if-offset", 1, status=2)
     key("put", "a", "x", "--if-offset", 0, "--incarnation", "", status=2)
     key("get", "--hex", "xyz", status=2)
     key("wait", "a", "--timeout", "soon", status=2)

@@ -30,24 +30,20 @@ Command = Callable[..., int]
 
 
 def _offset_option(name: str, description: str) -> Callable[[Command], Command]:
-    return click.option(
-        name, type=int, multiple=True, callback=_only_offset, metavar="N", help=description
-    )
+    return click.option(name, type=int, callback=_check_offset, metavar="N", help=description)
 
 
-def _only_offset(context: click.Context, option: click.Parameter, given: Sequence[int]) -> object:
-    if given and not 0 <= given[0] <= OFFSET_MAX:
-        raise click.BadParameter(f"{given[0]} is not the offset of a record")
-    return _only(context, option, given)
+def _check_offset(_context: click.Context, _option: click.Parameter, n: int | None) -> int | None:
+    if n is not None and not 0 <= n <= OFFSET_MAX:
+        raise click.BadParameter(f"{n} is not the offset of a record")
+    return n
 
 
-def _only(_context: click.Context, _option: click.Parameter, given: Sequence[object]) -> object:
-    """Return the value of a condition, if any. Click would use the last, and ignore the others."""
-    if len(set(given)) > 1:
-        raise click.BadParameter("it has several values; specify it once")
-    if "" in given:
+def _not_empty(_context: click.Context, _option: click.Parameter, given: str | None) -> str | None:
+    """An empty condition, as from a variable that is not set, would be ignored."""
+    if given == "":
         raise click.BadParameter("it is empty; specify a value, or omit it")
-    return given[0] if given else None
+    return given
 
 
 def _key_options(function: Command) -> Command:
@@ -133,8 +129,7 @@ def _writing(function: Command) -> Command:
     @click.option(
         "--incarnation",
         metavar="ID",
-        multiple=True,
-        callback=_only,
+        callback=_not_empty,
         help="With --if-offset: fail if the topic was recreated or restored since --json printed "
         "this id.",
     )
