@@ -62,7 +62,10 @@ def accepted_goal(image: ClusterImage, goal: MoveGoal) -> MoveGoal:
             raise BrokerIdNotRegisteredError(
                 f"broker {broker_id} does not exist; the brokers are {known}"
             )
-    serving = available_brokers(image).healthy
+    available = available_brokers(image)
+    # These goals may be out of reach without a demoted broker, so they wait until it is reinstated.
+    is_needed = goal.kind is MoveGoalKind.DRAIN or goal.replication_factor
+    serving = available.electable if is_needed else available.healthy
     if goal.replication_factor:
         _check_replication_factor(image, goal, serving)
     return replace(

@@ -6,12 +6,13 @@ would not do as a measure: under a throttle below the write rate they grow for e
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from msgspec import Struct
 
 from ottla.controller.disk_usage import Disks, ReplicaSize
+from ottla.controller.elections import available_brokers
 from ottla.model.administration import PlannedMove
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
@@ -46,17 +47,22 @@ def down_brokers(image: ClusterImage, brokers: Iterable[int]) -> str:
     """Return ``broker 3 is down`` if some of ``brokers`` are fenced; otherwise an empty string."""
     known = (image.brokers.get(BrokerId(each)) for each in sorted(set(brokers)))
     down = [broker.broker_id for broker in known if broker is not None and broker.fenced]
-    if not down:
+    return _in_state(down, "down")
+
+
+def _in_state(brokers: Sequence[int], state: str) -> str:
+    if not (count := len(brokers)):
         return ""
-    return f"{plural(len(down), 'broker')} {named(down)} {plural(len(down), 'is', 'are')} down"
+    return f"{plural(count, 'broker')} {named(brokers)} {plural(count, 'is', 'are')} {state}"
 
 
 def why_not_copying(image: ClusterImage, move: PlannedMove) -> str:
-    """Return which missing broker keeps a move from copying; an empty string if none does."""
+    """Return which missing or demoted broker holds a move up; an empty string if none does."""
     added, partition = added_replicas(move), image.partition(move.topic_partition)
     if added and partition is not None and partition.leader == NO_BROKER:
         return f"{move.topic_partition} has no leader"
-    return down_brokers(image, added)
+    demoted = sorted(available_brokers(image).demoted.intersection(added))
+    return down_brokers(image, added) or _in_state(demoted, "demoted")
 
 
 class _Watched(Struct):

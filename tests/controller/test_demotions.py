@@ -6,10 +6,14 @@ import pytest
 
 from ottla.controller.export import exported_snapshot
 from ottla.controller.leaders import imbalanced
+from ottla.controller.move_goals import accepted_goal
+from ottla.controller.move_watch import why_not_copying
+from ottla.controller.rebalancing import plan_moves
 from ottla.controller.requests import NewTopic
 from ottla.model.demotion import DemotionCause
 from ottla.model.errors import UnsupportedVersionError
 from ottla.model.metadata_levels import DEMOTIONS
+from ottla.model.moves import MoveGoal, MoveGoalKind
 from ottla.v1.metadata_record_pb2 import MetadataSnapshot
 from tests.controller.metadata import Metadata, brokers
 
@@ -155,3 +159,14 @@ def test_an_older_backup_command_gets_the_metadata_without_demotions():
     metadata.demote(1)
     snapshot = MetadataSnapshot.FromString(exported_snapshot(metadata.machine.state, DEMOTIONS - 1))
     assert not any(each.HasField("broker_demotion_changed") for each in snapshot.records)
+
+
+def test_a_drain_waits_for_a_demoted_broker_that_it_needs():
+    metadata = cluster(1, 2)
+    metadata.demote(3)
+    image = metadata.machine.image
+    goal = accepted_goal(image, MoveGoal(MoveGoalKind.DRAIN, brokers=(1,)))
+
+    (move,) = plan_moves(image, {goal: ()}, {})[goal]
+
+    assert why_not_copying(image, move) == "broker 3 is demoted"
