@@ -62,7 +62,7 @@ def test_older_commands_reject_a_cluster_and_a_backup_with_a_key_index(release, 
         printed = ottla(old, "backup", "create", backups, *at, status=status)
         assert ("upgrade the command" in printed) == status
         ottla(NEW, "backup", "create", backups, *at)
-    ottla(old, "restore", backups, "--data", tmp_path / "restored", status=status)
+    ottla(old, "restore", backups, "--data", tmp_path / "restored", status=1)
 
 
 @pytest.mark.parametrize("is_offline", [False, True], ids=["unreadable", "offline"])
@@ -78,6 +78,9 @@ def test_incomplete_backup_is_not_taken_for_a_complete_one(release, tmp_path, is
     run_in_virtual_time(cluster.back_up())
     restore = ("restore", backups, "--data", tmp_path / "new")
 
+    if release.metadata_level >= KEY_INDEXES:  # 0.5.0 and later know incomplete backups.
+        assert "Backup 2 is incomplete" in ottla(old, "backup", "verify", backups, status=3)
+        return
     for command in (
         ("backup", "verify", backups),
         ("backup", "prune", backups, "--keep=1"),

@@ -65,6 +65,7 @@ SETTINGS = {
     "remote.log.copy.disable": "true",
     "remote.log.delete.on.disable": "true",
     "remote.storage.enable": "true",
+    "max.topic.bytes": "1000000000",
 }
 """One topic has each."""
 
@@ -216,6 +217,8 @@ async def main(servers: str, kafka: str, level: int, brokers: int, sequence: int
     if level < 3:  # These releases reject them, and 0.3.0 ignores them.
         for key in [key for key in SETTINGS if key.startswith(("local.", "remote."))]:
             del SETTINGS[key]
+    if "max.topic.bytes" not in TOPIC_SETTINGS:
+        del SETTINGS["max.topic.bytes"]
     if sequence and brokers > 1:
         # After a restart, 0.2.0 also throttles followers that are in sync.
         await finish_move(servers)
