@@ -15,7 +15,6 @@ import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable
 from collections.abc import Set as AbstractSet
-from itertools import count
 from typing import Final
 
 from msgspec import Struct, field
@@ -29,10 +28,11 @@ from ottla.metrics.load import ThreadTimes
 from ottla.model.delays import Delays
 from ottla.model.ids import BrokerId
 from ottla.model.image import BrokerImage
+from ottla.runtime.intervals import until_next_beat_s
 
 TICK_MS: Final = 250
-TICKS_PER_RARE_PROBE: Final = 5
-"""Of the disk, and of one link."""
+RARE_INTERVAL_MS: Final = 1_500
+"""For the disk and one link. These probes begin with a heartbeat, to delay the same write."""
 
 LINKS_PER_CLOSE_TICK: Final = 4
 """In a large cluster, the links take turns. Slow ones are probed in addition."""
@@ -139,8 +139,9 @@ class Prober:
     async def run(self) -> None:
         """Probe whenever that is wanted, until cancelled."""
         writers: AbstractSet[object] = frozenset()
+        rare_at_ms = 0
         async with asyncio.TaskGroup() as probes:
-            for tick in count():
+            while True:
                 if self._clock.now_ms() >= self._active_until_ms:
                     self._woken.clear()
                     await self._woken.wait()
@@ -149,11 +150,15 @@ class Prober:
                     self.keep_probing(closely=True)
                 if self._clock.now_ms() < self._close_until_ms or self._has_new_link():
                     self._begin_probes(probes, turns=LINKS_PER_CLOSE_TICK)
-                elif tick % TICKS_PER_RARE_PROBE == 0:
+                elif self._clock.now_ms() >= rare_at_ms - TICK_MS // 2:
                     self._begin_probes(probes, turns=1)
-                self._loop.begin(self._clock.now_ms() + TICK_MS)
-                await asyncio.sleep(TICK_MS / 1000)
+                    rare_at_ms = self._after(until_next_beat_s(RARE_INTERVAL_MS))
+                self._loop.begin(self._after(pause_s := until_next_beat_s(TICK_MS)))
+                await asyncio.sleep(pause_s)
                 self._loop.end(self._clock.now_ms())
+
+    def _after(self, duration_s: float) -> int:
+        return self._clock.now_ms() + round(duration_s * 1000)
 
     def _read_totals(self) -> _Totals:
         return _Totals(self._clock.now_ms(), self._processor_times(), self._directory.written_bytes)
