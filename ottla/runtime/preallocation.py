@@ -5,8 +5,8 @@ used, although xfs gives it back after some minutes, and at once when a write ne
 would believe that its reserve is gone.
 
 ``ftruncate`` would release it, but waits until the file is written back, and the next append
-preallocates again. So it is only counted. After a crash, xfs no longer gives it back by itself, so
-a broker that starts releases it.
+preallocates again. So it is only counted. After a crash, xfs no longer reclaims it, so the broker
+releases it at startup.
 """
 
 from __future__ import annotations

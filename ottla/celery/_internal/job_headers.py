@@ -1,4 +1,4 @@
-"""Gives a task's record the address of its result, for whoever cancels the task.
+"""Adds the result's address to a task's headers, so that a cancelling client can end it.
 
 A channel does not know its application. Celery tells the result backend of each task just before it
 publishes it, unless the result is ignored. Such a task can still be part of a chain or a chord.

@@ -1,4 +1,4 @@
-"""With ``key.ttl.ms``, every kind of request sees a key expire on time, and for good."""
+"""With ``key.ttl.ms``, every kind of request sees a key expire on time, and permanently."""
 
 import pytest
 
