@@ -51,6 +51,7 @@ _OF_KAFKA: Final = ("kafka_bootstrap_servers", "sasl_mechanism")
 _KEYS: Final = (
     "bootstrap_servers",
     "kafka_bootstrap_servers",
+    "cluster_id",
     "security_protocol",
     *_FILES,
     "username",

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import difflib
 import os
+import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, fields
 from pathlib import Path
@@ -41,6 +42,9 @@ from ottla.record.compression import Codec
 
 CLIENT_ID_BYTES_MAX: Final = 2**15 - 1
 """The longest string in a request header of Kafka's protocol."""
+
+_CLUSTER_ID: Final = re.compile(r"[!-~]{1,255}")
+"""It is sent as a header."""
 
 Serializer = Callable[[Any], bytes | None]
 """Converts an application's value to bytes. It is not called for ``None``, which is sent as null.
@@ -94,6 +98,7 @@ SLOTS_MAX: Final = 5_000
 class ConnectionOptions(TypedDict, total=False):
     """Keyword arguments of every client; :class:`ConnectionSettings` documents them."""
 
+    cluster_id: str | None
     client_id: str
     request_timeout_ms: int
     connect_timeout_ms: int
@@ -193,6 +198,11 @@ class ConnectionSettings:
     client discovers the others.
     """
 
+    cluster_id: str | None = None
+    """The id of the only cluster to use, as in ``ottla cluster status``. ``None``: the cluster
+    at ``bootstrap_servers``.
+    """
+
     client_id: str = "ottla-python"
     """The name that identifies this client in [quotas](operations.md#quotas) and groups."""
 
@@ -262,6 +272,11 @@ class ConnectionSettings:
         _check_range("metadata_max_age_ms", self.metadata_max_age_ms, 1, DAY_MS)
         _check_member("security_protocol", self.security_protocol, (None, "PLAINTEXT", "SSL"))
         _check_text("client_id", self.client_id, CLIENT_ID_BYTES_MAX)
+        if self.cluster_id is not None and not _CLUSTER_ID.fullmatch(str(self.cluster_id)):
+            raise InvalidConfigError(
+                f"cluster_id is {self.cluster_id!r}, which is not the id of a cluster; copy the "
+                "id from the status of the cluster, or omit the setting"
+            )
         _check_text("username", self.username, GRPC_METADATA_BYTES_MAX)
         _check_text("password", self.password, GRPC_METADATA_BYTES_MAX)
         if (self.ssl_certificate_location is None) != (self.ssl_key_location is None):
