@@ -92,7 +92,6 @@ INERT_ROWS: Final = (
     _inert(
         "controlled.shutdown.enable", Choice(("true",)), "true", "Shutdown is always controlled."
     ),
-    _inert("delete.topic.enable", Choice(("true",)), "true", "Topics can always be deleted."),
     _inert("share.coordinator.state.topic.replication.factor", _SOME, "3", _SHARE_GROUPS),
     _inert("share.coordinator.state.topic.min.isr", _SOME, "2", _SHARE_GROUPS),
     _inert(

@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from math import inf
 from typing import Final
 
+from ottla.config.protection import DELETE_TOPIC_ENABLE
 from ottla.config.settings import SETTINGS
 from ottla.config.share_settings import DELIVERY_COUNT_MAX
 from ottla.config.topic_settings import INT32_MAX, INT64_MAX, split_list
@@ -20,6 +21,7 @@ CLEANUP_POLICY: Final = "log.cleanup.policy"
 UNCLEAN_ELECTIONS: Final = "unclean.leader.election.enable"
 
 KEEPING_ALL: Final[Mapping[str, str]] = {
+    DELETE_TOPIC_ENABLE: "false",
     "group.share.delivery.count.limit": str(DELIVERY_COUNT_MAX),
     "log.cleaner.delete.retention.ms": str(INT64_MAX),
     "log.cleaner.min.compaction.lag.ms": str(INT64_MAX),

@@ -402,6 +402,13 @@ _OWN_ROWS: Final = (
         "settings, when a client requests it and allows auto-creation.",
     ),
     BrokerSetting(
+        key="delete.topic.enable",
+        section=Section.TOPICS,
+        kind=Flag(),
+        default="true",
+        documentation="Whether topics can be deleted. Give all brokers the same value.",
+    ),
+    BrokerSetting(
         key="num.partitions",
         section=Section.TOPICS,
         kind=Number(minimum=1, maximum=PARTITIONS_PER_TOPIC_MAX, unit="partitions"),

@@ -15,6 +15,7 @@ from ottla.client.admin.cancelling import cancel_before_deletion
 from ottla.client.admin.consequences import of_altering
 from ottla.client.admin.emptying import plan_emptying
 from ottla.client.admin.logs import records_of_topics
+from ottla.client.admin.protection import check_deletable
 from ottla.client.admin.queue_state import scheduled_count
 from ottla.client.admin.session import session_of
 from ottla.client.admin.sizes import with_sizes
@@ -141,6 +142,7 @@ async def empty_topic(page: Page) -> Response:
 async def ask_to_delete(page: Page) -> Response:
     """Show what would be lost."""
     name, admin = page.path("topic"), await page.admin()
+    await check_deletable(admin, name)
     (topic,) = await with_sizes(admin, await admin.describe_topics([name]))
     row = topic_row(topic, (await records_of_topics(admin, [topic]))[name])
     records = "all its records" if row.records is None else f"its {row.records.text()}"

@@ -16,6 +16,7 @@ from ottla.client.admin.logs import Logs, records_of_topics
 from ottla.client.admin.sizes import uploads_behind, with_sizes
 from ottla.client.admin.values import PartitionDescription, TopicDescription
 from ottla.client.errors import PartialFailureError
+from ottla.config.protection import is_protected
 from ottla.console.cluster_view import TopicRow, topic_row
 from ottla.console.page import Page, address
 from ottla.console.rates import Amount
@@ -168,6 +169,7 @@ async def topic_page(page: Page) -> Response:
         topic=name,
         summary=await summary_of(page, topic),
         partitions=len(topic.partitions),
+        is_protected=is_protected({each.key: each.value for each in entries}),
         can_empty=allows_emptying(next((e.value for e in entries if e.key == POLICY), "")),
         entries=[each for each in entries if _is_common(each)],
         more_entries=[each for each in entries if not _is_common(each)],

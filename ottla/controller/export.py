@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from ottla.config.demotion_settings import DEMOTION_ENABLE
 from ottla.config.topic_settings import (
     ARCHIVE_KEYS,
+    DELETION_PROTECTION,
     KEY_INDEX,
     KEY_TTL,
     MAX_TOPIC_BYTES,
@@ -32,6 +33,7 @@ from ottla.model.metadata_levels import (
     KEY_EXPIRY,
     KEY_INDEXES,
     METADATA_FEATURE,
+    PROTECTED_TOPICS,
     SIZE_LIMITS,
     VERSIONS,
 )
@@ -81,7 +83,11 @@ def _features_of(image: ClusterImage) -> Iterator[tuple[int, str]]:
         TOPIC_SETTINGS[key].synonym in defaults for key in ARCHIVE_KEYS
     ):
         yield ARCHIVE, "the archive"
-    for key, level in ((KEY_INDEX.key, KEY_INDEXES), (KEY_TTL.key, KEY_EXPIRY)):
+    for key, level in (
+        (KEY_INDEX.key, KEY_INDEXES),
+        (KEY_TTL.key, KEY_EXPIRY),
+        (DELETION_PROTECTION.key, PROTECTED_TOPICS),
+    ):
         if any(key in topic.configs for topic in image.topics.values()):
             yield level, f"the topic setting {key}"
     if TOPIC_SETTINGS[MAX_TOPIC_BYTES].synonym in defaults or any(

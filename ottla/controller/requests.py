@@ -97,7 +97,8 @@ class DeleteTopics(TypedRequest["tuple[TopicResult, ...]"], frozen=True, kw_only
     """Delete topics with their records. Answer: a :class:`TopicResult` for each, names first.
 
     Errors of a topic: ``UNKNOWN_TOPIC_OR_PARTITION``, ``UNKNOWN_TOPIC_ID``, ``INVALID_REQUEST``
-    for one that the request names twice.
+    for one that the request names twice, ``POLICY_VIOLATION`` for a protected one. Of the request:
+    ``TOPIC_DELETION_DISABLED``.
     """
 
     names: tuple[str, ...] = ()

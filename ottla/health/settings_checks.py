@@ -23,6 +23,7 @@ ALIKE: Final = (
     "authorizer.enable",
     "auto.create.topics.enable",
     "default.replication.factor",
+    "delete.topic.enable",
     "grpc.authentication.required",
     "log.cleanup.policy",
     "log.retention.bytes",

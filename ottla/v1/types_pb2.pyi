@@ -85,6 +85,7 @@ class Error(_message.Message):
         SASL_AUTHENTICATION_FAILED: _ClassVar[Error.Code]
         NON_EMPTY_GROUP: _ClassVar[Error.Code]
         GROUP_ID_NOT_FOUND: _ClassVar[Error.Code]
+        TOPIC_DELETION_DISABLED: _ClassVar[Error.Code]
         FENCED_LEADER_EPOCH: _ClassVar[Error.Code]
         UNKNOWN_LEADER_EPOCH: _ClassVar[Error.Code]
         UNSUPPORTED_COMPRESSION_TYPE: _ClassVar[Error.Code]
@@ -181,6 +182,7 @@ class Error(_message.Message):
     SASL_AUTHENTICATION_FAILED: Error.Code
     NON_EMPTY_GROUP: Error.Code
     GROUP_ID_NOT_FOUND: Error.Code
+    TOPIC_DELETION_DISABLED: Error.Code
     FENCED_LEADER_EPOCH: Error.Code
     UNKNOWN_LEADER_EPOCH: Error.Code
     UNSUPPORTED_COMPRESSION_TYPE: Error.Code

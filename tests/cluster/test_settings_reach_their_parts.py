@@ -39,6 +39,7 @@ LOOKED_UP = {
     "archive.embedded": "test_archives",
     "authorizer.enable": "test_access_control",
     "authorizer.metrics.names.enable": "test_metrics",
+    "delete.topic.enable": "test_protection",
     "super.users": "test_access_control",
     "allow.everyone.if.no.acl.found": "test_access_control",
     "sasl.enabled.mechanisms": "test_access_control",

@@ -355,7 +355,9 @@ def test_settings_that_only_tune_kafka_are_taken_as_they_are() -> None:
 
 
 def test_setting_that_would_promise_something_takes_what_is_true() -> None:
-    assert "delete.topic.enable cannot be 'false'" in problem(delete__topic__enable="false")
+    found = problem(controlled__shutdown__enable="false")
+
+    assert "controlled.shutdown.enable cannot be 'false'" in found
 
 
 @pytest.mark.parametrize(("key", "ours"), RENAMED.items())

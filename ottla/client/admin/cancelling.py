@@ -16,6 +16,7 @@ from typing import Final, TypeAlias
 from ottla.client.admin import job_lists, job_requests
 from ottla.client.admin.job_ends import EndReporter, despite_outage
 from ottla.client.admin.job_lists import JobDescription, schedule_id_of
+from ottla.client.admin.protection import check_deletable, check_not_protected
 from ottla.client.admin.queue_creation import DEAD_LETTER_PREFIX, topic_exists
 from ottla.client.admin.queue_state import members_and_partitions
 from ottla.client.admin.session import session_of
@@ -204,6 +205,10 @@ async def cancel_before_deletion(
     with suppress(*absent, GroupAuthorizationError, TopicAuthorizationError):
         if not await topic_exists(admin, DEAD_LETTER_PREFIX + topic):
             return
+        if ends is None:
+            await check_deletable(admin, topic)
+        else:
+            await check_not_protected(admin, topic, "emptied")
         _, partitions = await members_and_partitions(admin, topic)
         async with cancellation(admin, topic, f"the task was deleted from queue {topic}") as run:
             if ends is None:

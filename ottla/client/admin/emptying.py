@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import CHANGE_RETRY_S, Count, Logs, total_of
+from ottla.client.admin.protection import check_not_protected
 from ottla.config.topic_settings import TOPIC_SETTINGS, split_list
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import PolicyViolationError, TopicAuthorizationError
@@ -26,10 +27,11 @@ class Emptying(NamedTuple):
 async def plan_emptying(admin: Admin, topic: str, *, before_ms: int | None = None) -> Emptying:
     """Plan to delete all records, or those before a time.
 
-    Raises :exc:`PolicyViolationError` for a topic that is only compacted, and the error of an
-    unavailable partition.
+    Raises :exc:`PolicyViolationError` for a topic that is protected or only compacted, and the
+    error of an unavailable partition.
     """
     logs = Logs(admin, await admin.describe_topics([topic]), retry_s=CHANGE_RETRY_S)
+    await check_not_protected(admin, topic, "emptied")
     if not allows_emptying(await cleanup_policy(admin, topic)):
         raise PolicyViolationError(
             f"topic {topic} is compacted, so it cannot be emptied; delete single keys with "

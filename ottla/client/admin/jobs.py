@@ -16,6 +16,7 @@ from ottla.client.admin.job_lists import (
     position_of,
     schedule_id_of,
 )
+from ottla.client.admin.protection import check_not_protected
 from ottla.client.admin.queue_state import members_and_partitions
 from ottla.client.admin.share_groups import ShareGroupAdmin
 from ottla.model.errors import InvalidRequestError
@@ -84,6 +85,8 @@ class JobAdmin(ShareGroupAdmin):
         Workers may stay connected, and keep the jobs that they hold. Dead letters are kept.
         """
         _, partitions = await members_and_partitions(self, name)
+        for topic in sorted({each.topic for each in partitions}):
+            await check_not_protected(self, topic, "purged")
         count = 0
         async with cancellation(self, name, f"queue {name} was purged") as run:
             if any(each.topic == name for each in partitions) and not await run.scheduled():

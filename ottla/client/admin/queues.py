@@ -8,6 +8,7 @@ from contextlib import suppress
 from ottla.client.admin import dead_letters, queue_creation, queue_state
 from ottla.client.admin.cancelling import cancel_before_deletion, cancellation
 from ottla.client.admin.dead_letters import DeadLetter, Resolution
+from ottla.client.admin.protection import check_deletable
 from ottla.client.admin.queue_state import QueueDescription
 from ottla.client.admin.share_groups import ShareGroupAdmin, alter_start_offsets
 from ottla.client.admin.values import NewTopic
@@ -92,6 +93,9 @@ class QueueAdmin(ShareGroupAdmin):
         Of a share group that is not a queue, no topic is deleted. Errors: GroupIdNotFoundError,
         NonEmptyGroupError.
         """
+        for topic in await queue_state.own_topics(self, name):
+            if topic != name or not keep_topic:
+                await check_deletable(self, topic)
         if await self._is_idle(name):
             await self._end_results(name, keep_topic=keep_topic)
         await queue_state.delete_queue(self, name, keep_topic=keep_topic)

@@ -77,7 +77,11 @@ class TopicAdmin(SessionOwner):
         return await self._usable().call_each(list(topics), lambda topic: topic.name, attempt)
 
     async def delete_topics(self, names: Iterable[str]) -> None:
-        """Delete topics with all their records. Error: UnknownTopicOrPartitionError."""
+        """Delete topics with all their records.
+
+        Errors: UnknownTopicOrPartitionError, PolicyViolationError for a protected topic,
+        TopicDeletionDisabledError.
+        """
 
         async def attempt(wanted: Sequence[str]) -> Answers[None]:
             response = await self._usable().call_any(
@@ -258,7 +262,7 @@ class TopicAdmin(SessionOwner):
         """Delete the records before an offset (-1: all committed); return the log start offsets.
 
         Errors: OffsetOutOfRangeError above the high watermark, PolicyViolationError on compacted
-        topics, UnknownTopicOrPartitionError.
+        or protected topics, UnknownTopicOrPartitionError.
         """
         session = self._usable()
         for topic in sorted({partition.topic for partition in before_offsets}):

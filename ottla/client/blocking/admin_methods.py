@@ -194,12 +194,16 @@ class AdminMethods(BlockingClient):
         """Delete the records before an offset (-1: all committed); return the log start offsets.
 
         Errors: OffsetOutOfRangeError above the high watermark, PolicyViolationError on compacted
-        topics, UnknownTopicOrPartitionError.
+        or protected topics, UnknownTopicOrPartitionError.
         """
         return self._call(self._admin.delete_records, before_offsets)
 
     def delete_topics(self, names: Iterable[str]) -> None:
-        """Delete topics with all their records. Error: UnknownTopicOrPartitionError."""
+        """Delete topics with all their records.
+
+        Errors: UnknownTopicOrPartitionError, PolicyViolationError for a protected topic,
+        TopicDeletionDisabledError.
+        """
         self._call(self._admin.delete_topics, names)
 
     def delete_user(self, user: str) -> None:

@@ -11,6 +11,7 @@ from ottla.cluster.delivery import jobs as delivered
 from ottla.cluster.delivery.service import BrokerDeliveryService
 from ottla.cluster.scheduling import jobs as scheduled
 from ottla.cluster.scheduling.scheduler import Scheduler
+from ottla.config.protection import check_unprotected
 from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.jobs import (
@@ -51,6 +52,7 @@ class BrokerJobsService:
         self, group_id: str, partition: TopicPartition, action: JobAction, offsets: Sequence[int]
     ) -> int:
         _check_selection(action, offsets)
+        self._check_protection(partition.topic, action)
         loaded = self._delivery.load(group_id, partition)
         return await delivered.change_jobs(loaded, action, offsets)
 
@@ -76,6 +78,7 @@ class BrokerJobsService:
     ) -> ScheduledChange:
         check_topic_name(topic)
         _check_selection(action, ids)
+        self._check_protection(topic, action)
         if SCHEDULED_RECORDS not in self._metadata.image.topics:
             await self._catch_up.wait(ATTEMPT_TIMEOUT_MS)  # It may have just been created.
         if SCHEDULED_RECORDS not in self._metadata.image.topics:
@@ -87,6 +90,10 @@ class BrokerJobsService:
     def schedule_leader(self) -> int:
         topic = self._metadata.image.topics.get(SCHEDULED_RECORDS)
         return NO_BROKER if topic is None else topic.partitions[0].leader
+
+    def _check_protection(self, name: str, action: JobAction) -> None:
+        if action is JobAction.PURGE and (topic := self._metadata.image.topics.get(name)):
+            check_unprotected(name, topic.configs, "purged")
 
 
 def _check_limit(limit: int) -> None:

@@ -30,6 +30,7 @@ from ottla.cluster.partitions.lookups import Lookups, leader_epochs
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.services.produce import check_partitions
+from ottla.config.protection import protection_error
 from ottla.controller.requests import Deletion
 from ottla.model.errors import (
     InvalidTopicError,
@@ -240,6 +241,8 @@ class BrokerOffsetsService:
                     "records"
                 )
             settings = partition.settings
+            if settings.is_protected:
+                raise protection_error(topic_partition.topic, "it cannot be emptied")
             if settings.is_compacted and not settings.deletes:
                 raise PolicyViolationError(
                     f"{topic_partition} is compacted, so records are removed only when newer ones "

@@ -12,7 +12,7 @@ Descriptions come from this broker's image and from its own logs; no other broke
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 
 from ottla.cluster.api.services import PartitionDescription, TopicDescription
@@ -20,6 +20,7 @@ from ottla.cluster.controller.client import ControllerClient
 from ottla.cluster.deadline import Deadline
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.services.replica_description import ReplicaDescription, described_elsewhere
+from ottla.config.protection import check_deletion_enabled
 from ottla.controller.requests import (
     CreatedTopic,
     CreatePartitions,
@@ -60,7 +61,10 @@ class BrokerTopicsService:
         metadata: MetadataCache,
         hosted: ReplicaDescription,
         describe_deletion: Callable[[], Awaitable[None]] | None = None,
+        *,
+        broker_configs: Mapping[str, str] | None = None,
     ) -> None:
+        self._broker_configs = {} if broker_configs is None else broker_configs
         self._controller = controller
         self._metadata = metadata
         self._hosted = hosted
@@ -83,6 +87,7 @@ class BrokerTopicsService:
     async def delete_topics(
         self, topics: Sequence[str | TopicId], *, timeout_ms: int = 0
     ) -> list[Result[None]]:
+        check_deletion_enabled(self._broker_configs)  # A controller of 0.5.0 would not.
         results = await self._controller.submit(
             DeleteTopics(
                 names=tuple(topic for topic in topics if isinstance(topic, str)),

@@ -6,7 +6,7 @@ from typing import Final
 
 from ottla.cluster.api.services import Services
 from ottla.kafka.handling import Api, RequestContext, Throttled, admin_timeout_ms, throttled_by
-from ottla.model.errors import InvalidRequestError, OttlaError, Result
+from ottla.model.errors import InvalidRequestError, OttlaError, Result, TopicDeletionDisabledError
 from ottla.model.ids import TopicId
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.delete_topics import (
@@ -17,6 +17,7 @@ from ottla.wire.messages.delete_topics import (
 )
 from ottla.wire.schema import NO_UUID
 
+_DELETION_DISABLED_FROM: Final = 3
 _TOPIC_IDS_FROM: Final = 6
 
 
@@ -49,7 +50,13 @@ class DeleteTopicsHandler:
                 [topic for _, topic in wanted], timeout_ms=admin_timeout_ms(request.timeout_ms)
             )
         except OttlaError as error:
-            results = [error for _ in wanted]
+            is_unknown_code = (
+                isinstance(error, TopicDeletionDisabledError)
+                and context.api_version < _DELETION_DISABLED_FROM
+            )
+            results = [
+                InvalidRequestError(str(error)) if is_unknown_code else error for _ in wanted
+            ]
         for (answer, _), result in zip(wanted, results, strict=True):
             _fill(answer, result)
         return throttled_by(DeleteTopicsResponse(responses=answers), results)
