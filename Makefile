@@ -136,6 +136,11 @@ journeys: $(STREAMS) ## generated tables by each way in and out; needs PostgreSQ
 	@PYTHONSAFEPATH=1 PYTHONPATH="$(abspath $(or $(BASE),.)):$(CURDIR)" $(PY) -m tests.journeys \
 	  $(if $(SEED),--seed $(SEED)) $(if $(TABLES),--tables $(TABLES)) $(if $(ONLY),--only $(ONLY))
 
+.PHONY: queries
+queries: $(READY)    ## generated SQL, with and without --typed, beside DuckDB on the source; SEED=1 COUNT=2000 ONLY=NUMBER BASE=DIRECTORY
+	@$(PY) -m tests.queries $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
+	  $(if $(ONLY),--only $(ONLY)) $(if $(BASE),--base "$(BASE)")
+
 .PHONY: values
 values: $(READY)     ## generated classes, schemas and values, judged by other libraries and by releases; EXAMPLES=10000 SEED=1
 	@OTTLA_VALUE_EXAMPLES=$(or $(EXAMPLES),10000) OTTLA_VALUE_SEED=$(or $(SEED),1) $(PYTEST) -n 2 --timeout 0 -k generated tests/values

@@ -1,0 +1,154 @@
+"""Judges Ottla's answers to generated queries by DuckDB's answers on the source.
+
+Read ``sources.py`` (the tables), ``clauses.py`` and ``functions.py`` (the queries), then this.
+A query counts if DuckDB answers it, and gives the same answer when the rows are reversed.
+"""
+
+import math
+import random
+import re
+from contextlib import suppress
+from datetime import UTC, date, datetime, time
+from decimal import Decimal
+
+import pyarrow as pa
+from msgspec import Struct
+
+from tests.queries.clauses import Query, generate
+from tests.queries.functions import Functions
+from tests.queries.sources import FROM_JSON, Source, rows_of
+
+RIGHT, NOTED, REFUSED = "right", "noted", "refused"
+NO_REMEDY, DIFFERENT, CHANGED, CRASHED = "no remedy", "different", "changed", "crashed"
+WRONG = (NO_REMEDY, DIFFERENT, CHANGED, CRASHED)
+VERDICTS = (RIGHT, NOTED, REFUSED, *WRONG)
+
+REFUSED_SHARE_MAX = 0.02
+"""Of the answers in one mode, so that refusing everything does not pass."""
+
+_REMEDY = re.compile(r"; (specify|cast|convert|write|use|compare)\b")
+_UNCLEAR = ("version", "part", "edition")
+"""Nothing shows whether they are numbers, so a note excuses either answer."""
+
+
+class Case(Struct):
+    number: int
+    query: Query
+    as_written: list | None
+    """DuckDB's rows, unless it takes no numbers or times where the query uses them as text."""
+    readings: list
+
+
+class Answer(Struct):
+    cpu_s: float
+    notes: list[str]
+    table: pa.Table | None = None
+    failure: str | None = None
+    crash: str | None = None
+
+
+class Judge:
+    def __init__(self, seed):
+        self._seed, self.source = seed, Source(seed)
+        self._functions = Functions(self.source)
+
+    def case(self, number):
+        draw = random.Random(f"{self._seed} {number}")
+        while True:
+            query = generate(draw, self.source, self._functions)
+            as_written, *others = (self._settled(query, x) for x in (query.text, *query.readings))
+            if readings := [each for each in (as_written, *others) if each is not None]:
+                return Case(number, query, as_written, readings)
+
+    def _settled(self, query, text):
+        rows = self.source.answer(text)
+        others = rows and self.source.answer(text, is_reversed=True)
+        return None if not others or _difference(rows, others, query.is_ordered, _same) else rows
+
+    def verdict(self, case, answer, *, is_typed):
+        """Return the verdict and its reason."""
+        if answer.crash:
+            return CRASHED, answer.crash
+        if answer.failure:
+            if is_typed and case.as_written is None:
+                return RIGHT, ""
+            return REFUSED if _REMEDY.search(answer.failure) else NO_REMEDY, answer.failure
+        rows, same = rows_of(answer.table), _same if is_typed else self._same_or_spelled
+
+        def differences(same):
+            return [_difference(each, rows, case.query.is_ordered, same) for each in case.readings]
+
+        if not all(reasons := differences(same)):
+            return RIGHT, ""
+        # Beside numbers without quotes, digits in quotes may be meant as text.
+        unclear = [*_UNCLEAR, *["n"] * (FROM_JSON in case.query.text and not is_typed)]
+        noted = {name for name in unclear for note in answer.notes if _names(note, name)}
+        is_noted = any(_names(case.query.text, name) for name in noted) or (
+            noted and not all(differences(self._same_or_converted))  # as by `select *`
+        )
+        return NOTED if is_noted else DIFFERENT, "; ".join([reasons[0], *answer.notes])
+
+    def _same_or_converted(self, right, found):
+        if isinstance(right, str) and isinstance(found, float):
+            return self._same_or_spelled(found, right)
+        return _same(right, found, self._same_or_converted)
+
+    def _same_or_spelled(self, right, found):
+        """Without ``typed``, a value may come back as its text."""
+        if not isinstance(found, str) or isinstance(right, str):
+            return _same(right, found, self._same_or_spelled)
+        values = [*self.source.meanings.get(found, ())]
+        for parse in (float, datetime.fromisoformat, time.fromisoformat):  # of a literal
+            with suppress(ValueError):
+                values.append(parse(found))
+        return any(_same(right, each) for each in values)
+
+
+def change(case, before, after):
+    """Describe how an answer differs from a right one of another checkout, if it does."""
+    if before.table is None:
+        return None
+    if after.table is None:
+        return f"it was answered, and now: {after.failure or after.crash}"
+    old, new = ([f"{x.name} {x.type}" for x in each.table.schema] for each in (before, after))
+    for was, now in zip(old, new, strict=False):
+        if was != now:
+            return f"the column {was} is now {now}"
+    return _difference(rows_of(before.table), rows_of(after.table), case.query.is_ordered, _same)
+
+
+def _names(text, column):
+    return re.search(rf"\b{column}\b", text)
+
+
+def _difference(right, found, is_ordered, same):
+    if len(found) != len(right):
+        return f"{len(found)} rows instead of {len(right)}"
+    rest = list(found)
+    for row in right:
+        candidates = rest[:1] if is_ordered else rest
+        index = next((n for n, each in enumerate(candidates) if same(row, each)), None)
+        if index is None:
+            nearest = max(candidates, key=lambda each: sum(map(same, row, each)))
+            wrong = [(x, y) for x, y in zip(row, nearest, strict=False) if not same(x, y)]
+            return "{1!r} instead of {0!r}".format(*[*wrong, (row, nearest)][0])
+        del rest[index]
+    return None
+
+
+def _same(right, found, inner=None):
+    inner = inner or _same
+    if isinstance(right, dict) and isinstance(found, dict):
+        right, found = list(right.items()), list(found.items())
+    if isinstance(right, list | tuple) and isinstance(found, list | tuple):
+        return len(right) == len(found) and all(map(inner, right, found))
+    if isinstance(right, int | float | Decimal) and isinstance(found, int | float | Decimal):
+        are_nan = math.isnan(right) and math.isnan(found)
+        return are_nan or math.isclose(right, found, rel_tol=1e-9, abs_tol=1e-9)
+    return _instant(right) == _instant(found)
+
+
+def _instant(value):
+    if isinstance(value, datetime):
+        return value if value.tzinfo else value.replace(tzinfo=UTC)
+    return datetime.combine(value, time(), UTC) if isinstance(value, date) else value
