@@ -16,6 +16,9 @@ The collector counts objects, not bytes. But a rejected request usually ends in 
 error refers to the frames that hold the error, and a few such objects keep megabytes alive. So
 large requests also start collections (:class:`RequestGarbage`).
 
+All this needs a collector with three generations. Any other is left alone, such as the incremental
+one of Python 3.14.0 to 3.14.4, or that of a free-threaded build.
+
 The C allocator returns only the end of its heap to the kernel. Freed pages in between would stay
 resident, and add up over hours, so they are returned once per minute.
 """
@@ -27,6 +30,7 @@ import gc
 import itertools
 import sys
 from collections.abc import Callable, Mapping
+from types import ModuleType
 from typing import Final
 
 from ottla.model.limits import MIB
@@ -54,18 +58,37 @@ _CREEP_CHECKS: Final = 600
 _CHECK_INTERVAL_S: Final = 1.0
 _OLDEST: Final = 2
 _NEVER: Final = 2**31 - 1
+_PROBES: Final = 200
+"""Far more objects than anything else creates during the trial of a collector."""
+
+
+def has_three_generations(collector: ModuleType = gc) -> bool:
+    """Try whether objects age one generation at a time, and the oldest has its own threshold."""
+    try:
+        youngest, middle, oldest = collector.get_threshold()
+        collector.set_threshold(youngest, middle, _NEVER)
+        has_threshold = collector.get_threshold() == (youngest, middle, _NEVER)
+        collector.set_threshold(youngest, middle, oldest)
+        collector.collect(1)  # empties both young generations
+        probes: list[list[None]] = [[] for _ in range(_PROBES)]
+        collector.collect(0)
+        return has_threshold and _count(0, collector) < len(probes) <= _count(1, collector)
+    except (AttributeError, TypeError, ValueError):  # its interface differs too
+        return False
 
 
 def freeze_survivors() -> None:
     """Apply that to this process, from now on. It must also run :func:`collect_after_growth`."""
     if not sys.getallocatedblocks():
         return  # this allocator does not count, so growth would go unnoticed
+    if not has_three_generations():
+        return
     youngest, middle, _ = gc.get_threshold()
 
     def collected(phase: str, info: Mapping[str, int]) -> None:
         if phase != "stop" or not info["generation"]:
             return
-        old = _count_oldest()
+        old = _count(_OLDEST)
         # A few survivors stay unfrozen, so a small broker never needs a full collection.
         if info["generation"] == _OLDEST and old >= OLD_OBJECTS_MAX // 2:
             gc.freeze()
@@ -76,14 +99,14 @@ def freeze_survivors() -> None:
     _request_garbage.append(RequestGarbage())
 
 
-def _count_oldest() -> int:
-    """Count the oldest generation in one step, during which no other thread can run.
+def _count(generation: int, collector: ModuleType = gc) -> int:
+    """Count a generation in one step, during which no other thread can run.
 
     The list of its objects may refer to a tuple that another thread is still building, and Python
     raises :exc:`SystemError` if it has to resize such a tuple. ``len(gc.get_objects())`` would let
     that thread run between the two calls.
     """
-    return sum(map(len, map(gc.get_objects, [_OLDEST])))
+    return sum(map(len, map(collector.get_objects, [generation])))
 
 
 class RequestGarbage:
@@ -160,6 +183,7 @@ async def collect_after_growth(
     collections = FullCollections(replicas())
     for checks in itertools.count(1):
         await asyncio.sleep(_CHECK_INTERVAL_S)
-        collections.collect_if_due(replicas())
+        if _request_garbage:  # otherwise no survivor is frozen, and Python finds the cycles itself
+            collections.collect_if_due(replicas())
         if checks % TRIM_CHECKS == 0:
             trim()

@@ -1,7 +1,7 @@
 """A collection visits few objects, however many there are, and garbage does not accumulate."""
 
 import asyncio
-import itertools
+import gc
 import subprocess
 import sys
 from contextlib import suppress
@@ -13,11 +13,13 @@ from ottla.runtime.garbage_collection import (
     REQUEST_GARBAGE_BYTES,
     RequestGarbage,
     collect_after_growth,
+    has_three_generations,
 )
 from tests.virtual_time import in_virtual_time
 
 pytestmark = pytest.mark.skipif(
-    (3, 14) <= sys.version_info < (3, 14, 5), reason="this Python collects incrementally"
+    (3, 14) <= sys.version_info < (3, 14, 5) or "t" in sys.abiflags,
+    reason="this Python's collector does not have three generations",
 )
 
 BEGIN = """
@@ -56,6 +58,64 @@ VISITED_MAX = OLD_OBJECTS_MAX + 50_000
 
 def printed(program):
     return float(subprocess.check_output([sys.executable, "-c", BEGIN + program], timeout=50))
+
+
+class Collector:
+    """This Python's collector; subclasses change what others do differently."""
+
+    def __getattr__(self, name):
+        return getattr(gc, name)
+
+
+class WithoutThirdThreshold(Collector):
+    def get_threshold(self):
+        return *gc.get_threshold()[:2], 0
+
+
+class WithoutMiddleGeneration(Collector):
+    def collect(self, generation):
+        return gc.collect(max(generation, 1))
+
+
+class WithOneGeneration(Collector):
+    def get_objects(self, generation):
+        return gc.get_objects()
+
+
+class WithTwoThresholds(Collector):
+    def get_threshold(self):
+        return gc.get_threshold()[:2]
+
+
+@pytest.mark.parametrize("kind", [Collector, *Collector.__subclasses__()])
+def test_only_a_collector_with_three_generations_passes_the_trial(kind):
+    thresholds = gc.get_threshold()
+    has_passed = has_three_generations(kind())
+    gc.set_threshold(*thresholds)
+
+    assert has_passed == (kind is Collector)
+
+
+def test_collector_that_fails_the_trial_gets_no_hook_and_no_full_collection():
+    program = """
+import asyncio, gc, itertools
+from ottla.runtime.garbage_collection import collect_after_growth, freeze_survivors
+
+async def remove_replicas():
+    task = asyncio.ensure_future(collect_after_growth(itertools.count(step=-10**6).__next__))
+    await asyncio.sleep(3)
+    task.cancel()
+
+gc.callbacks.append(lambda phase, info: gc.freeze())  # no survivor reaches the next generation
+freeze_survivors()
+full_collections = gc.get_stats()[2]["collections"]
+gc.disable()
+in_virtual_time(remove_replicas)()
+print(len(gc.callbacks), gc.get_stats()[2]["collections"] - full_collections)
+"""
+    command = [sys.executable, "-c", "from tests.virtual_time import in_virtual_time" + program]
+
+    assert subprocess.check_output(command, timeout=50).split() == [b"1", b"0"]
 
 
 def test_new_replicas_and_large_requests_cause_no_long_collection():
@@ -159,9 +219,7 @@ async def test_freed_memory_is_returned_once_per_minute():
 
     with suppress(TimeoutError):
         async with asyncio.timeout(150):
-            # So many replicas explain any growth, so this process is not collected.
-            replicas = itertools.count(step=1_000_000).__next__
-            await collect_after_growth(replicas, lambda: returned_s.append(loop.time() - began_s))
+            await collect_after_growth(lambda: 0, lambda: returned_s.append(loop.time() - began_s))
 
     assert returned_s == pytest.approx([60, 120])
 
