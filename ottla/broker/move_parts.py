@@ -2,28 +2,28 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import Executor
 
 from ottla.broker.control_wiring import ControlParts
-from ottla.cluster.controller.replica_moves import ReplicaMoves
+from ottla.cluster.controller.replica_moves import MeasureDisks, ReplicaMoves
 from ottla.cluster.rpc.disks import measure_disk
 from ottla.cluster.services.replica_description import ReplicaDescription
 from ottla.config.addresses import Address
 from ottla.config.broker_config import catch_up_rate
 from ottla.config.fill_settings import fill_config
-from ottla.controller.disk_usage import DiskUsage
+from ottla.controller.disk_usage import Disks, DiskUsage
 from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.image import BrokerImage, ClusterImage
 
 
-def wire_moves(
+def disk_meter(
     control: ControlParts,
     description: ReplicaDescription,
-    workers: Executor,
     address_of: Callable[[BrokerImage], Address],
-) -> ReplicaMoves:
-    """Return the loop that moves replicas while this broker is the controller."""
+) -> MeasureDisks:
+    """Return the function with which this broker measures the cluster's disks."""
 
     async def measure(
         broker: BrokerImage, partitions: Collection[TopicPartition] | None
@@ -34,6 +34,22 @@ def wire_moves(
             control.channels, address_of(broker), partitions, caller=control.broker_id
         )
 
+    async def measure_all(
+        image: ClusterImage, partitions: Collection[TopicPartition] | None
+    ) -> Disks:
+        brokers = [broker for _, broker in sorted(image.brokers.items()) if not broker.fenced]
+        disks = await asyncio.gather(*(measure(broker, partitions) for broker in brokers))
+        return {
+            broker.broker_id: disk
+            for broker, disk in zip(brokers, disks, strict=True)
+            if disk is not None
+        }
+
+    return measure_all
+
+
+def wire_moves(control: ControlParts, measure: MeasureDisks, workers: Executor) -> ReplicaMoves:
+    """Return the loop that moves replicas while this broker is the controller."""
     return ReplicaMoves(
         mover=control.mover,
         controller=control.driver,

@@ -12,8 +12,8 @@ if that plan has nothing for it. One step is::
   still receiving. Otherwise it waits, and the goal reports why.
 * A goal moves a partition at most once. So it ends, and does not undo an operator's cancellation.
 * No goal comes from a broker's absence, because a restart would then copy its whole disk.
-* Filling gives way to everything else. It starts when the broker has served for a while and nothing
-  moves, and pauses while a partition lacks a replica or another goal is pending.
+* Filling gives way to everything else. It starts when all new brokers have served for a while and
+  nothing moves, and pauses while a partition lacks a replica or another goal is pending.
 """
 
 from __future__ import annotations
@@ -248,14 +248,13 @@ class Mover:
         return fill_config(self._image.settings_of_broker(broker_id, self._configured))
 
     def _why_not_filling(self, goal: MoveGoal, now_ms: int) -> str:
-        config, image = self._fill_config(goal), self._image
-        if not config.is_enabled:
+        image = self._image
+        if not self._fill_config(goal).is_enabled:
             return f"{FILL_ENABLE} is false"
-        since_ms = self._serving_since_ms.get(BrokerId(goal.brokers[0]))
-        if since_ms is None:
+        if goal.broker_id not in self._serving_since_ms:
             return f"broker {goal.broker_id} is not serving"
-        if not goal.has_started and now_ms - since_ms < config.delay_ms:
-            return f"broker {goal.broker_id} has served for less than {duration(config.delay_ms)}"
+        if not goal.has_started and (reason := self._why_too_early(now_ms)):
+            return reason
         is_requested = any(other.kind is not MoveGoalKind.FILL for other in image.move_goals)
         is_filling = any(other.has_started for other in image.move_goals)
         if is_requested or (self._in_progress and not is_filling):
@@ -263,6 +262,21 @@ class Mover:
         for topic in image.topics.values():
             if any(p.leader == NO_BROKER or is_under_replicated(p) for p in topic.partitions):
                 return "some partitions are under-replicated or offline"
+        return ""
+
+    def _why_too_early(self, now_ms: int) -> str:
+        """Brokers that join together start together, so that no replica is copied twice."""
+        for goal in self._image.move_goals:
+            if goal.kind is MoveGoalKind.FILL and not goal.has_started:
+                config = self._fill_config(goal)
+                since_ms = self._serving_since_ms.get(BrokerId(goal.brokers[0]))
+                if (
+                    config.is_enabled
+                    and since_ms is not None
+                    and now_ms - since_ms < config.delay_ms
+                ):
+                    delay = duration(config.delay_ms)
+                    return f"broker {goal.broker_id} has served for less than {delay}"
         return ""
 
     # --- Moves ---

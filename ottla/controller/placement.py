@@ -10,6 +10,7 @@ Goals, in order of priority:
 3. All serving brokers lead the same number of partitions, give or take one.
 4. Replicas are on serving brokers, and different partitions use different combinations of brokers,
    so that a failed broker's load is spread over many.
+5. All serving brokers have the same number of the partitions' replicas, give or take one.
 
 Brokers are arranged in a *ring* in which neighbours differ in rack and machine where possible.
 
@@ -23,16 +24,20 @@ Brokers are arranged in a *ring* in which neighbours differ in rack and machine 
 
 ``rotation`` is the ring position of the first partition. Callers vary it from topic to topic;
 otherwise the same broker would lead every single-partition topic.
+
+An incomplete lap crowds one part of the ring. :mod:`ottla.controller.balancing` then moves
+followers to the other part.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from itertools import chain, zip_longest
 
+from ottla.controller.balancing import Holdings, Transfer, even_out
 from ottla.model.errors import InvalidReplicationFactorError
-from ottla.model.ids import BrokerId
+from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.image import BrokerImage
 
 Machine = tuple[str, str]
@@ -48,8 +53,8 @@ def place(
 ) -> list[tuple[BrokerId, ...]]:
     """Return the replicas of each partition in ``partitions``, in order of preference.
 
-    Partitions that are added later continue the pattern if they are numbered on and get the
-    same ``rotation``.
+    The leaders of partitions that are added later continue the pattern, if they are numbered on
+    and get the same ``rotation``.
 
     Raises:
         InvalidReplicationFactorError: below one, above the number of brokers that do not drain,
@@ -77,12 +82,76 @@ def place(
             f"all {len(ring.brokers)} registered brokers are fenced or stopping, so none can lead; "
             "retry when one has started"
         )
-    placed = []
+    followers = _Followers(Racks(ring.brokers))
     for number in partitions:
         rounds, turn = divmod(rotation + number, len(leaders))
         choice = _Choice(ring, first=leaders[turn], skip=rounds)
-        placed.append(choice.replicas(replication_factor))
-    return placed
+        followers.add(choice.replicas(replication_factor))
+    even_out(followers.holdings, [ring.brokers[each].broker_id for each in leaders], followers)
+    return list(map(tuple, followers.placed))
+
+
+class Racks:
+    """Tells how well replicas are spread over the brokers' racks and machines."""
+
+    def __init__(self, brokers: Iterable[BrokerImage]) -> None:
+        self._machines = {broker.broker_id: machine_of(broker) for broker in brokers}
+        self._known: dict[frozenset[BrokerId], tuple[int, int]] = {}
+
+    def crowding(self, replicas: Iterable[BrokerId]) -> tuple[int, int]:
+        """Return how many pairs of replicas share a machine, and how many a rack."""
+        key = frozenset(replicas)
+        if key not in self._known:
+            machines = [self._machines[replica] for replica in key]
+            self._known[key] = _equal_pairs(machines), _equal_pairs(rack for rack, _ in machines)
+        return self._known[key]
+
+    def crowding_with(
+        self, replicas: Collection[BrokerId], donor: BrokerId | None, receiver: BrokerId
+    ) -> tuple[int, int]:
+        """Return the crowding if ``receiver`` replaces ``donor``, or is added."""
+        return self.crowding([receiver, *(each for each in replicas if each != donor)])
+
+    def allow(self, replicas: Collection[BrokerId], donor: BrokerId, receiver: BrokerId) -> bool:
+        """Return whether the replicas are spread at least as well after a move."""
+        if receiver in replicas:
+            return False
+        return self.crowding_with(replicas, donor, receiver) <= self.crowding(replicas)
+
+
+def _equal_pairs(places: Iterable[object]) -> int:
+    return sum(count * (count - 1) // 2 for count in Counter(places).values())
+
+
+class _Followers:
+    """Moves the followers of new partitions; see :class:`~ottla.controller.balancing.Transfers`."""
+
+    def __init__(self, racks: Racks) -> None:
+        self._racks = racks
+        self.placed: list[list[BrokerId]] = []
+        self.holdings = Holdings(Counter())
+
+    def add(self, replicas: Sequence[BrokerId]) -> None:
+        name = TopicPartition("", len(self.placed))
+        self.placed.append(list(replicas))
+        for replica in replicas:
+            self.holdings.add(name, replica)
+
+    def allows(self, transfer: Transfer) -> bool:
+        name, donor, receiver = transfer
+        replicas = self.placed[name.partition]
+        return donor != replicas[0] and self._racks.allow(replicas, donor, receiver)
+
+    def cost(self, transfer: Transfer) -> int:
+        del transfer  # nothing is stored yet
+        return 0
+
+    def perform(self, transfer: Transfer) -> None:
+        name, donor, receiver = transfer
+        replicas = self.placed[name.partition]
+        replicas[replicas.index(donor)] = receiver
+        self.holdings.remove(name, donor)
+        self.holdings.add(name, receiver)
 
 
 class _Ring:

@@ -23,9 +23,9 @@ class MoveGoalKind(IntEnum):
     DRAIN = 3
     """One broker gives up all its replicas."""
     REBALANCE = 4
-    """All brokers get equal numbers of replicas and preferred leaders."""
+    """Replicas and preferred leaders are evened out: per topic, then by bytes, then in total."""
     FILL = 5
-    """One broker gets its share of the bytes. A new broker gets this goal automatically."""
+    """One broker gets its share of the replicas. A new broker gets this goal automatically."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -72,6 +72,6 @@ async def test_without_acls_only_administrative_requests_of_the_level_reach_the_
     inner, level, unsupported
 ):
     cluster = Cluster(metadata_level=level)
-    service = BrokerAdministrationService(inner, None, metadata=cluster, workers=None)
+    service = BrokerAdministrationService(inner, None, metadata=cluster, measure=None, workers=None)
 
     assert await passed_on(service, inner) == (READING | CHANGING) - unsupported

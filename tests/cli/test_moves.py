@@ -93,7 +93,7 @@ def test_outcome_lists_the_moves_of_a_cancelled_goal_as_not_made():
     metadata.run(seconds=1)
     metadata.submit(CancelMoves())
 
-    outcome = outcome_of_plan(plan, metadata.machine.image)
+    outcome = outcome_of_plan(plan, metadata.machine.image, {})
 
     assert (outcome.moved, outcome.not_moved) == (web(0, 1), web(2))
 
@@ -102,7 +102,7 @@ def test_outcome_lists_the_partitions_of_a_deleted_topic_as_not_moved():
     metadata, plan = draining()
     metadata.delete("web")
 
-    assert outcome_of_plan(plan, metadata.machine.image).not_moved == web(0, 1, 2)
+    assert outcome_of_plan(plan, metadata.machine.image, {}).not_moved == web(0, 1, 2)
 
 
 def test_goal_that_the_controller_reached_by_other_moves_is_no_failure():
@@ -113,7 +113,7 @@ def test_goal_that_the_controller_reached_by_other_moves_is_no_failure():
 
     metadata.move("web", 2, number=1)
 
-    outcome = outcome_of_plan(plan, metadata.machine.image)
+    outcome = outcome_of_plan(plan, metadata.machine.image, {})
     assert (outcome.moved, outcome.not_moved) == (web(1), [])
 
 

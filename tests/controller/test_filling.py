@@ -48,14 +48,13 @@ def test_restart_of_the_new_broker_starts_the_delay_again():
     assert metadata.moving() == []
 
 
-def test_brokers_are_filled_by_bytes_not_by_number():
+def test_new_broker_gets_its_share_of_the_large_partitions():
     metadata = joined(24, 1)
-    metadata.resize("web", *[9 * GB] * 3, *[GB] * 21)
+    metadata.resize("web", *[GB] * 20, *[9 * GB] * 4)
 
     metadata.run(seconds=10)
 
-    assert metadata.bytes_on(NEW) == 12 * GB
-    assert metadata.replicas()[NEW] == 4
+    assert (metadata.replicas()[NEW], metadata.bytes_on(NEW)) == (6, 14 * GB)
 
 
 def test_small_partitions_of_every_topic_are_shared():
@@ -77,7 +76,7 @@ def test_filling_moves_replicas_only_to_the_new_broker():
 
     metadata.run(seconds=10)
 
-    assert metadata.replicas() == {1: 7, NEW: 2}
+    assert metadata.replicas() == {1: 5, NEW: 4}
 
 
 def test_filling_leaves_a_tenth_of_the_disk_free():
@@ -111,6 +110,29 @@ def test_two_new_brokers_get_equal_shares():
     metadata.run(seconds=15)
 
     assert set(metadata.replicas().values()) == {6}
+
+
+def test_brokers_that_join_together_are_filled_together():
+    metadata = cluster(3, 12, 3)
+    metadata.start(NEW)
+    metadata.run(seconds=30)
+    metadata.start(5)
+
+    metadata.run(seconds=40)
+
+    assert metadata.problems() == ["broker 5 has served for less than 1 min"] * 2
+
+
+def test_cancelled_move_is_not_repeated_for_the_broker_that_it_was_to_fill():
+    metadata = joined(2, 2)
+    metadata.step()
+    metadata.step()
+    (cancelled,) = metadata.moving()
+
+    metadata.reassign("web", number=cancelled.partition)
+    metadata.run(seconds=10)
+
+    assert NEW not in metadata.placement()[cancelled]
 
 
 def test_nothing_moves_because_a_broker_is_absent_or_returns_empty():

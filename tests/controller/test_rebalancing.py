@@ -22,7 +22,10 @@ def cluster(brokers: int, partitions: int, replication_factor: int = 3) -> Metad
 
 
 def plan(metadata: Metadata) -> tuple[Reassignment, ...]:
-    return plan_rebalancing(metadata.machine.image)
+    return tuple(
+        Reassignment(topic_partition=move.topic_partition, replicas=move.replicas)
+        for move in plan_rebalancing(metadata.machine.image, {})
+    )
 
 
 def carry_out(metadata: Metadata) -> None:

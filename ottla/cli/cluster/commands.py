@@ -120,7 +120,7 @@ def rebalance(
     as_json: bool,
     connection: Connection,
 ) -> None:
-    """Spread replicas and leaders evenly across brokers.
+    """Spread each topic's replicas and leaders, and the bytes, evenly across brokers.
 
     Shows the plan, asks for confirmation, and waits until all reassignments have finished.
     Partitions stay available meanwhile. Ctrl-C only stops waiting: the controller continues.

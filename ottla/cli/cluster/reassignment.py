@@ -109,7 +109,7 @@ def outcome_of_moves(moves: Iterable[PlannedMove], after: ClusterImage) -> Outco
     )
 
 
-def outcome_of_plan(plan: Plan, after: ClusterImage) -> Outcome:
+def outcome_of_plan(plan: Plan, after: ClusterImage, disks: Disks) -> Outcome:
     """Return which partitions have moved, and which the goal would still have to move."""
     originals = {move.topic_partition: move.replicas_before for move in plan.under_way}
     moved = [
@@ -122,7 +122,7 @@ def outcome_of_plan(plan: Plan, after: ClusterImage) -> Outcome:
     ]
     unchanged = {move.topic_partition for move in (*plan.moves, *plan.under_way)} - set(moved)
     # The controller may have reached the goal by moving other partitions.
-    is_reached = not plan_moves(after, {plan.goal: moved}, {})[plan.goal]
+    is_reached = not plan_moves(after, {plan.goal: moved}, disks)[plan.goal]
     not_moved = [
         name
         for name in sorted(unchanged)

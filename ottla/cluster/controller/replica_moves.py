@@ -14,12 +14,12 @@ from typing import Final, TypeAlias
 from ottla.cluster.controller.driver import ControllerDriver
 from ottla.cluster.controller.move_loop import Result, take_step
 from ottla.cluster.metadata_cache import MetadataCache
-from ottla.controller.disk_usage import Disks, DiskUsage
+from ottla.controller.disk_usage import Disks
 from ottla.controller.mover import Mover
 from ottla.controller.requests import AdvanceMoves, ElectLeaders
 from ottla.model.errors import InvalidUpdateVersionError, OttlaError
 from ottla.model.ids import ControllerEpoch, TopicPartition
-from ottla.model.image import BrokerImage, ClusterImage
+from ottla.model.image import ClusterImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, PARTITIONS_PER_REQUEST_MAX
 from ottla.model.metadata_levels import MOVE_GOALS
 from ottla.runtime.clock import Clock
@@ -36,10 +36,10 @@ STEP_INTERVAL_MS: Final = 1_000
 STEP_PAUSE_MS: Final = 100
 """Between two steps, each of which reads all partitions of the image."""
 
-MeasureDisk: TypeAlias = Callable[
-    [BrokerImage, Collection[TopicPartition] | None], Awaitable[DiskUsage | None]
+MeasureDisks: TypeAlias = Callable[
+    [ClusterImage, Collection[TopicPartition] | None], Awaitable[Disks]
 ]
-"""Measures one broker; ``None`` if it does not respond in time."""
+"""Measures the disks of all unfenced brokers, and these replicas; ``None`` means all."""
 
 
 class ReplicaMoves:
@@ -51,7 +51,7 @@ class ReplicaMoves:
         mover: Mover,
         controller: ControllerDriver,
         metadata: MetadataCache,
-        measure: MeasureDisk,
+        measure: MeasureDisks,
         workers: Executor,
         clock: Clock,
     ) -> None:
@@ -119,13 +119,7 @@ class ReplicaMoves:
     async def measure(
         self, image: ClusterImage, partitions: Collection[TopicPartition] | None
     ) -> Disks:
-        brokers = [broker for _, broker in sorted(image.brokers.items()) if not broker.fenced]
-        disks = await asyncio.gather(*(self._measure(broker, partitions) for broker in brokers))
-        return {
-            broker.broker_id: disk
-            for broker, disk in zip(brokers, disks, strict=True)
-            if disk is not None
-        }
+        return await self._measure(image, partitions)
 
     async def compute(self, work: Callable[[], Result]) -> Result:
         return await asyncio.get_running_loop().run_in_executor(self._workers, work)

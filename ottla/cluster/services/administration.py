@@ -19,6 +19,7 @@ from ottla.cluster.api.admin import DescribedQuorum, MetadataPosition
 from ottla.cluster.api.admin_requests import requirements_of
 from ottla.cluster.controller.broker_sessions import SessionAnswer
 from ottla.cluster.controller.client import ControllerClient
+from ottla.cluster.controller.replica_moves import MeasureDisks
 from ottla.cluster.deadline import Deadline
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.raft.links import QuorumLinks
@@ -51,9 +52,6 @@ from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, PARTITIONS_PER_REQUEST_
 from ottla.model.replacing import replace
 
 Answer = TypeVar("Answer")
-
-PLANNED_AT_ONCE_MAX: Final = 100
-"""Partitions of a cluster that is planned for on the event loop: that takes some 10 ms."""
 
 VOTER_CHANGE_TIMEOUT_MS: Final = 15_000
 """Enough for an election, and for a new voter to receive a large snapshot."""
@@ -125,12 +123,14 @@ class BrokerAdministrationService:
         quorum: QuorumView,
         *,
         metadata: MetadataCache,
+        measure: MeasureDisks,
         workers: Executor,
     ) -> None:
         """Ask ``controller``; what takes long is done on the threads of ``workers``."""
         self._controller = controller
         self._quorum = quorum
         self._metadata = metadata
+        self._measure = measure
         self._workers = workers
 
     async def submit(self, request: TypedRequest[Answer]) -> Answer:
@@ -162,11 +162,8 @@ class BrokerAdministrationService:
 
     async def plan_rebalancing(self, draining: Collection[BrokerId]) -> list[PlannedMove]:
         image = _with_draining(self._metadata.image, draining)
-        if sum(len(topic.partitions) for topic in image.topics.values()) <= PLANNED_AT_ONCE_MAX:
-            return _plan(image)
-        return await asyncio.get_running_loop().run_in_executor(
-            self._workers, partial(_plan, image)
-        )
+        plan = partial(plan_rebalancing, image, await self._measure(image, None))
+        return await asyncio.get_running_loop().run_in_executor(self._workers, plan)
 
     async def elect_leaders(
         self,
@@ -225,21 +222,6 @@ def _with_draining(image: ClusterImage, draining: Collection[BrokerId]) -> Clust
             )
         brokers[broker_id] = replace(brokers[broker_id], draining=True)
     return replace(image, brokers=brokers)
-
-
-def _plan(image: ClusterImage) -> list[PlannedMove]:
-    moves = []
-    for planned in plan_rebalancing(image):
-        before = image.partition(planned.topic_partition)
-        assert before is not None, planned
-        moves.append(
-            PlannedMove(
-                topic_partition=planned.topic_partition,
-                replicas_before=before.replicas,
-                replicas=planned.replicas,
-            )
-        )
-    return moves
 
 
 def _check_count(count: int) -> None:

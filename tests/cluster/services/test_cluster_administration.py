@@ -11,10 +11,10 @@ import pytest
 
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.services.administration import (
-    PLANNED_AT_ONCE_MAX,
     BrokerAdministrationService,
     QuorumState,
 )
+from ottla.controller.disk_usage import DiskUsage, ReplicaSize
 from ottla.controller.raft.consensus import Role, RoleChanged
 from ottla.controller.requests import (
     AlterClientQuotas,
@@ -109,9 +109,16 @@ def quorum_state(links: Links | NoLinks) -> QuorumState:
     return QuorumState(broker_id=ONE, links=links, metadata=metadata)
 
 
-def service_of(controller: Controller, image: ClusterImage) -> BrokerAdministrationService:
+def service_of(controller, image, *, workers=None, disks=None):
+    async def measure(_image, _partitions):
+        return disks or {}
+
     return BrokerAdministrationService(
-        controller, quorum_state(NoLinks()), metadata=MetadataCache(image), workers=AtOnce()
+        controller,
+        quorum_state(NoLinks()),
+        metadata=MetadataCache(image),
+        measure=measure,
+        workers=workers or AtOnce(),
     )
 
 
@@ -186,20 +193,23 @@ async def test_broker_that_is_not_there_cannot_be_planned_for(controller: Contro
         await service.plan_rebalancing([BrokerId(9)])
 
 
-@pytest.mark.parametrize(("partitions", "jobs"), [(10, 0), (PLANNED_AT_ONCE_MAX + 1, 1)])
-async def test_large_cluster_is_not_planned_for_on_the_event_loop(
-    controller: Controller, partitions: int, jobs: int
-) -> None:
+async def test_plan_is_not_made_on_the_event_loop(controller: Controller) -> None:
     workers = AtOnce()
-    service = BrokerAdministrationService(
-        controller,
-        quorum_state(NoLinks()),
-        metadata=MetadataCache(cluster_of(partitions)),
-        workers=workers,
-    )
 
-    assert await service.plan_rebalancing([])
-    assert workers.submitted == jobs
+    assert await service_of(controller, cluster_of(10), workers=workers).plan_rebalancing([])
+    assert workers.submitted == 1
+
+
+async def test_plan_weighs_the_measured_partitions(controller: Controller) -> None:
+    sizes = {
+        TopicPartition("web", 2): ReplicaSize(10**9, 0),
+        TopicPartition("web", 3): ReplicaSize(10**9, 0),
+    }
+    disks = {ONE: DiskUsage(usable_bytes=10**12, total_bytes=10**12, replicas=sizes)}
+
+    moves = await service_of(controller, cluster_of(4), disks=disks).plan_rebalancing([])
+
+    assert {move.topic_partition for move in moves if THREE in move.replicas} & sizes.keys()
 
 
 async def test_too_many_partitions_are_refused(

@@ -109,7 +109,7 @@ class AdminServer:
                 auto_create_topics=auto_create,
             ),
             administration=BrokerAdministrationService(
-                plane.driver, Quorum(), metadata=plane.metadata, workers=Executor()
+                plane.driver, Quorum(), metadata=plane.metadata, measure=None, workers=Executor()
             ),
             groups=NoGroups(),
             transactions=ScriptedTransactions(),
