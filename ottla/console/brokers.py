@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Collection, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from starlette.responses import Response
@@ -12,7 +13,7 @@ from starlette.responses import Response
 from ottla.client.admin import consequences
 from ottla.client.admin.admin import Admin
 from ottla.config.quantities import setting_text_of
-from ottla.console.cluster_view import brokers_of
+from ottla.console.cluster_view import brokers_of, by_server
 from ottla.console.page import Page, number_in, typed_by_user
 from ottla.model.administration import (
     ConfigChange,
@@ -21,6 +22,7 @@ from ottla.model.administration import (
     ConfigResource,
     ConfigSource,
 )
+from ottla.model.load import BrokerLoad, ClientCost, applications_of
 from ottla.model.replacing import replace
 
 CLIENTS_SHOWN: Final = 15
@@ -43,7 +45,7 @@ SOURCES: Final = {
 
 
 async def brokers_page(page: Page) -> Response:
-    """Show the load, the delays, the costliest clients and the metadata quorum."""
+    """Show all brokers by server, with their delays, load and costliest clients."""
     admin = await page.admin()
     cluster, quorum = await asyncio.gather(admin.describe_cluster(), admin.describe_quorum())
     rows = await brokers_of(admin, cluster)
@@ -52,16 +54,26 @@ async def brokers_page(page: Page) -> Response:
         for row in rows
         if row.description is not None and row.description.load is not None
     }
-    costs = [(broker_id, client) for broker_id, load in loads.items() for client in load.clients]
+    registered = {each.broker_id for each in cluster.brokers}
     return await page.render(
         "brokers.html",
+        servers=by_server(rows),
         loads=loads,
-        measured=[row for row in rows if row.description and row.description.delays],
-        costs=sorted(costs, key=lambda each: -each[1].share)[:CLIENTS_SHOWN],
-        cluster=cluster,
+        has_delays=any(row.description and row.description.delays for row in rows),
+        costs=_costliest(loads)[:CLIENTS_SHOWN],
         quorum=quorum,
-        addresses={each.broker_id: each for each in cluster.brokers},
+        nodes={node.broker_id: node for node in quorum.nodes},
+        unregistered=[node for node in quorum.nodes if node.broker_id not in registered],
     )
+
+
+def _costliest(loads: Mapping[int, BrokerLoad]) -> list[tuple[int, ClientCost, int]]:
+    """Return each client once: the broker where it costs most, that cost, and how many others."""
+    costs = [(at, client) for at, load in loads.items() for client in applications_of(load)]
+    by_client: dict[tuple[str, str], list[tuple[int, ClientCost]]] = defaultdict(list)
+    for broker_id, client in sorted(costs, key=lambda each: -each[1].share):
+        by_client[client.principal, client.client_id].append((broker_id, client))
+    return [(*first, len(others)) for first, *others in by_client.values()]
 
 
 async def broker_page(page: Page) -> Response:

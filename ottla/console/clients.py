@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from ottla.client import Keys
@@ -12,6 +12,7 @@ from ottla.client.schemas.decoder import RecordDecoder
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.client.settings import ConnectionOptions
 from ottla.console.checkup import Checkup
+from ottla.console.commands import program_for
 from ottla.console.lag_trends import LagTrends
 from ottla.console.log_reader import LogReader
 from ottla.console.rates import Rates
@@ -20,6 +21,7 @@ from ottla.console.worker import ConsoleWorker
 from ottla.health.group_watch import GroupWatch
 from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB, REQUEST_BYTES_MAX
+from ottla.model.load import CONSOLE_CLIENT_ID
 from ottla.runtime.futures import shield
 from ottla.runtime.memory import memory_limit_bytes
 
@@ -68,6 +70,8 @@ class Reach(NamedTuple):
     options: ConnectionOptions
     registry: Callable[[Credentials], SchemaRegistry] | None = None
     """Returns a user's client; ``None`` if this broker does not serve the schema registry."""
+    tls_arguments: Sequence[str] = ()
+    """What a command needs to connect over TLS."""
 
 
 class Viewer:
@@ -142,6 +146,11 @@ class Clients:
         """Return an unstarted client of a topic's key index."""
         return Keys(topic, bootstrap_servers=self._bootstrap(), **self._options(user))
 
+    async def program(self, user: Credentials) -> list[str]:
+        """Return ``ottla`` with the options that let the user reach this cluster."""
+        addresses = (await self.viewer(user)).admin.broker_addresses
+        return program_for(addresses, user.username, self._reached().tls_arguments)
+
     async def other_registry_url(self) -> str:
         """Return the URL of the registry that is used instead of the cluster's, if there is one."""
         return "" if self._other_registry is None else (await self._other_registry.urls())[0]
@@ -185,7 +194,7 @@ class Clients:
         options = ConnectionOptions(
             {
                 **self._reached().options,
-                "client_id": "ottla-console",
+                "client_id": CONSOLE_CLIENT_ID,
                 "profile": "",  # never the profile of the user who started the broker
                 "connect_timeout_ms": CONNECT_TIMEOUT_MS,
                 "request_timeout_ms": REQUEST_TIMEOUT_MS,

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import Count
+from ottla.client.admin.servers import Server, are_groups, servers_of
 from ottla.client.admin.size_limits import TopicUsage, usage_of
 from ottla.client.admin.sizes import archived_bytes, uploads_behind, with_sizes
 from ottla.client.admin.stalled_brokers import describe_if_stalled
@@ -90,6 +92,28 @@ class BrokerRow(NamedTuple):
             return -1
         usable = sum(each.usable_bytes for each in self.description.log_directories)
         return max(0, usable) * HOUR_MS // growth
+
+
+class ServerRows(NamedTuple):
+    """The brokers of a server in a list."""
+
+    server: Server | None
+    """``None``: the list has no headings."""
+    rows: Sequence[BrokerRow]
+
+    @property
+    def down(self) -> int:
+        """The number of brokers that are not serving or do not respond."""
+        return sum(row.state in {"not serving", "no response"} for row in self.rows)
+
+
+def by_server(rows: Sequence[BrokerRow]) -> list[ServerRows]:
+    """Group the brokers, unless all or none of them share a server."""
+    servers = servers_of(row.address for row in rows)
+    if not are_groups(servers):
+        return [ServerRows(None, rows)]
+    by_id = {row.address.broker_id: row for row in rows}
+    return [ServerRows(each, [by_id[at] for at in each.broker_ids]) for each in servers]
 
 
 def topic_row(topic: TopicDescription, records: Count | None) -> TopicRow:

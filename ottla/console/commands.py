@@ -21,12 +21,15 @@ _ADDRESSES_MAX: Final = 3
 """One that responds is enough."""
 
 
-def program_for(addresses: Sequence[Address], user: str) -> list[str]:
+def program_for(addresses: Sequence[Address], user: str, tls_arguments: Sequence[str]) -> list[str]:
     """Return ``ottla`` with the options that it needs to reach this cluster."""
     program = ["ottla"]
     is_default = any(each.host in _HERE and each.port == GRPC_PORT_DEFAULT for each in addresses)
     if not is_default:
-        program += ["--bootstrap", ",".join(map(str, addresses[:_ADDRESSES_MAX]))]
+        firsts = {each.host: each for each in reversed(addresses)}.values()
+        spread = sorted(addresses, key=lambda each: each not in firsts)  # a server may be down
+        program += ["--bootstrap", ",".join(map(str, spread[:_ADDRESSES_MAX]))]
+    program += tls_arguments
     if user:
         program += ["--user", user]
     return program

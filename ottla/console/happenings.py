@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from ottla.client.admin.servers import Server, are_groups
 from ottla.model.administration import ChangeKind, RecentChange
 from ottla.model.ids import NO_BROKER
+from ottla.model.replacing import replace
 from ottla.model.wording import counted
 
 TOPICS_SHOWN: Final = 4
+TOGETHER_MS: Final = 10_000
+"""The brokers of a server start or stop within this time."""
 
 
 class Happening(NamedTuple):
@@ -56,21 +61,50 @@ _BAD: Final = frozenset(
         ChangeKind.REPLICAS_LOST,
     }
 )
+_OF_SERVERS: Final = {
+    ChangeKind.BROKER_CAME: "started serving",
+    ChangeKind.BROKER_WENT: "stopped serving",
+    ChangeKind.LEADERS_ELECTED: "lead {} of",
+}
 
 
-def happenings(changes: Sequence[RecentChange]) -> list[Happening]:
-    """Return a sentence per change, without kinds that only a newer version knows."""
-    return [
-        Happening(
-            change.at_ms,
-            _SENTENCES[change.kind](change),
-            [name for name, _ in change.topics[:TOPICS_SHOWN]],
-            max(0, len(change.topics) - TOPICS_SHOWN) + change.more_topics,
-            change.kind in _BAD,
-        )
-        for change in changes
-        if change.kind in _SENTENCES
-    ]
+def happenings(changes: Sequence[RecentChange], servers: Sequence[Server]) -> list[Happening]:
+    """Return a sentence per change, without kinds that only a newer version knows.
+
+    What happens to several brokers of a server at the same time is one sentence.
+    """
+    on = {at: each for each in servers for at in each.broker_ids} if are_groups(servers) else {}
+    groups: list[list[RecentChange]] = []
+    latest: dict[tuple[ChangeKind, Server], list[RecentChange]] = {}
+    for change in changes:
+        if change.kind in _OF_SERVERS and (server := on.get(change.broker_id)):
+            group = latest.get((change.kind, server))
+            if group and abs(group[0].at_ms - change.at_ms) <= TOGETHER_MS:
+                group.append(change)
+                continue
+            latest[change.kind, server] = [change]
+            groups.append(latest[change.kind, server])
+        elif change.kind in _SENTENCES:
+            groups.append([change])
+    return [_happening(group, on) for group in groups]
+
+
+def _happening(group: Sequence[RecentChange], servers: Mapping[int, Server]) -> Happening:
+    topics: Counter[str] = Counter()
+    for each in group:
+        topics.update(dict(each.topics))
+    change = replace(group[0], topics=tuple(topics.items()))
+    sentence = _SENTENCES[change.kind](change)
+    if (count := len({each.broker_id for each in group})) > 1:
+        what = _OF_SERVERS[change.kind].format(_partitions(change, "more "))
+        sentence = f"{count} brokers on {servers[change.broker_id].name} {what}"
+    return Happening(
+        change.at_ms,
+        sentence,
+        list(topics)[:TOPICS_SHOWN],
+        max(0, len(topics) - TOPICS_SHOWN) + max(each.more_topics for each in group),
+        change.kind in _BAD,
+    )
 
 
 def _partitions(change: RecentChange, more: str = "") -> str:

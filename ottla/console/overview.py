@@ -10,8 +10,9 @@ from starlette.responses import Response
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.history import traffic_history
+from ottla.client.admin.servers import servers_of
 from ottla.console.charts import Series, chart, rates
-from ottla.console.cluster_view import BrokerRow, brokers_of
+from ottla.console.cluster_view import BrokerRow, brokers_of, by_server
 from ottla.console.happenings import Happening, happenings
 from ottla.console.page import Page, now_ms
 from ottla.health.finding import Severity
@@ -43,7 +44,7 @@ async def overview_page(page: Page) -> Response:
     response = await page.render(
         "overview.html",
         cluster=cluster,
-        brokers=brokers,
+        servers=by_server(brokers),
         checked=checked,
         is_checking=is_checking,
         problems=[each for each in findings if each.severity is not Severity.NOTE],
@@ -85,6 +86,7 @@ async def _happenings(admin: Admin, brokers: Sequence[BrokerRow]) -> list[Happen
         key=lambda row: now_ms() if row.description is None else row.description.started_at_ms,
     )
     try:
-        return happenings(await admin.list_recent_changes(oldest.address.broker_id))
+        changes = await admin.list_recent_changes(oldest.address.broker_id)
     except OttlaError:  # an older version, or it has just stopped
         return []
+    return happenings(changes, servers_of(row.address for row in brokers))

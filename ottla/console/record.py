@@ -11,7 +11,7 @@ from ottla.client.admin.emptying import cleanup_policy
 from ottla.client.admin.logs import Logs
 from ottla.client.schemas.decoder import Decoded
 from ottla.console.browsing import Question, Row, read_forwards
-from ottla.console.commands import consume_record, program_for
+from ottla.console.commands import consume_record
 from ottla.console.key_partition import partition_of
 from ottla.console.page import Page, number_in
 from ottla.console.records import matches_in
@@ -62,7 +62,7 @@ async def record_page(page: Page) -> Response:
         form=form,
         shown=None if value is None else await _shown(page, form, value, decoded.value),
         command=consume_record(
-            program_for((await page.admin()).broker_addresses, page.user.username),
+            await page.clients.program(page.user),
             page.path("topic"),
             row.partition,
             row.record.offset,

@@ -19,7 +19,7 @@ from ottla.console.browsing import (
     read_forwards,
 )
 from ottla.console.columns import ListedColumns
-from ottla.console.commands import consume_selection, program_for
+from ottla.console.commands import consume_selection
 from ottla.console.key_partition import partition_of
 from ottla.console.key_search import search_index
 from ottla.console.markup import Matches, matches_of
@@ -57,7 +57,7 @@ async def records_page(page: Page) -> Response:
     indexed = await search_index(page, chosen, RECORDS_SHOWN)
     found = indexed.found if indexed else await _find(page, logs, bounds, question, after)
     tail = after | {each: offsets.stop for each, offsets in bounds.items()}
-    program = program_for(reader.broker_addresses, page.user.username)
+    program = await page.clients.program(page.user)
     registry_url = await page.clients.other_registry_url()
     return await page.render(
         "records.html",

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections import defaultdict
+from collections.abc import Callable, Hashable, Iterator, Sequence
 from typing import Final
 
+from ottla.client.admin.servers import servers_of
 from ottla.health import (
     access_checks,
     archive_checks,
@@ -22,6 +24,8 @@ from ottla.health import (
 )
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding
+from ottla.model.replacing import replace
+from ottla.model.wording import named
 
 Check = Callable[[Facts], Iterator[Finding]]
 
@@ -83,6 +87,23 @@ def examine(facts: Facts, *, with_consequences: bool = False) -> list[Finding]:
     People get one finding per cause. Scripts, which match the names of checks, also need its
     consequences.
     """
-    found = [finding for check in CHECKS for finding in check(facts)]
+    found = [each for check in CHECKS for each in _once_per_server(facts, [*check(facts)])]
     found = [finding for finding in found if with_consequences or not finding.caused_by]
     return sorted(found, key=lambda finding: finding.severity)
+
+
+def _once_per_server(facts: Facts, findings: Sequence[Finding]) -> Iterator[Finding]:
+    """Let the first of a server's brokers stand for the others that need the same remedy."""
+    servers = {at: each for each in servers_of(facts.cluster.brokers) for at in each.broker_ids}
+    alike: dict[Hashable, list[Finding]] = defaultdict(list)
+    for index, each in enumerate(findings):
+        server = None if each.broker_id is None or each.caused_by else servers.get(each.broker_id)
+        alike[(server, each.severity, each.remedy, each.command) if server else index].append(each)
+    for first, *others in alike.values():
+        if not others or first.broker_id is None:
+            yield first
+            continue
+        also = f"broker {named([each.broker_id for each in others])}"
+        where = servers[first.broker_id].name
+        yield replace(first, problem=f"{first.problem} Also on {where}: {also}.")
+        yield from (replace(each, caused_by=first.check) for each in others)

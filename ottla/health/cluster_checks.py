@@ -7,7 +7,8 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from typing import Final
 
-from ottla.client.admin.values import PartitionDescription
+from ottla.client.admin.servers import Server
+from ottla.client.admin.values import BrokerAddress, PartitionDescription
 from ottla.health.commands import about
 from ottla.health.facts import Facts, number
 from ottla.health.finding import Finding, Severity, first_topics
@@ -29,41 +30,78 @@ LEADERS_BEYOND_SHARE_MIN: Final = 3
 
 
 def check_brokers(facts: Facts) -> Iterator[Finding]:
-    """Find brokers that are not serving or do not respond, with what follows from that."""
-    down = facts.silent_brokers
+    """Find servers and brokers that are not serving or do not respond, with what follows."""
+    nodes = facts.quorum.nodes if facts.quorum else ()
+    voters = {node.broker_id for node in nodes if node.is_voter}
+    servers = facts.dead_servers
+    alone = facts.silent_brokers.difference(*(each.broker_ids for each in servers))
     lacking, cause = _under_replicated(facts)
-    voters = (
-        {node.broker_id for node in facts.quorum.nodes if node.is_voter} if facts.quorum else ()
-    )
+    lacking = lacking if cause == "brokers" else []
+    offline, cause = _offline(facts)
+    offline = offline if cause == "brokers" else []
+    for server in servers:
+        yield _dead_server(server, voters, offline, lacking)
+        offline = lacking = []  # only the first finding names them
     for broker in facts.cluster.brokers:
-        if broker.broker_id not in down:
-            continue
-        state = "is not serving" if broker.is_fenced else "does not respond"
-        remedy = "Check that it is running and reachable, and that its machine is not overloaded."
-        if broker.broker_id in facts.saturated_brokers:
-            remedy = "It is running but saturated: reduce its load, and it rejoins the cluster."
-        elif broker.broker_id in facts.loads:
-            remedy = "It is running: check its log, and its connection to the controller."
-        elif broker.is_fenced:
-            first = "make another broker a voter in its place, then " * (broker.broker_id in voters)
-            remedy = (
-                "Start it if it has stopped; otherwise check its log and its machine's load. If it "
-                f"is permanently lost, {first}drain and remove it."
-            )
-        if broker.broker_id in voters:
-            remedy += " It is a voter, and the controller needs a majority of them."
-        affected = lacking if cause == "brokers" and broker.broker_id == min(down) else []
-        if affected:
-            state += f", and {_lacking_text(affected)}"
-        demoted = f" {broker.demotion.describe(broker.broker_id)}." if broker.demotion else ""
-        yield Finding(
-            severity=Severity.ERROR,
-            check="brokers",
-            problem=f"Broker {broker.broker_id} at {broker.address} {state}.{demoted}",
-            remedy=remedy,
-            command="ottla cluster status",
-            topics=first_topics(name.rpartition("-")[0] for name in affected),
+        if broker.broker_id in alone:
+            yield _silent_broker(facts, broker, voters, lacking)
+            lacking = []
+
+
+def _dead_server(
+    server: Server, voters: set[int], offline: list[str], lacking: list[str]
+) -> Finding:
+    ids = ", ".join(map(str, server.broker_ids))
+    problem = f"Server {server.name} is down or unreachable (brokers {ids})."
+    remedy = (
+        "Check that the machine and its brokers are running. If it is permanently lost, replace "
+        "it as in docs/servers.md."
+    )
+    if offline:
+        problem += f" {_offline_text(offline)}."
+    if lacking:
+        problem += f" {_lacking_text(lacking)}."
+    if voters.intersection(server.broker_ids):
+        remedy += " While it is down, restart no other server."
+    return Finding(
+        severity=Severity.ERROR,
+        check="brokers",
+        problem=problem,
+        remedy=remedy,
+        command="ottla cluster status",
+        topics=first_topics(name.rpartition("-")[0] for name in (*offline, *lacking)),
+    )
+
+
+def _silent_broker(
+    facts: Facts, broker: BrokerAddress, voters: set[int], lacking: list[str]
+) -> Finding:
+    state = "is not serving" if broker.is_fenced else "does not respond"
+    remedy = "Check that it is running and reachable, and that its machine is not overloaded."
+    if broker.broker_id in facts.saturated_brokers:
+        remedy = "It is running but saturated: reduce its load, and it rejoins the cluster."
+    elif broker.broker_id in facts.loads:
+        remedy = "It is running: check its log, and its connection to the controller."
+    elif broker.is_fenced:
+        first = "make another broker a voter in its place, then " * (broker.broker_id in voters)
+        remedy = (
+            "Start it if it has stopped; otherwise check its log and its machine's load. If it "
+            f"is permanently lost, {first}drain and remove it."
         )
+    if broker.broker_id in voters:
+        remedy += " It is a voter, and the controller needs a majority of them."
+    if lacking:
+        state += f", and {_lacking_text(lacking)}"
+    demoted = f" {broker.demotion.describe(broker.broker_id)}." if broker.demotion else ""
+    return Finding(
+        severity=Severity.ERROR,
+        check="brokers",
+        problem=f"Broker {broker.broker_id} at {broker.address} {state}.{demoted}",
+        remedy=remedy,
+        command="ottla cluster status",
+        broker_id=broker.broker_id,
+        topics=first_topics(name.rpartition("-")[0] for name in lacking),
+    )
 
 
 def _partitions(facts: Facts) -> list[tuple[str, PartitionDescription]]:
@@ -88,6 +126,21 @@ def _under_replicated(facts: Facts) -> tuple[list[str], str]:
     if lagging.difference(*explained.values()):
         return list(found), ""
     return list(found), next((check for check, its in explained.items() if its & lagging), "")
+
+
+def _offline(facts: Facts) -> tuple[list[str], str]:
+    """Return their names, and the check of brokers if each has a replica on a dead server."""
+    found = {name: part for name, part in _partitions(facts) if part.leader == NO_BROKER}
+    dead = {broker_id for each in facts.dead_servers for broker_id in each.broker_ids}
+    is_explained = all(dead.intersection(part.replicas) for part in found.values())
+    return list(found), "brokers" if is_explained else ""
+
+
+def _offline_text(names: list[str]) -> str:
+    return (
+        f"{counted(len(names), 'partition')} {plural(len(names), 'is', 'are')} offline (no leader) "
+        f"and cannot be read or written: {named(names)}"
+    )
 
 
 def _lacking_text(names: list[str]) -> str:
@@ -174,18 +227,17 @@ def check_voter_racks(facts: Facts) -> Iterator[Finding]:
 def check_partitions(facts: Facts) -> Iterator[Finding]:
     """Find partitions without a leader, without all replicas, or with leaders elsewhere."""
     partitions = _partitions(facts)
-    offline = [name for name, part in partitions if part.leader == NO_BROKER]
+    offline, cause = _offline(facts)
     if offline:
         yield Finding(
             severity=Severity.ERROR,
             check="partitions",
-            problem=f"{counted(len(offline), 'partition')} {plural(len(offline), 'is', 'are')} "
-            "offline "
-            f"(no leader) and cannot be read or written: {named(offline)}.",
+            problem=f"{_offline_text(offline)}.",
             remedy="Start the brokers that hold the replicas; if those are permanently lost, the "
             "cluster's status shows how to force an election, which can lose records.",
             topics=first_topics(name.rpartition("-")[0] for name in offline),
             command="ottla cluster status",
+            caused_by=cause,
         )
     lacking, cause = _under_replicated(facts)
     if lacking:
@@ -344,6 +396,7 @@ def check_certificates(facts: Facts) -> Iterator[Finding]:
             else f"The certificate of broker {broker.broker_id} expires in {duration(left_ms)}.",
             remedy="Renew it on the machine with the CA key; the broker reloads it.",
             command="ottla certs renew --out DIR",
+            broker_id=broker.broker_id,
         )
 
 

@@ -36,6 +36,7 @@ def check_wrong_clocks(facts: Facts) -> Iterator[Finding]:
         yield Finding(
             severity=Severity.WARNING,
             check="clocks",
+            broker_id=broker_id,
             problem=f"The clock of broker {broker_id} is {duration(abs(ahead_ms))} "
             f"{'ahead of' if ahead_ms > 0 else 'behind'} those of the other brokers. It uses their "
             "time instead.",

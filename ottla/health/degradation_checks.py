@@ -47,6 +47,7 @@ def check_demotions(facts: Facts) -> Iterator[Finding]:
         yield Finding(
             severity=Severity.WARNING,
             check="demotions",
+            broker_id=broker_id,
             problem=problem,
             remedy=f"{_remedy(demotion)} Until then, restart no other broker.",
             command=f"ottla cluster reinstate {broker_id}" if is_operators else "",

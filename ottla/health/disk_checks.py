@@ -45,6 +45,7 @@ def check_failures(facts: Facts) -> Iterator[Finding]:
                 yield Finding(
                     severity=Severity.ERROR,
                     check="disks",
+                    broker_id=broker_id,
                     problem=f"Broker {broker_id} takes no records: {directory.error}.",
                     remedy="The broker resumes when the disk responds; otherwise replace the disk.",
                 )
@@ -52,6 +53,7 @@ def check_failures(facts: Facts) -> Iterator[Finding]:
                 yield Finding(
                     severity=Severity.ERROR,
                     check="disks",
+                    broker_id=broker_id,
                     problem=f"The disk of broker {broker_id} with {directory.path} failed: "
                     f"{directory.error}.",
                     remedy="Replace the disk, or restart the broker if the disk is healthy.",

@@ -12,6 +12,7 @@ from typing import Final
 from ottla.client.addresses import Address
 from ottla.client.admin.groups import GroupDescription
 from ottla.client.admin.queue_state import QueueDescription
+from ottla.client.admin.servers import Server, servers_of
 from ottla.client.admin.transactions import TransactionDescription
 from ottla.client.admin.values import ClusterDescription, TopicDescription
 from ottla.health.connector_facts import ConnectFacts
@@ -122,6 +123,17 @@ class Facts:
         """The brokers that are not serving, or do not respond."""
         brokers = {broker.broker_id for broker in self.cluster.brokers}
         return brokers - self.answers.keys() - self.hidden_brokers
+
+    @property
+    def dead_servers(self) -> list[Server]:
+        """The servers with several brokers of which none responds, while other servers do."""
+        dead = self.silent_brokers - self.loads.keys()
+        servers = servers_of(self.cluster.brokers)
+        return [
+            each
+            for each in servers
+            if len(servers) > 1 and len(each.broker_ids) > 1 and dead.issuperset(each.broker_ids)
+        ]
 
     @property
     def unwritable_brokers(self) -> set[int]:

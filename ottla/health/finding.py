@@ -34,6 +34,8 @@ class Finding:
     """What to do: a sentence."""
     command: str = ""
     """A command that applies the remedy or shows more; may be empty."""
+    broker_id: int | None = None
+    """The broker that it is about, if the others on its server are likely to have it too."""
     group: str = ""
     """The consumer group that it is about, if any."""
     queue: str = ""

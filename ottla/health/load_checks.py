@@ -8,7 +8,7 @@ from typing import Final
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding, Severity, first_topics
 from ottla.model.demotion import DemotionCause
-from ottla.model.load import BrokerLoad, ClientCost
+from ottla.model.load import BrokerLoad, ClientCost, applications_of
 from ottla.model.wording import counted, named, plural
 
 CLIENTS_NAMED_MAX: Final = 3
@@ -30,7 +30,7 @@ def check_saturation(facts: Facts) -> Iterator[Finding]:
             f"Broker {broker_id} is saturated: it is busy {load.busy_share:.0%} of the time, and "
             f"requests wait {load.live_wait_ms:,.1f} ms for each turn."
         )
-        if costly := [each for each in load.clients if each.share >= CLIENT_SHARE_MIN]:
+        if costly := [each for each in applications_of(load) if each.share >= CLIENT_SHARE_MIN]:
             problem += f" Costliest clients: {'; '.join(map(_cost, costly[:CLIENTS_NAMED_MAX]))}."
         is_starved = broker_id in facts.demoted_for(DemotionCause.PROCESSOR)
         yield Finding(

@@ -63,6 +63,7 @@ def check_clocks(facts: Facts) -> Iterator[Finding]:
         yield Finding(
             severity=Severity.WARNING,
             check="clocks",
+            broker_id=broker_id,
             problem=f"The clock of broker {broker_id} is {duration(abs(difference_ms))} "
             f"{'ahead of' if difference_ms > 0 else 'behind'} this machine's.",
             remedy=remedy,
@@ -84,6 +85,7 @@ def check_open_files(facts: Facts) -> Iterator[Finding]:
             yield Finding(
                 severity=Severity.ERROR,
                 check="open files",
+                broker_id=broker_id,
                 problem=f"Broker {broker_id} has {used:,} of {most:,} files and connections open.",
                 remedy=remedy,
             )
@@ -91,6 +93,7 @@ def check_open_files(facts: Facts) -> Iterator[Finding]:
             yield Finding(
                 severity=Severity.WARNING,
                 check="open files",
+                broker_id=broker_id,
                 problem=f"Broker {broker_id} has {used:,} of {most:,} files and connections open; "
                 f"it refuses Kafka connections beyond {most // 2:,}.",
                 remedy=remedy,
@@ -99,6 +102,7 @@ def check_open_files(facts: Facts) -> Iterator[Finding]:
             yield Finding(
                 severity=Severity.WARNING,
                 check="open files",
+                broker_id=broker_id,
                 problem=f"Broker {broker_id} may open only {most:,} files and connections.",
                 remedy=remedy,
             )
@@ -112,6 +116,7 @@ def check_file_systems(facts: Facts) -> Iterator[Finding]:
             yield Finding(
                 severity=Severity.WARNING,
                 check="file systems",
+                broker_id=broker_id,
                 problem=f"Broker {broker_id} keeps its data in {_VOLATILE[kind]} ({kind}): the "
                 "data "
                 f"is gone with {'the container' if kind == 'overlay' else 'the next restart'}.",
@@ -121,6 +126,7 @@ def check_file_systems(facts: Facts) -> Iterator[Finding]:
             yield Finding(
                 severity=Severity.WARNING,
                 check="file systems",
+                broker_id=broker_id,
                 problem=f"Broker {broker_id} keeps its data on a network file system ({kind}), "
                 "whose locks and syncs may be unreliable.",
                 remedy="Put the data directory on a disk of the machine or a block device.",

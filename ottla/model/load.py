@@ -14,6 +14,8 @@ LIVE_WAIT_MAX_MS: Final = 10
 WAITING_BUSY_SHARE_MIN: Final = 0.5
 """Waits in a loop that is mostly idle come from a short burst."""
 
+CONSOLE_CLIENT_ID: Final = "ottla-console"
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClientCost:
@@ -50,3 +52,8 @@ class BrokerLoad:
         return self.busy_share - self.bulk_share >= FULL_SHARE or (
             self.live_wait_ms >= LIVE_WAIT_MAX_MS and self.busy_share >= WAITING_BUSY_SHARE_MIN
         )
+
+
+def applications_of(load: BrokerLoad) -> list[ClientCost]:
+    """Return the costliest clients without the console, which is active while someone looks."""
+    return [each for each in load.clients if each.client_id != CONSOLE_CLIENT_ID]

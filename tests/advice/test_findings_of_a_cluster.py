@@ -53,7 +53,7 @@ def test_stopped_broker_is_shown_and_started(user, cluster):
 
     with (
         user.resolving(
-            "health/cluster_checks.py:check_brokers", "cluster status", "is not serving", held=held
+            "health/cluster_checks.py:_silent_broker", "cluster status", "is not serving", held=held
         ) as broker,
         user.resolving(
             "health/cluster_checks.py:check_quorum", "cluster status", "be reached", held=held

@@ -1,4 +1,4 @@
-"""The advice for replicas that share a machine separates them."""
+"""The advice for brokers that share a machine separates their replicas, and starts them."""
 
 import pytest
 
@@ -33,3 +33,18 @@ def test_rebalance_separates_replicas_on_one_machine(user):
             change=on_two_machines,
         ) as advice:
             advice.follow("--yes")
+
+
+def test_dead_server_is_shown_and_started(user):
+    racks = {number: {"broker.rack": rack} for number, rack in enumerate("abcdd")}
+    with ClusterProcesses(size=len(racks), settings_of=racks) as cluster:
+        user.connect_to(cluster.bootstrap)
+        held = user.holdings()
+        for broker in cluster.brokers[3:]:
+            broker.stop()
+
+        with user.resolving(
+            "health/cluster_checks.py:_dead_server", "cluster status", "(brokers 3, 4)", held=held
+        ) as advice:
+            assert "server\t127.0.0.1\td\t3,4\t3,4" in advice.follow()
+            cluster.start()

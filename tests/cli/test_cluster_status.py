@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import re
 from collections.abc import Sequence
 from contextlib import redirect_stdout
 from uuid import UUID
@@ -304,3 +305,27 @@ def test_broker_that_accepts_unauthenticated_brokers_is_reported(capsys: Capture
     print_status(status(described=described))
 
     assert "reaches broker 2 can act as a broker" in capsys.readouterr().err
+
+
+def on_servers(dead: Sequence[int]) -> ClusterStatus:
+    brokers = [
+        BrokerAddress(at, Address("ab"[at % 2], 7092 + at // 2), f"r{at % 2}", at in dead)
+        for at in range(4)
+    ]
+    return status(brokers=brokers)
+
+
+def test_person_sees_brokers_by_server_and_which_server_is_down() -> None:
+    text = " ".join(re.sub("\x1b.*?m", "", seen(on_servers(dead=(0, 1, 3)))).split())
+
+    assert "a 0 7092 fenced 0 0 voter rack r0 2 7093 serving 0 0 voter b 1 7092" in text
+    assert re.findall(r"Server (\w+) is down", text) == ["b"]
+
+
+def test_programs_get_the_servers_after_the_brokers(capsys: CaptureFixture) -> None:
+    print_status(on_servers(dead=(1,)))
+    print_status_json(on_servers(dead=(1,)))
+
+    *_, first, second, as_json = capsys.readouterr().out.splitlines()
+    assert (first, second) == ("server\ta\tr0\t0,2\t", "server\tb\tr1\t1,3\t1")
+    assert json.loads(as_json)["servers"][1] == {"name": "b", "rack": "r1", "broker_ids": [1, 3]}

@@ -14,6 +14,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from ottla.client.admin.servers import Server, servers_of
 from ottla.client.admin.values import (
     BrokerAddress,
     ClusterDescription,
@@ -165,6 +166,7 @@ class ClusterStatus:
     accepting_unauthenticated_brokers: tuple[int, ...] = ()
     """The brokers on which any caller can act as a broker although clients are restricted."""
     demotions: tuple[DemotionStatus, ...] = ()
+    servers: tuple[Server, ...] = ()
 
     @property
     def is_available(self) -> bool:
@@ -232,6 +234,7 @@ def cluster_status(
             if each.error is not None
         ),
         demotions=_demotions(cluster),
+        servers=tuple(servers_of(cluster.brokers)),
         quorum=QuorumStatus(
             leader_id=quorum.leader_id,
             term=quorum.term,

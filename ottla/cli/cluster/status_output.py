@@ -6,6 +6,7 @@ pipe, one line for each of these, its kind first, tabs between the cells::
     cluster             ID  controller  topics  partitions  under-replicated  offline  moving
     quorum              leader  term  voters  linked voters
     broker              id  address  rack  state  leaders  replicas  part in the quorum
+    server              name  rack  brokers  those that are down   (if the table has servers)
     disk                id of a broker  stalled, full or failed  reason
     demoted             id of a broker  cause  since, in milliseconds since 1970  description
     offline             partition  leader  replicas  in sync
@@ -25,15 +26,24 @@ import time
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict
 from datetime import UTC, datetime
+from itertools import chain, repeat
 from typing import Final
 
-from ottla.cli.cluster.status import ClusterStatus, CopyStatus, KeptStatus, PartitionStatus
+from ottla.cli.cluster.status import (
+    BrokerStatus,
+    ClusterStatus,
+    CopyStatus,
+    KeptStatus,
+    PartitionStatus,
+)
 from ottla.cli.output import print_facts, print_json, print_table, say
+from ottla.client.admin.servers import Server, are_groups
 from ottla.model.ids import NO_BROKER
 
 LISTED_MAX: Final = 20
 
 _BROKER_COLUMNS: Final = ("broker", "address", "rack", "state", "leaders", "replicas", "metadata")
+_SERVER_COLUMNS: Final = ("server", "broker", "port", "state", "leaders", "replicas", "metadata")
 _PARTITION_COLUMNS: Final = ("partition", "leader", "replicas", "in sync")
 _COPY_COLUMNS: Final = ("partition", "broker", "ends at", "committed up to", "condition")
 _KEPT_COLUMNS: Final = ("partition", "broker", "from offset", "bytes", "directory")
@@ -55,9 +65,7 @@ def print_status(status: ClusterStatus) -> None:
         return
     print_facts(_facts(status))
     print()
-    print_table(
-        _BROKER_COLUMNS, [_broker_row(status, index) for index in range(len(status.brokers))]
-    )
+    _print_brokers(status)
     for sentence in _about_brokers(status):
         print(sentence)
     for broker_id, day in _certificates(status):
@@ -87,7 +95,17 @@ def print_status_json(status: ClusterStatus) -> None:
     print_json(asdict(status))
 
 
+def _print_brokers(status: ClusterStatus) -> None:
+    if are_groups(status.servers):
+        print_table(_SERVER_COLUMNS, list(_rows_by_server(status)))
+    else:
+        print_table(_BROKER_COLUMNS, [*map(_broker_row, status.brokers)])
+
+
 def _about_brokers(status: ClusterStatus) -> Iterable[str]:
+    for server in _servers(status):
+        if _down(status, server) == server.broker_ids:
+            yield f"Server {server.name} is down or unreachable."
     for disk in status.disks:
         yield f"Broker {disk.broker_id} takes no records: {disk.reason}."
     for demotion in status.demotions:
@@ -154,8 +172,34 @@ def _broker(broker_id: int) -> str:
     return f"broker {broker_id}" if broker_id != NO_BROKER else "none"
 
 
-def _broker_row(status: ClusterStatus, index: int) -> Sequence[object]:
-    broker = status.brokers[index]
+def _servers(status: ClusterStatus) -> Sequence[Server]:
+    return status.servers if are_groups(status.servers) else ()
+
+
+def _down(status: ClusterStatus, server: Server) -> tuple[int, ...]:
+    """Return the server's brokers that are fenced, and do not report a stalled disk."""
+    fenced = {each.broker_id for each in status.brokers if each.state == "fenced"}
+    fenced -= {disk.broker_id for disk in status.disks}
+    return tuple(each for each in server.broker_ids if each in fenced)
+
+
+def _rows_by_server(status: ClusterStatus) -> Iterable[Sequence[object]]:
+    """Yield a row per broker; a server's first rows have its name, and its rack if that differs."""
+    left = {each.broker_id: each for each in status.brokers}
+
+    def row(label: str, broker: BrokerStatus) -> Sequence[object]:
+        broker_id, address, _, *rest = _broker_row(broker)
+        return label, broker_id, str(address).rpartition(":")[2], *rest
+
+    for server in status.servers:
+        rack = f"rack {server.rack}" if server.rack not in ("", server.name) else ""
+        labels = [server.name, rack] if server.broker_ids[1:] else [f"{server.name} {rack}".strip()]
+        for label, broker_id in zip(chain(labels, repeat("")), server.broker_ids, strict=False):
+            yield row(label, left.pop(broker_id))
+    yield from (row("unknown", broker) for broker in left.values())
+
+
+def _broker_row(broker: BrokerStatus) -> Sequence[object]:
     return (
         broker.broker_id,
         broker.address,
@@ -203,8 +247,10 @@ def _lines(status: ClusterStatus) -> Iterable[Sequence[object]]:
         ",".join(map(str, quorum.voters)),
         ",".join(map(str, quorum.linked)),
     )
-    for index in range(len(status.brokers)):
-        yield ("broker", *_broker_row(status, index))
+    yield from (("broker", *_broker_row(broker)) for broker in status.brokers)
+    for server in _servers(status):
+        ids = (server.broker_ids, _down(status, server))
+        yield "server", server.name, server.rack, *(",".join(map(str, each)) for each in ids)
     for disk in status.disks:
         yield "disk", disk.broker_id, disk.state, disk.reason
     for each in status.demotions:

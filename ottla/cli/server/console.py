@@ -76,7 +76,8 @@ def console_at(config: BrokerConfig, ports: Callable[[], Ports | None]) -> Appli
         if address is not None:
             registry = partial(_own_registry, config, address, advertised.host)
         if config.listeners.to_brokers.is_encrypted:  # the certificate names the advertised host
-            return Reach(str(advertised), _tls_options(config), registry)
+            arguments = tls_arguments(config, advertised)
+            return Reach(str(advertised), _tls_options(config), registry, arguments)
         return Reach(str(_local(listen)), {}, registry)
 
     is_exposed = config.tls.client_certificate_required or not config.listeners.http.is_loopback
@@ -160,6 +161,15 @@ def _tls_options(config: BrokerConfig) -> ConnectionOptions:
         "ssl_certificate_location": tls.certificate,
         "ssl_key_location": tls.key,
     }
+
+
+def tls_arguments(config: BrokerConfig, advertised: Address) -> list[str]:
+    """Return the options of a command. On another machine, the files have their usual names."""
+    authority = config.tls.ca
+    local = authority.absolute() if authority and advertised.is_loopback else None
+    if _needs_certificate(config):
+        return ["--certs", str(local.parent) if local else "certs"]
+    return ["--ssl-ca-location", str(local or "ca.pem")] if authority else ["--ssl"]
 
 
 def _needs_certificate(config: BrokerConfig) -> bool:
