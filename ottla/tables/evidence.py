@@ -1,6 +1,6 @@
 """Finds the natural type of one field from its declarations and all of its values so far.
 
-Values are reduced to *layouts*, in which every digit is a 9. A column of numbers or times has few,
+Values are reduced to the layouts of ``ottla.record.shapes``. A column of numbers or times has few,
 and they suggest candidate types. The first candidate that converts every value is the type. When
 it changes, the caller reads the earlier values again, so that they are checked too.
 """
@@ -8,55 +8,40 @@ it changes, the caller reads the earlier values again, so that they are checked 
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal
-from functools import lru_cache
+from functools import partial
 from typing import Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ottla.tables.text_types import (
-    DAY_FIRST,
-    DIGITS_MAX,
-    FIXED_LENGTH,
-    ISO_DURATION,
-    MONTH_FIRST,
-    TextType,
+from ottla.record.shapes import (
+    CODE,
+    FORMATTED,
+    LAYOUTS_MAX,
+    MISSING,
+    NINES,
+    SHAPES,
+    SPELLINGS_MAX,
+    TEXT,
+    ZONE,
+    Shapes,
+    shape_of,
 )
+from ottla.tables.text_types import DAY_FIRST, DIGITS_MAX, FIXED_LENGTH, MONTH_FIRST, TextType
 
-TEXT: Final = "text"
 TEXT_OR_TIME: Final = "text or time"
 """The declaration of a JSON Schema's string, which has no format for a time without a zone."""
-
-LAYOUTS_MAX: Final = 5_000
-"""Further layouts count as text."""
-
-SPELLINGS_MAX: Final = 100_000
-"""Different values among which two spellings of one number or time are looked for."""
 
 FLOAT_DIGITS: Final = range(16, 18)
 """A float holds fewer significant digits exactly, and is never printed with more."""
 
-_CLOCK: Final = r"\d\d?:\d\d(:\d\d(\.\d{1,9})?)?"
-_ZONE: Final = r"(Z| UTC|[+-]\d\d(:?\d\d)?)"
-_SHAPES: Final = {
-    "number": r" *-?(\d+\.?\d*|\.\d+)([eE][+-]?\d{1,3})? *",
-    "infinite": r"(?i:-?inf(inity)?|nan)",
-    "date": rf"(\d{{4,6}}-\d\d?-\d\d?|\d{{4}}/\d\d?/\d\d?)(Z|[T ]{_CLOCK}{_ZONE}?)?( BC)?",
-    "local date": rf"\d\d?[-/.]\d\d?[-/.]\d{{4}}( {_CLOCK})?",
-    "time": rf"{_CLOCK}Z?",
-    "boolean": r"(?i:true|false)",
-    "interval": ISO_DURATION,
-    # These stay text, but a query that sorts them gets a note.
-    "formatted": r"[-+]?[$€£]?(\d{1,3}(,\d{3})*(\.\d+)?|\d{1,3}(\.\d{3})*,\d+|\d{1,6}([.,]\d+)?)"
-    rf" ?[%€]?|(\d\d?/\d\d?/\d\d(\d\d)?|[A-Z][a-z]{{2}} \d\d?,? \d{{4}})( {_CLOCK}( [AP]M)?)?",
-}
-_ANY_SHAPE: Final = f"^({'|'.join(_SHAPES.values())})$"
-_CODE: Final = "code"
-"""The shape of digits after a leading zero, such as 007."""
-_NINES: Final = bytes.maketrans(b"012345678", b"9" * 9)
+_LAYOUTS_WITHOUT_FILTER_MAX: Final = 100
+"""More are probably free text, which Arrow sorts out faster than Python."""
+
+_ANY_SHAPE: Final = f"^({'|'.join(SHAPES.values())})$"
+_MISSING: Final = pa.array(["", *sorted(MISSING)])
 _DOUBLE: Final = TextType("double")
 
 
@@ -72,11 +57,11 @@ class Evidence:
         """Whether change capture wrote the values. Its only numbers in quotes are decimals."""
         self.is_beside_numbers = False
         """Whether the source writes other numbers without quotes."""
-        self.has_blanks = False
+        self.missing: set[str | None] = set()
+        """The ways in which values are missing: null, empty text, or a word such as NA."""
         self.two_spellings: str | None = None
         self._spellings: pa.Array | None = None
-        self._counts = Counter[str]()
-        self._examples: dict[str, str] = {}
+        self._shapes = Shapes()
         self._rejected: dict[TextType, str] = {}
 
     @classmethod
@@ -88,10 +73,9 @@ class Evidence:
             result.declared |= each.declared
             result.layouts |= each.layouts
             result.is_captured |= each.is_captured
-            result.has_blanks |= each.has_blanks
+            result.missing |= each.missing
             result.two_spellings = result.two_spellings or each.two_spellings
-            result._counts += each._counts  # noqa: SLF001
-            result._examples |= each._examples  # noqa: SLF001
+            result._shapes.update(each._shapes)  # noqa: SLF001
             result._rejected |= each._rejected  # noqa: SLF001
         return result
 
@@ -114,10 +98,13 @@ class Evidence:
         def example(text: pa.Scalar) -> str:
             return f"{text.as_py()[:60]!r} ({place_of(texts.index(text).as_py())})"
 
-        every = texts.unique().drop_null()
-        distinct = every.filter(pc.not_equal(every, ""))
-        self.has_blanks |= len(distinct) < len(every)
-        if not len(distinct):
+        every = texts.unique()
+        is_absent = pc.or_(every.is_null(), self.is_missing(every))
+        for each in every.filter(is_absent):
+            self.missing.add(word := each.as_py())
+            if word:
+                self._shapes.add(word, 1, partial(example, each))
+        if not len(distinct := every.filter(pc.invert(is_absent))):
             return
         self._classify(distinct, example)
         for candidate in self._remaining():
@@ -133,26 +120,35 @@ class Evidence:
         if self._spellings is None:
             self._spellings = pa.array([], pa.string())
 
-    def _classify(self, texts: pa.Array, example: Callable[[pa.Scalar], str]) -> None:
-        def count(shape: str, number: int, first: Callable[[], pa.Scalar]) -> None:
-            if number and shape not in self._examples:
-                self._examples[shape] = example(first())
-            self._counts += {shape: number}
+    def is_missing(self, texts: pa.Array) -> pa.Array:
+        """Return whether each text stands for no value, if the field is not text."""
+        is_text = self.told and TextType(self.told).family in (TEXT, "uuid", "blob", "json")
+        return pc.is_in(texts, _MISSING[:1] if is_text else _MISSING)
 
-        has_shape = pc.match_substring_regex(texts, _ANY_SHAPE)
-        count(TEXT, has_shape.false_count, lambda: texts.filter(pc.invert(has_shape))[0])
-        if not len(shaped := texts.filter(has_shape)):
-            return
-        is_code = pc.match_substring_regex(shaped, r"^ *-?0\d+(\.\d*)?([eE]\d+)? *$")
-        count(_CODE, is_code.true_count, lambda: shaped.filter(is_code)[0])
-        _, offsets, data = (_without_exponents(shaped) if self._is_decimal else shaped).buffers()
-        nines = pa.py_buffer(data.to_pybytes().translate(_NINES))
-        layouts = pa.Array.from_buffers(pa.string(), len(shaped), [None, offsets, nines])
-        for layout, number in map(dict.values, layouts.value_counts().to_pylist()):
-            if len(self.layouts) < LAYOUTS_MAX:
+    def _classify(self, texts: pa.Array, example: Callable[[pa.Scalar], str]) -> None:
+        def count(name: str, found: pa.Array) -> None:
+            self._shapes.add(name, found.true_count, lambda: example(texts.filter(found)[0]))
+
+        _, offsets, data = (_without_exponents(texts) if self._is_decimal else texts).buffers()
+        nines = pa.py_buffer(data.to_pybytes().translate(NINES))
+        layouts = pa.Array.from_buffers(pa.string(), len(texts), [None, offsets, nines])
+        counts = layouts.value_counts()
+        if len(counts) > _LAYOUTS_WITHOUT_FILTER_MAX:
+            has_shape = pc.match_substring_regex(counts.field(0), _ANY_SHAPE)
+            count(TEXT, pc.invert(pc.is_in(layouts, counts.field(0).filter(has_shape))))
+            counts = counts.filter(has_shape)
+        for layout, number in map(dict.values, counts.to_pylist()):
+            shape = shape_of(layout)
+            if shape != TEXT and len(self.layouts) < LAYOUTS_MAX:  # further ones count as text
                 self.layouts.add(layout)
-            shape = _shape(layout) if layout in self.layouts else TEXT
-            count(shape, number, lambda: shaped[layouts.index(layout).as_py()])  # noqa: B023
+            self._shapes.add(
+                shape if layout in self.layouts else TEXT,
+                number,
+                lambda: example(texts[layouts.index(layout).as_py()]),  # noqa: B023
+            )
+        if "number" in self._shapes.counts:
+            for mark, pattern in self._shapes.open_marks(has_point=self._has(r"\.")):
+                count(mark, pc.match_substring_regex(texts, pattern))
 
     def _compare_spellings(self, texts: pa.Array, example: Callable[[pa.Scalar], str]) -> None:
         if self._spellings is None or self.two_spellings or not (self.told or self._remaining()):
@@ -173,7 +169,7 @@ class Evidence:
     def type(self) -> TextType | None:
         """The natural type, or ``None`` if the values stay as they are."""
         remaining = self._remaining()
-        if self._is_ambiguous(remaining):
+        if self._is_ambiguous(remaining) or self._ambiguous_point:
             return TextType(self.told) if self.told else None
         return next(iter(remaining or (self._candidates() if self.told else ())), None)
 
@@ -181,8 +177,13 @@ class Evidence:
     def is_guess(self) -> bool:
         """Whether the values may be meant as text, like the versions 1.1 and 1.10."""
         kind = self.type
-        is_known = self.told or self.declared or self.is_captured or self._scales() == {2}  # money
+        is_known = self._is_stated or self._scales() == {2}  # money
         return kind is not None and kind.family in ("number", "boolean") and not is_known
+
+    @property
+    def has_blanks(self) -> bool:
+        """Whether a text stands for a missing value."""
+        return bool(self.missing - {None})
 
     @property
     def are_integers(self) -> bool:
@@ -199,20 +200,21 @@ class Evidence:
     def summary(self) -> object:
         """A value that changes whenever a conclusion may."""
         spellings = (self._spellings or ())[:SPELLINGS_MAX]
-        sizes = map(len, (self.declared, self.layouts, self._counts, self._rejected, spellings))
-        return *sizes, self.is_captured, self.is_beside_numbers, self.has_blanks, self.two_spellings
+        growing = (self.declared, self.layouts, self.missing, self._shapes.examples, self._rejected)
+        sizes = map(len, (*growing, spellings))
+        return *sizes, self.is_captured, self.is_beside_numbers, self.two_spellings
 
     @property
     def sorts_as_text(self) -> bool:
         """Whether the texts have the order of their values."""
-        if self._counts.keys() == {"boolean"} and not self.has_blanks:
+        if self._shapes.counts.keys() == {"boolean"} and not self.has_blanks:
             return any(
                 all(map(is_a, self.layouts)) for is_a in (str.islower, str.istitle, str.isupper)
             )
         return (
             len(self.layouts) == 1
             and not self.has_blanks
-            and self._counts.keys() <= {"number", "date", "time", _CODE}
+            and self._shapes.counts.keys() <= {"number", "date", "time", CODE}
             and bool(re.fullmatch(r"(9{4}-99-99)?[9T :.]*Z?", min(self.layouts)))
         )
 
@@ -230,33 +232,50 @@ class Evidence:
             kinds = (f"{name} ({place})" for name, place in self.declared.items())
             return f"it is declared as {' and as '.join(kinds)}"
         if self._is_ambiguous(self._remaining()):
-            return f"the day or the month may be first in {self._examples['local date']}"
+            return f"the day or the month may be first in {self._shapes.examples['local date']}"
+        if number := self._ambiguous_point:
+            return f"the point in {number} may separate thousands"
         if candidates := self._candidates():
             return f"{self._rejected[candidates[0]]} is not a valid {candidates[0].name}"
         return self._odd_value()
 
+    @property
+    def assumptions(self) -> list[str]:
+        """What :attr:`type` takes for granted, for notes."""
+        if self.type is None:
+            return []
+        found = [
+            f"{self._shapes.examples[each]} counts as missing" for each in self._shapes.missing
+        ]
+        if not self._is_stated and (number := self._shapes.doubtful_point):
+            found.append(f"{number} is read as a fraction, but its point may separate thousands")
+        return found
+
     def example(self) -> str:
         """Return a value of the rarest shape, and its place."""
-        return self._examples[self._counts.most_common()[-1][0]] if self._counts else "none"
+        shapes = self._shapes
+        return shapes.examples[shapes.counts.most_common()[-1][0]] if shapes.counts else "none"
 
     @property
     def usual_shape(self) -> str:
         """The most frequent shape other than text, if there is one."""
-        ignored = (TEXT, _CODE, "infinite", "boolean", "interval")
-        return next((each for each, _ in self._counts.most_common() if each not in ignored), TEXT)
+        return FORMATTED if self._ambiguous_point else self._shapes.usual
 
     def _odd_value(self) -> str | None:
-        usual = self.usual_shape
-        if usual == TEXT or self._counts[usual] < self._counts[TEXT]:
-            return None
-        if TEXT_OR_TIME in self.declared and usual in ("number", "formatted"):
+        usual, odd = self._shapes.usual, self._shapes.odd
+        if odd and TEXT_OR_TIME in self.declared and usual in ("number", FORMATTED):
+            example = self._shapes.examples[usual]
             is_fraction = usual == "number" and not self.are_integers
-            return f"its schema declares {self._examples[usual]} a string" if is_fraction else None
-        odd = next((each for each in self._counts if each not in (usual, "infinite")), usual)
-        if "formatted" in (usual, odd):
-            return f"{self._examples['formatted']} is not in a standard format"
-        reasons = {_CODE: "has a leading zero", usual: "or another value has too many digits"}
-        return f"{self._examples[odd]} {reasons.get(odd, f'is not a {usual}')}"
+            return f"its schema declares {example} a string" if is_fraction else None
+        return odd and self._shapes.objection(odd)
+
+    @property
+    def _is_stated(self) -> bool:
+        return bool(self.told or self.declared or self.is_captured)
+
+    @property
+    def _ambiguous_point(self) -> str | None:
+        return None if self._is_stated else self._shapes.ambiguous_point
 
     @property
     def _names(self) -> set[str]:
@@ -278,7 +297,7 @@ class Evidence:
         names = self._names
         if self.told:
             return self._named(self.told)
-        if TEXT in names or (self._is_decimal and _CODE in self._counts):
+        if TEXT in names or (self._is_decimal and CODE in self._shapes.counts):
             return []
         return [*(self._named(*names) if len(names) == 1 else ()), *self._recognized()]
 
@@ -287,28 +306,28 @@ class Evidence:
             precision, scale = map(int, re.findall(r"\d+", name) or (0, 0))
             if not max(1, scale) <= precision <= DIGITS_MAX:
                 name = f"decimal({DIGITS_MAX},{min(DIGITS_MAX, max(self._scales(), default=0))})"
-        if name == "interval" and TEXT not in self._counts:
+        if name == "interval" and TEXT not in self._shapes.counts:
             has_months = any(re.match("[^T]*[YM]", each) for each in self.layouts)
             return [TextType(name, "" if has_months else FIXED_LENGTH)]
-        if TextType(name).family == "date" and "local date" in self._counts:
+        if TextType(name).family == "date" and "local date" in self._shapes.counts:
             return [TextType(name, DAY_FIRST), TextType(name, MONTH_FIRST)]
         return [TextType(name)]
 
     def _recognized(self) -> list[TextType]:
         names: list[str] = []
-        match sorted(self._counts.keys() - {"infinite"}):
-            case ["number"] if TEXT_OR_TIME not in self.declared:
+        match self._shapes.kind:
+            case "number" if TEXT_OR_TIME not in self.declared:
                 names = self._numbers()
-            case ["boolean"] if not self.declared and not self.is_captured:
+            case "boolean" if not self.declared and not self.is_captured:
                 names = ["boolean"]
-            case ["date" | "local date"] if self._has(":"):
-                name = "timestamptz" if self._has(f":.*{_ZONE}") else "timestamp"
+            case "date" | "local date" if self._has(":"):
+                name = "timestamptz" if self._has(f":.*{ZONE}") else "timestamp"
                 names = [f"{name}_ns", name] if self._has(r"\.9{7}") else [name]
-            case ["date" | "local date"]:
+            case "date" | "local date":
                 names = ["date"]
-            case ["time"]:
+            case "time":
                 names = ["time"]
-            case ["interval"] if self._has("T"):
+            case "interval" if self._has("T"):
                 names = ["interval"]
         return [each for name in names for each in self._named(name)]
 
@@ -329,13 +348,8 @@ class Evidence:
         return any(map(re.compile(pattern).search, self.layouts))
 
 
-@lru_cache(maxsize=LAYOUTS_MAX)
-def _shape(layout: str) -> str:
-    return next((name for name, pattern in _SHAPES.items() if re.fullmatch(pattern, layout)), TEXT)
-
-
 def _without_exponents(texts: pa.Array) -> pa.Array:
     """Write 1E-7 as 0.0000001, whose layout shows its decimal places."""
-    has_one = pc.match_substring_regex(texts, r"\d[eE][+-]?\d\d?$")
+    has_one = pc.match_substring_regex(texts, r"^ *-?(\d+\.?\d*|\.\d+)[eE][+-]?\d\d?$")
     plain = [f"{Decimal(each):f}" for each in texts.filter(has_one).to_pylist()]
     return pc.replace_with_mask(texts, has_one, pa.array(plain, pa.string())) if plain else texts

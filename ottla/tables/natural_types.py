@@ -18,12 +18,13 @@ import pyarrow.compute as pc
 from pyarrow import types
 
 from ottla.record.declared_types import TYPES_HEADER, declared_types
+from ottla.record.shapes import TEXT
 from ottla.record.tabular import HEADERS, OFFSET, PARTITION, RAW_VALUE
 from ottla.schemas.codec.base import SchemaMismatchError, unexpected
 from ottla.tables.batches import header_values
 from ottla.tables.column_types import JSON, NULL
 from ottla.tables.engine import evaluate
-from ottla.tables.evidence import TEXT, Evidence
+from ottla.tables.evidence import Evidence
 from ottla.tables.formats import Format
 from ottla.tables.latest import has_captured_key
 from ottla.tables.leaves import Path, leaves_of, with_leaf_types, with_leaves
@@ -170,7 +171,8 @@ class NaturalTypes:
             if (target := self._target(path, leaf.type)) is None or target.arrow == leaf.type:
                 return leaf
             result = target.convert(texts := _texts(leaf))
-            is_lost = pc.and_(result.is_null(), pc.not_equal(texts, ""))
+            is_absent = pc.or_(texts.is_null(), self.watched[path].is_missing(texts))
+            is_lost = pc.and_not(result.is_null(), is_absent)
             for index in pc.indices_nonzero(is_lost).to_pylist():
                 error = unexpected(target.name, texts[index].as_py())
                 reject(int(rows[index]), error.inside(".".join(path)))

@@ -23,6 +23,7 @@ from google.protobuf.message import DecodeError
 from google.protobuf.message_factory import GetMessageClass
 
 from ottla.record import varint
+from ottla.record.shapes import TEXT
 from ottla.record.tabular import VALUE
 from ottla.schemas import parsing
 from ottla.schemas.codec.avro import AvroCodec
@@ -34,7 +35,6 @@ from ottla.schemas.codec.schema_types import Array, Map, Record, Symbols, Type, 
 from ottla.schemas.codec.shapes import unchanged
 from ottla.schemas.model import ResolvedSchema, SchemaType
 from ottla.tables.column_types import JSON, NULL, fields_of, inner_types, united
-from ottla.tables.evidence import TEXT
 from ottla.tables.evolution import column_of
 from ottla.tables.formats import Format, joined, struct_of
 from ottla.tables.json_schemas import DescribedJson

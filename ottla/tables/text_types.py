@@ -14,6 +14,7 @@ import duckdb
 import pyarrow as pa
 from msgspec import Struct
 
+from ottla.record.shapes import ISO_DURATION
 from ottla.tables.engine import evaluate
 from ottla.tables.errors import TableError
 
@@ -27,8 +28,6 @@ DAY_FIRST: Final = r"\3-\2-\1"
 MONTH_FIRST: Final = r"\3-\1-\2"
 FIXED_LENGTH: Final = "fixed length"
 """The form of intervals without months. pandas and Polars calculate only with those."""
-
-ISO_DURATION: Final = r"-?P(-?\d+[YMWD])*(T(-?\d+(\.\d+)?[HMS])+)?"
 
 _NUMBER: Final = re.compile(r"u?(tiny|small|big|huge)int|u?integer|float|double|decimal.*")
 _MOMENT: Final = re.compile(r"date|timestamp.*")

@@ -61,7 +61,8 @@ def test_text_is_recognised(texts, name, first):
     ("texts", "obstacle"),
     [
         (["12", "007"], "'007' (offset 1) has a leading zero"),
-        (["1", "2", "n/a"], "'n/a' (offset 2) is not a number"),
+        (["1", "2", "few"], "'few' (offset 2) is not a number"),
+        (["950", "1.200"], "the point in '1.200' (offset 1) may separate thousands"),
         (["1", "1,200.50"], "'1,200.50' (offset 1) is not in a standard format"),
         (["2026-02-28", "2026-02-30"], "'2026-02-30' (offset 1) is not a valid date"),
         (["01/02/2026"], "the day or the month may be first in '01/02/2026' (offset 0)"),

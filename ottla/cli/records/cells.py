@@ -45,6 +45,8 @@ class CellFormat:
     """Whether the cells themselves decide the types. Then an empty cell is always null."""
     texts: tuple[str, ...] = ()
     """The columns that stay text even so."""
+    is_strict: bool = False
+    """Whether a doubt about those types is a failure."""
 
 
 class Cells:
@@ -70,18 +72,19 @@ class Cells:
                 members.append(f"{_quoted(name)}: {value}")
         return f"{{{', '.join(members)}}}".encode()
 
-    def is_number(self, text: str) -> bool:
-        """Return whether the text is a finite number, and has only one reading."""
+    def number(self, text: str) -> int | float | None:
+        """Return what readers of JSON make of a finite number that has only one reading."""
         try:
-            self._float(text)
+            plain = self._float(text)
         except ValueError:
-            return False
-        return True
+            return None
+        is_exact = plain.lstrip("-").isdigit() and -(2**63) <= int(plain) < 2**63
+        return int(plain) if is_exact else float(plain)
 
     def _value(self, cell: str, column: ColumnType) -> str | None:
         """Return the JSON of a cell, or ``None`` to omit its field."""
         text = cell.strip()
-        if text not in self._spelling.nulls:
+        if text not in self._spelling.nulls and text not in column.nulls:
             if "text" in column.kinds:
                 return "null" if self._spelling.is_typed and not cell else _quoted(cell)
             if text:

@@ -35,6 +35,8 @@ class ColumnType(Struct, frozen=True):
     may_be_omitted: bool = False
     needs_exact_name: bool = False
     """Whether a column with a similar name is valid as a field of its own."""
+    nulls: frozenset[str] = frozenset()
+    """The words that stand for a missing value in this column alone."""
 
 
 ColumnTypes: TypeAlias = Mapping[str, ColumnType]

@@ -292,7 +292,13 @@ def _parse_time_zone(
     "is_typed",
     is_flag=True,
     help="CSV: send a column as numbers or booleans if all its cells are, and empty cells as null. "
-    "007 stays text.",
+    "NA among numbers is null too, and 007 stays text.",
+)
+@click.option(
+    "--strict",
+    "is_strict",
+    is_flag=True,
+    help="With --typed: send nothing if there is a warning about a column's type.",
 )
 @click.option(
     "--text-column",
@@ -416,6 +422,7 @@ def _input_format(
     names: Sequence[str],
     *,
     is_typed: bool,
+    is_strict: bool,
     text_columns: tuple[str, ...],
     syntax: Syntax | None,
     is_csv: bool | None,
@@ -448,6 +455,8 @@ def _input_format(
     )
     by_name = set(map(InputFormat(syntax=syntax).syntax_of, names))
     has_parquet = "parquet" in by_name
+    if is_strict and not (is_typed or text_columns):
+        raise click.UsageError("--strict needs --typed; otherwise no type is guessed")
     # JSON and Parquet have their types already.
     is_typed = bool(text_columns or (is_typed and by_name & {"csv", "lines"}))
     if is_typed and by_name & {"json", "jsonl"}:
@@ -471,6 +480,7 @@ def _input_format(
         times=times,
         is_typed=is_typed,
         texts=text_columns,
+        is_strict=is_strict,
     )
     return InputFormat(syntax=syntax, csv=csv, cells=cells, **others)
 
