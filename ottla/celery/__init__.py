@@ -8,7 +8,11 @@
 process: ``relay`` is that program, ``relay_process`` starts it, and ``frames`` is their protocol.
 """
 
+from ottla.runtime.private_names import require_private_names as _require_private_names
+
 try:
+    _require_private_names("celery for ottla.celery")
+    _require_private_names("kombu for ottla.celery")
     from celery.app.backends import BACKEND_ALIASES as _BACKEND_ALIASES
     from kombu.transport import TRANSPORT_ALIASES
 

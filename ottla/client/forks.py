@@ -35,6 +35,7 @@ from weakref import WeakSet
 from ottla.client import grpc_process, host_process
 from ottla.client.errors import ClientClosedError
 from ottla.client.loop_thread import LoopThread
+from ottla.runtime.private_names import require_private_names
 
 HANDLERS_VARIABLE: Final = "GRPC_ENABLE_FORK_SUPPORT"
 """Its value when gRPC first starts holds for the life of the process."""
@@ -122,6 +123,7 @@ def connecting(owner: object, port: int, *, is_lasting: bool) -> Iterator[None]:
             _state.has_handlers = (chosen or "").lower() not in {"0", "false", "no"}
             yield
         else:
+            require_private_names("grpcio for clients that survive a fork")
             _state.has_handlers = False
             with grpc_process.starting_with(HANDLERS_VARIABLE, "0"):
                 yield

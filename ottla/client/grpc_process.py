@@ -28,7 +28,7 @@ def starting_with(variable: str, value: str) -> Iterator[None]:
 
     os.putenv(variable, value)
     # Recent versions have read their variables at import, and have no public way to read again.
-    getattr(cygrpc, "reset_grpc_config_vars", lambda: None)()
+    cygrpc.reset_grpc_config_vars()
     try:
         yield
     finally:

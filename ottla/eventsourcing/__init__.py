@@ -13,6 +13,9 @@ from ottla.eventsourcing.recorders import (
     OttlaProcessRecorder,
     OttlaTrackingRecorder,
 )
+from ottla.runtime.private_names import require_private_names
+
+require_private_names("eventsourcing for ottla.eventsourcing")
 
 __all__ = [
     "OttlaAggregateRecorder",

@@ -7,8 +7,7 @@ from typing import cast
 
 import grpc
 from google.protobuf import descriptor_pool
-from grpc_reflection.v1alpha import _async as aio_reflection
-from grpc_reflection.v1alpha import reflection_pb2_grpc
+from grpc_reflection.v1alpha import reflection, reflection_pb2_grpc
 
 
 class _PoolWithMethods:
@@ -35,5 +34,5 @@ class _PoolWithMethods:
 def enable_reflection(services: Sequence[str], server: grpc.aio.Server) -> None:
     """Describe ``services``, which are full names, to tools such as ``grpcurl``."""
     pool = cast("descriptor_pool.DescriptorPool", _PoolWithMethods())
-    servicer = aio_reflection.ReflectionServicer(services, pool=pool)
+    servicer = reflection.aio.ReflectionServicer(services, pool=pool)  # type: ignore[attr-defined]
     reflection_pb2_grpc.add_ServerReflectionServicer_to_server(servicer, server)

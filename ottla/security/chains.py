@@ -19,6 +19,8 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519, paddin
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from cryptography.x509.oid import NameOID, SignatureAlgorithmOID
 
+from ottla.runtime.private_names import require_private_names
+
 _OWN_KEYS: Final = ("RSA", "P-256", "P-384")
 _AUTHORITY_KEYS: Final = (*_OWN_KEYS, "P-521", "Ed25519")
 _CURVES: Final = {"secp256r1": "P-256", "secp384r1": "P-384", "secp521r1": "P-521"}
@@ -134,5 +136,6 @@ def _has_unusual_pss(certificate: x509.Certificate) -> bool:
     digest = certificate.signature_hash_algorithm
     parameters = certificate.signature_algorithm_parameters
     assert isinstance(parameters, padding.PSS)
+    require_private_names("cryptography for certificates with RSA-PSS")
     salt_bytes = parameters._salt_length  # noqa: SLF001 -- the library has no accessor
     return digest is None or digest.name not in _PSS_DIGESTS or salt_bytes != digest.digest_size

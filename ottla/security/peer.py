@@ -21,6 +21,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from ottla.model.errors import AuthenticationError
+from ottla.runtime.private_names import require_private_names
 
 _KEYWORDS: Final = {
     "2.5.4.3": "CN",
@@ -219,6 +220,7 @@ def _escaped_formerly(value: str) -> str:
 
 def _openssl_name(key: str) -> str:
     if key[0].isdigit():
+        require_private_names("Python for names in certificates")
         with contextlib.suppress(ValueError):
             return ssl._ASN1Object(key).longname  # noqa: SLF001 -- getpeercert() uses this table
     return key

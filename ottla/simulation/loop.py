@@ -24,6 +24,7 @@ from contextvars import Context
 from functools import partial
 from typing import Any, Final, TypeVar, TypeVarTuple
 
+from ottla.runtime.private_names import require_private_names
 from ottla.runtime.scheduler import SLICE_S, Scheduler
 from ottla.simulation.process import Process, ProcessClock
 from ottla.simulation.world import World
@@ -42,6 +43,9 @@ _LOGGER: Final = logging.getLogger("asyncio")
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
 Work = Generator[Any, None, T] | Coroutine[Any, Any, T]
+
+
+require_private_names("Python for the simulation")
 
 
 class _NumberedTask(asyncio.Task[Any]):

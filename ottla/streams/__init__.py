@@ -5,9 +5,13 @@ The extra ``streams`` installs what this package needs; nothing else of Ottla im
 
 import warnings
 
+from ottla.runtime.private_names import require_private_names as _require_private_names
+
 # A library that Quix Streams brings warns of its own future whenever it is imported.
 with warnings.catch_warnings(record=True):
     import quixstreams  # noqa: F401
+
+    _require_private_names("quixstreams for ottla.streams")
 
 from ottla.streams.application import Application
 

@@ -1,6 +1,6 @@
 """Everything that the transport and the result backend need from Celery beyond their interfaces.
 
-Celery has no public way to withdraw a task that it has received, so that part uses two private
+Celery has no public way to withdraw a task that it has received, so that part uses private
 attributes of its requests. The tests run it with every pool.
 """
 
@@ -20,6 +20,7 @@ from celery import signals
 from celery._state import _get_active_apps
 
 from ottla.model.errors import OttlaError
+from ottla.runtime.private_names import UnsupportedVersionError, require_private_names
 
 _worker_pids: Final[set[int]] = set()
 _run_ids: Final = itertools.count(1)
@@ -59,6 +60,10 @@ def _worker_starts(sender: Any, **_: Any) -> None:
 
     from ottla.celery._internal import prefetch  # noqa: PLC0415
 
+    try:
+        require_private_names("celery for workers")
+    except UnsupportedVersionError as error:
+        raise SystemExit(str(error)) from None  # Celery only logs the exception of a signal
     _worker_pids.add(os.getpid())
     for step in (Gossip, Mingle):
         step.compatible_transports = {*step.compatible_transports, "ottla"}

@@ -23,12 +23,15 @@ from collections import deque
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from types import ModuleType
-from typing import Any, Final, TypeVar
+from typing import Any, Final, Self, TypeVar
 from weakref import WeakSet
 
 from ottla.client import host_process
 from ottla.client.errors import ClientClosedError
 from ottla.runtime.futures import may_go_unretrieved
+from ottla.runtime.private_names import require_private_names
+
+require_private_names("Python for clients")  # each of them imports this module
 
 Result = TypeVar("Result")
 _Events = list[tuple[selectors.SelectorKey, int]]
@@ -113,6 +116,11 @@ class CallerLoop(asyncio.SelectorEventLoop):
     _ready: deque[asyncio.Handle]
     _run_once: Callable[[], None]
     _write_to_self: Callable[[], None]
+
+    def __new__(cls) -> Self:
+        """Check first, because asyncio cannot finalize a loop whose ``__init__`` has failed."""
+        require_private_names("Python for blocking clients in web servers")
+        return super().__new__(cls)
 
     def __init__(self) -> None:
         self._sockets = _Selector(self._wait)
