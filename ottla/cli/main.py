@@ -35,6 +35,9 @@ READER_GONE: Final = 141
 _COMMANDS: Final = {
     "up": LazyCommand("ottla.cli.server.up:up", "Run a cluster on this machine.", needs_unix=True),
     "broker": LazyCommand("ottla.cli.server.broker:broker", "Run one broker.", needs_unix=True),
+    "server": LazyCommand(
+        "ottla.cli.deployment.commands:server", "Install and change a cluster on your own servers."
+    ),
     "health": LazyCommand(
         "ottla.cli.server.health:health",
         "Check whether the local broker is ready.",

@@ -65,6 +65,8 @@ class NodeConfig(Struct, frozen=True, kw_only=True):
     node_id: BrokerId
     rack: str
     """Empty: none."""
+    brokers_per_machine: int = 1
+    """How many share its memory and its disk, including this one."""
 
 
 class QuorumConfig(Struct, frozen=True, kw_only=True):
@@ -393,7 +395,11 @@ def _assemble(reader: _Reader, default_log_dir: Path) -> BrokerConfig:
     listeners = _listeners(reader)
     node_id = reader.number("node.id")
     return BrokerConfig(
-        node=NodeConfig(node_id=BrokerId(node_id), rack=reader.text("broker.rack")),
+        node=NodeConfig(
+            node_id=BrokerId(node_id),
+            rack=reader.text("broker.rack"),
+            brokers_per_machine=reader.number("brokers.per.machine"),
+        ),
         quorum=QuorumConfig(
             voters=reader.voters("controller.quorum.voters"),
             bootstrap_servers=parse_addresses(reader.text("controller.quorum.bootstrap.servers")),

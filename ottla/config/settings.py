@@ -81,6 +81,14 @@ _OWN_ROWS: Final = (
         "in the metadata.",
     ),
     BrokerSetting(
+        key="brokers.per.machine",
+        section=Section.NODE,
+        kind=Number(minimum=1, maximum=1000),
+        default="1",
+        documentation="Number of brokers that share this broker's memory and disk. Each plans with "
+        "its share of the memory and of the free space, and the disk keeps a reserve for each.",
+    ),
+    BrokerSetting(
         key="log.dir",
         section=Section.NODE,
         kind=FilePath(),

@@ -86,7 +86,7 @@ def load_broker_config(
     merged = _merge(
         [
             defaults,
-            [] if file is None else _from_file(file),
+            [] if file is None else settings_in_file(file),
             list(_from_environment(environment)),
             flags,
         ]
@@ -141,7 +141,8 @@ def _from_environment(environment: Mapping[str, str]) -> Iterator[Found]:
         yield Found(keys.get(variable, guess), text, f"environment variable {variable}")
 
 
-def _from_file(file: Path) -> list[Found]:
+def settings_in_file(file: Path) -> list[Found]:
+    """Return the settings in a TOML file, unchecked; raises :exc:`BadConfigurationError`."""
     try:
         with file.open("rb") as stream:
             content = stream.read(CONFIG_FILE_BYTES_MAX + 1)

@@ -45,7 +45,7 @@ from ottla.model.limits import (
 from ottla.runtime.clock import Clock
 from ottla.runtime.decoding import decode_off_loop
 from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.memory import memory_limit_bytes
+from ottla.runtime.memory import memory_budget
 from ottla.runtime.scheduler import Work, start_scheduled
 from ottla.v1 import log_pb2
 
@@ -195,7 +195,7 @@ class ProduceStream:
         except MemoryError:
             raise ThrottlingQuotaExceededError(
                 "the broker has no memory to receive the request; send it again, or give the "
-                f"broker more than its {memory_limit_bytes()} bytes"
+                f"broker more than its {memory_budget().limit_bytes} bytes"
             ) from None
         return request
 

@@ -56,7 +56,17 @@ def return_freed_memory() -> None:
 @cache
 def memory_budget() -> MemoryBudget:
     """Return the bounds of this process, by the limit that it had when first asked."""
-    return MemoryBudget(memory_limit_bytes())
+    return MemoryBudget(memory_limit_bytes() // _Sharing.brokers)
+
+
+class _Sharing:
+    brokers = 1
+
+
+def share_memory(brokers: int) -> None:
+    """Have this process plan with its share of the limit. Call it before it uses its budget."""
+    _Sharing.brokers = brokers
+    memory_budget.cache_clear()
 
 
 @cache

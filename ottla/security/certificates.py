@@ -19,12 +19,13 @@ own certificate: what it signed before stays valid.
 
 from __future__ import annotations
 
+import contextlib
 import ipaddress
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, timedelta
 
 from cryptography import x509
-from cryptography.exceptions import InvalidSignature
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.types import CertificatePublicKeyTypes
@@ -54,6 +55,11 @@ class Credential(Struct, frozen=True, kw_only=True):
 
     certificate: bytes
     key: bytes
+
+    @property
+    def combined(self) -> bytes:
+        """Both as one file, which TLS libraries accept in either place."""
+        return self.certificate + self.key
 
 
 class Authority:
@@ -89,7 +95,7 @@ class Authority:
         return self._signed(self._certificate.subject, self._key, self._now, days=days)
 
     @classmethod
-    def load(cls, credential: Credential) -> Authority:
+    def load(cls, credential: Credential, *, now: Now = _machine_now) -> Authority:
         """Return an authority that was made before; :exc:`InvalidConfigError` if it is none."""
         try:
             certificate = x509.load_pem_x509_certificate(credential.certificate)
@@ -105,7 +111,7 @@ class Authority:
             )
         if key.public_key() != certificate.public_key():
             raise InvalidConfigError("the CA key does not belong to the CA certificate")
-        return cls(certificate, key, _machine_now)
+        return cls(certificate, key, now)
 
     @property
     def ends(self) -> datetime:
@@ -177,6 +183,39 @@ class Authority:
         if names is not None:
             builder = builder.add_extension(names, critical=False)
         return builder.sign(self._key, hashes.SHA256())
+
+
+def checked_authorities(content: bytes) -> bytes:
+    """Return the CA certificates in a text, and nothing else; raises :exc:`InvalidConfigError`."""
+    try:
+        certificates = x509.load_pem_x509_certificates(content)
+    except ValueError as error:
+        raise InvalidConfigError("the CA certificates cannot be read") from error
+    return b"".join(each.public_bytes(Encoding.PEM) for each in certificates)
+
+
+def checked_credential(content: bytes, name: str, authorities: bytes) -> bytes:
+    """Return the certificate and the key in a text, and nothing else.
+
+    Raises :exc:`InvalidConfigError` unless one of ``authorities`` has issued them for ``name``.
+    """
+    try:
+        certificate = x509.load_pem_x509_certificate(content)
+        key = load_pem_private_key(content, password=None)
+    except (ValueError, TypeError, UnsupportedAlgorithm) as error:
+        raise InvalidConfigError(f"the certificate or key of {name} cannot be read") from error
+    is_own = key.public_key() == certificate.public_key() and certificate.subject == _name(name)
+    if is_own and isinstance(key, ec.EllipticCurvePrivateKey):
+        for authority in x509.load_pem_x509_certificates(authorities):
+            with contextlib.suppress(ValueError, TypeError, InvalidSignature):
+                certificate.verify_directly_issued_by(authority)
+                return _as_pem(certificate, key).combined
+    raise InvalidConfigError(f"no trusted CA has issued the certificate and key for {name}")
+
+
+def expiry_ms(content: bytes) -> int:
+    """Return when the first certificate in a text expires."""
+    return int(x509.load_pem_x509_certificate(content).not_valid_after_utc.timestamp()) * 1000
 
 
 def _builder(

@@ -77,7 +77,7 @@ def grow(connection: Connection, *, at_once: int, dry_run: bool, yes: bool, as_j
     confirm(f"Grow the cluster: {summary(moves)}. Continue?", yes=yes)
     outcome = with_admin(connection, lambda admin: _add_voters_and_replicas(admin, growth, moves))
     report(outcome, as_json=as_json)
-    with_admin(connection, _raise_min_insync)
+    with_admin(connection, lambda admin: raise_min_insync(admin, again=_AGAIN))
     say("the cluster now tolerates the loss of any one broker")
 
 
@@ -131,8 +131,11 @@ async def _add_voters_and_replicas(admin: Admin, growth: Growth, moves: Plan) ->
     return await carry_out(admin, moves, go_on_with=_AGAIN)
 
 
-async def _raise_min_insync(admin: Admin) -> None:
-    """Plan again first: an internal topic may have been created meanwhile."""
+async def raise_min_insync(admin: Admin, *, again: str) -> None:
+    """Take the last step of growing; ``again`` is the command that repeats it.
+
+    It plans again first: an internal topic may have been created meanwhile.
+    """
     for _ in range(IN_SYNC_POLLS_MAX):
         image = await look_at(admin)
         if not (short := short_of_in_sync_replicas(image)):
@@ -141,12 +144,12 @@ async def _raise_min_insync(admin: Admin) -> None:
     else:
         raise CommandError(
             f"{MIN_INSYNC_KEY} was not raised, because {counted(len(short), 'partition')} would "
-            f"then reject writes ({named(short)}); start all brokers, then run '{_AGAIN}' again"
+            f"then reject writes ({named(short)}); start all brokers, then run '{again}' again"
         )
     if any(len(p.replicas) < REPLICAS_FOR_FAILOVER for p in _partitions(image)):
         raise CommandError(
             f"some partitions still have fewer than {REPLICAS_FOR_FAILOVER} replicas, because "
-            f"brokers or topics changed meanwhile; run '{_AGAIN}' again"
+            f"brokers or topics changed meanwhile; run '{again}' again"
         )
     growth = await _growth(admin, image)
     change = ConfigChange(MIN_INSYNC_KEY, str(REPLICAS_IN_SYNC_FOR_FAILOVER))

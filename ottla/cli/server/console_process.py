@@ -18,7 +18,7 @@ from ottla.http.application_process import ApplicationProcess, ProcessUnavailabl
 from ottla.http.asgi import PAGE_FAILED, Application, Message, Receive, Send
 from ottla.model.limits import MIB
 from ottla.runtime.logging import Format, Severity, configure, emit
-from ottla.runtime.memory import memory_limit_bytes
+from ottla.runtime.memory import memory_budget, share_memory
 
 if TYPE_CHECKING:
     from ottla.broker.lifecycle import Broker
@@ -36,7 +36,7 @@ _UNAVAILABLE: Final = unavailable(
 
 def isolated_console_of(config: BrokerConfig, broker: Broker) -> Application:
     """Return the console of a broker that has a process to itself."""
-    if not config.listeners.console_enabled or memory_limit_bytes() < MEMORY_BYTES_MIN:
+    if not config.listeners.console_enabled or memory_budget().limit_bytes < MEMORY_BYTES_MIN:
         return console_of(config, broker)
     command = [sys.executable, "-P", "-m", __name__, __version__]
     process = ApplicationProcess(command, pickle.dumps(config))
@@ -53,6 +53,7 @@ def isolated_console_of(config: BrokerConfig, broker: Broker) -> Application:
 
 def _create(setup: bytes) -> Application:
     config: BrokerConfig = pickle.loads(setup)  # noqa: S301 -- from the parent process
+    share_memory(config.node.brokers_per_machine)
     diagnostics = config.diagnostics
     configure(form=Format(diagnostics.format), severity=Severity[diagnostics.level.upper()])
     ports: Ports | None = None

@@ -46,6 +46,11 @@ class ForkedChild:
         if self.returncode is None:
             os.kill(self.pid, signal.SIGKILL)
 
+    def terminate(self) -> None:
+        """Send SIGTERM, unless it has ended."""
+        if self.returncode is None:
+            os.kill(self.pid, signal.SIGTERM)
+
     def discard(self) -> None:
         """Kill it and wait for that, instead of :meth:`connect`."""
         self.kill()

@@ -7,7 +7,6 @@ container settings that the environment lacks.
 
 from __future__ import annotations
 
-import http.client
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
@@ -17,13 +16,10 @@ import click
 from ottla.cli.failure import CommandError
 from ottla.cli.server.broker import broker
 from ottla.cli.server.options import Sources, load, source_options
-from ottla.config.addresses import Address
+from ottla.cli.server.probes import probe
 from ottla.config.sources import Found
 
-ANSWER_TIMEOUT_S: Final = 3.0
-"""Less than a health check of Docker's or Kubernetes' usually waits."""
-
-REASON_BYTES_MAX: Final = 1_000
+_INSTALLATION: Final = Path("/etc/ottla/server.json")
 
 
 @click.command
@@ -53,9 +49,13 @@ def health(
     """Check whether the local broker is ready.
 
     Requests /readyz, and exits with status 1 and the reason if the broker is not ready. Pass the
-    same settings as to the broker, so that the command finds its HTTP port.
+    same settings as to the broker, so that the command finds its HTTP port. On a server that was
+    installed from a join file, it checks all brokers, and needs no settings.
     """
     del as_json
+    if not (config_file or settings or process) and _INSTALLATION.exists():
+        _check_server(synced=synced)
+        return
     started = Sources(None, (), None) if process is None else _sources_of(process)
     sources = Sources(
         config_file or started.config_file, [*started.settings, *settings], started.data
@@ -65,11 +65,13 @@ def health(
         raise CommandError(
             "http.listen has port 0, so the broker's port is unknown; set a fixed port"
         )
-    path = "/syncedz?strict" if synced else "/readyz"
-    status, reason = _read_health(_reached(http_address), path)
-    if status != http.client.OK:
-        raise CommandError(reason)
-    print(reason)
+    print(probe(http_address, synced=synced))
+
+
+def _check_server(*, synced: bool) -> None:
+    from ottla.cli.deployment.running import server_health  # noqa: PLC0415 -- slow for one probe
+
+    print(server_health(synced=synced))
 
 
 def _sources_of(process: int) -> Sources:
@@ -85,19 +87,3 @@ def _sources_of(process: int) -> Sources:
     given = arguments[arguments.index(broker.name) + 1 :]
     values = broker.make_context(broker.name, given, resilient_parsing=True).params
     return Sources(values["config_file"], values["settings"] or (), values["data"])
-
-
-def _read_health(address: Address, path: str) -> tuple[int, str]:
-    connection = http.client.HTTPConnection(*address, timeout=ANSWER_TIMEOUT_S)
-    try:
-        connection.request("GET", path)
-        answer = connection.getresponse()
-        return answer.status, answer.read(REASON_BYTES_MAX).decode(errors="replace").strip()
-    except (OSError, http.client.HTTPException) as error:
-        raise CommandError(f"no broker responds at http://{address}{path}: {error}") from error
-    finally:
-        connection.close()
-
-
-def _reached(listen: Address) -> Address:
-    return listen._replace(host="localhost") if listen.is_wildcard else listen

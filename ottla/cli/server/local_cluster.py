@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import signal
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO, Final, cast
 
@@ -54,22 +54,44 @@ def run_cluster(
 
     Raises :exc:`~ottla.cli.failure.CommandError` if one of them cannot start.
     """
+
+    async def run(children: Sequence[Child]) -> int:
+        cluster = _Cluster(
+            plan, children, restart=restart, as_json=as_json, administrator=administrator
+        )
+        return await cluster.run()
+
+    brokers = {_name(each): broker_arguments(each.settings, sources) for each in plan.brokers}
+    return supervise(brokers, run)
+
+
+def supervise(
+    brokers: Mapping[str, Sequence[str]],
+    run: Callable[[Sequence[Child]], Coroutine[object, None, int]],
+) -> int:
+    """Prepare a child for each broker's arguments, and return the status of ``run`` with them.
+
+    In a fork, return that of its broker. ``run`` must call :func:`take_stop_signals`.
+    """
     signal.pthread_sigmask(signal.SIG_BLOCK, _stop_signals())  # until the event loop takes them
     if _FORKS:
         _import_broker()
     if signal.sigpending() & _stop_signals():
         return 0
     children: list[Child] = []
-    for broker in plan.brokers:
-        name, arguments = _name(broker), _arguments(broker, sources)
+    for name, arguments in brokers.items():
         forked = None
         if _FORKS and (forked := _fork(name, children)) is None:
             return run_command(arguments)
         children.append(Child(name=name, command=[*_OTTLA, *arguments], forked=forked))
-    cluster = _Cluster(
-        plan, children, restart=restart, as_json=as_json, administrator=administrator
-    )
-    return asyncio.run(cluster.run())
+    return asyncio.run(run(children))
+
+
+def take_stop_signals(handle: Callable[[], None]) -> None:
+    """Call ``handle`` on the running event loop for each signal that asks for a stop."""
+    for number in _stop_signals():
+        asyncio.get_running_loop().add_signal_handler(number, handle)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, _stop_signals())
 
 
 def _stop_signals() -> set[signal.Signals]:
@@ -127,10 +149,7 @@ class _Cluster:
         self._supervisor = Supervisor(children, show=output.show, say=output.say, restart=restart)
 
     async def run(self) -> int:
-        loop = asyncio.get_running_loop()
-        for number in _stop_signals():
-            loop.add_signal_handler(number, self._on_signal)
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, _stop_signals())
+        take_stop_signals(self._on_signal)
         try:
             status = await self._supervisor.run(self._announce)
         finally:
@@ -244,12 +263,13 @@ def _name(broker: PlannedBroker) -> str:
     return f"broker-{broker.node_id}"
 
 
-def _arguments(broker: PlannedBroker, sources: Sources) -> list[str]:
+def broker_arguments(settings: Mapping[str, str], sources: Sources) -> list[str]:
+    """Return the arguments of a supervised broker, whose ``settings`` outrank the sources."""
     arguments = ["broker", "--json", "--supervised"]
     if sources.config_file is not None:
         arguments += ["--config", str(sources.config_file)]
     for found in sources.settings:
         arguments += ["--set", f"{found.key}={found.text}"]
-    for key, value in broker.settings.items():
+    for key, value in settings.items():
         arguments += ["--set", f"{key}={value}"]
     return arguments

@@ -36,7 +36,7 @@ from ottla.config.broker_config import BrokerConfig, TlsConfig
 from ottla.model.errors import DiskStalledError, OttlaError
 from ottla.runtime.garbage_collection import collect_after_growth, freeze_survivors
 from ottla.runtime.logging import Event, Format, Severity, configure, emit
-from ottla.runtime.memory import keep_freed_memory
+from ottla.runtime.memory import keep_freed_memory, share_memory
 from ottla.runtime.posix import raise_open_files_limit
 from ottla.runtime.scheduler import SWITCH_INTERVAL_S
 
@@ -74,6 +74,7 @@ def serve(
         severity=Severity[config.diagnostics.level.upper()],
         stream=cast("TextIO | None", log),
     )
+    share_memory(config.node.brokers_per_machine)
     keep_freed_memory()
     freeze_survivors()
     sys.setswitchinterval(SWITCH_INTERVAL_S)

@@ -14,6 +14,10 @@ so the children stop even if it is killed with ``kill -9``.
   :data:`STOP_GRACE_S` is killed.
 * **Stop now.** All are killed, and recover when they are started again.
 
+The brokers of one server are only *part* of a cluster (:meth:`Supervisor.run_as_part`). Each is
+restarted even if it was never ready, and they stop by SIGTERM, so that they transfer leadership to
+other servers. The first stops last, because it may be the controller that the others need for that.
+
 Children are in a process group each, so that Ctrl-C reaches them through the supervisor alone.
 """
 
@@ -97,6 +101,8 @@ class Supervisor:
         self._stop_grace_s = stop_grace_s
         self._runs: dict[str, _Run] = {}
         """Those that run now."""
+        self._latest: dict[str, _Run] = {}
+        """Also those that have ended."""
         self._stopping = asyncio.Event()
         self._failed = False
 
@@ -116,7 +122,21 @@ class Supervisor:
             documents = await self._start()
             if documents is not None:
                 ready(documents)
-                await self._keep()
+                async with self._keeping():
+                    await self._stop()
+        finally:
+            await self._stop()
+        return int(self._failed)
+
+    async def run_as_part(self) -> int:
+        """Start all, and keep each until stopped; see the module. Returns as :meth:`run`."""
+        first, *others = self._children
+        try:
+            for name, child in self._children.items():
+                await self._spawn(name, child.forked)
+            async with self._keeping():
+                await self._stop_each(others, _terminate)
+                await self._stop_each([first], _terminate)
         finally:
             await self._stop()
         return int(self._failed)
@@ -158,6 +178,7 @@ class Supervisor:
         )
         # It is not used where the child is started again.
         run = self._runs[name] = _Run(process, may_go_unretrieved(loop.create_future()))
+        self._latest[name] = run
         if self._stopping.is_set():
             _kill(process)  # too late for a start, and it has hardly begun
         run.tasks = [
@@ -198,12 +219,14 @@ class Supervisor:
 
     # --- Running ---
 
-    async def _keep(self) -> None:
+    @contextlib.asynccontextmanager
+    async def _keeping(self) -> AsyncIterator[None]:
+        """Restart children until it is time to stop; the block then stops them."""
         async with asyncio.TaskGroup() as keepers:
-            for name, run in list(self._runs.items()):
+            for name, run in self._latest.items():
                 keepers.create_task(self._keep_one(name, run))
             await self._stopping.wait()
-            await self._stop()
+            yield
 
     async def _keep_one(self, name: str, run: _Run) -> None:
         loop = asyncio.get_running_loop()
@@ -236,20 +259,25 @@ class Supervisor:
 
     async def _stop(self) -> None:
         self._stopping.set()
-        endings = [run.tasks[-1] for run in self._runs.values()]
-        for run in self._runs.values():
-            assert run.process.stdin is not None
-            run.process.stdin.close()
-        if not endings:
+        await self._stop_each(list(self._runs), _close_input)
+
+    async def _stop_each(
+        self, names: Sequence[str], ask: Callable[[Process | ForkedChild], None]
+    ) -> None:
+        runs = {name: self._runs[name] for name in names if name in self._runs}
+        for run in runs.values():
+            ask(run.process)
+        if not runs:
             return
+        endings = [run.tasks[-1] for run in runs.values()]
         _, late = await asyncio.wait(endings, timeout=self._stop_grace_s)
-        if late:
-            for name, run in self._runs.items():
+        for name, run in runs.items():
+            if run.tasks[-1] in late:
                 self._say(
                     f"{name} did not stop within {self._stop_grace_s:g} s and is being killed"
                 )
                 _kill(run.process)
-            await asyncio.wait(late)
+        await asyncio.wait(endings)
 
 
 async def _all_ready(runs: Mapping[str, _Run]) -> dict[str, Document]:
@@ -275,6 +303,16 @@ async def _lines(reader: asyncio.StreamReader) -> AsyncIterator[bytes]:
             rest = b""
     if rest:
         yield rest
+
+
+def _close_input(process: Process | ForkedChild) -> None:
+    assert process.stdin is not None
+    process.stdin.close()
+
+
+def _terminate(process: Process | ForkedChild) -> None:
+    with contextlib.suppress(ProcessLookupError):
+        process.terminate()
 
 
 def _kill(process: Process | ForkedChild) -> None:

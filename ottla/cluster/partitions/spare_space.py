@@ -46,9 +46,17 @@ class SpareSpace:
     """The claims on one disk."""
 
     def __init__(
-        self, measure: Measure | None, *, used: Callable[[int], None] = lambda _size: None
+        self,
+        measure: Measure | None,
+        *,
+        used: Callable[[int], None] = lambda _size: None,
+        brokers: int = 1,
     ) -> None:
-        """Without ``measure`` there is no limit; ``used`` is called with the size of each step."""
+        """Without ``measure`` there is no limit; ``used`` is called with the size of each step.
+
+        ``brokers`` share the disk. None sees the claims of the others, so each offers its share.
+        """
+        self._brokers = brokers
         self.measure: Final = measure or (lambda: (_UNLIMITED_BYTES, 0))
         self.used: Final = used
         self.claims: Final[dict[Claim, None]] = {}
@@ -102,7 +110,7 @@ class SpareSpace:
             floor_bytes = min(reserve_bytes // 4, free_bytes // 2)
         # The others give way to a borrower, at their next step.
         claimed = (each.unused_bytes for each in self.claims if each.may_borrow or not may_borrow)
-        return max(0, free_bytes - sum(claimed) - floor_bytes), floor_bytes
+        return max(0, (free_bytes - floor_bytes) // self._brokers - sum(claimed)), floor_bytes
 
 
 class Claim(Struct, eq=False):

@@ -1,0 +1,22 @@
+"""``ottla server``: installs and changes a cluster whose unit is the server, not the broker.
+
+The workstation keeps a *plan*, and writes a *join file* from it for each server. ``install`` makes
+one server match its join file, and then the cluster. Every change takes these two steps, and each
+step derives what is left to do from what it finds, so it can be interrupted and repeated.
+
+Read in this order:
+
+===================  ========================================================================
+``join_file``        what a server is told, and how that is validated
+``plan``             how plans change, as pure functions
+``workstation``      ``plan``: keeps the files, and checks the rounds of a new CA
+``layout``           a server's files, ports and broker settings
+``machine``          the operating system, which tests replace
+``checks``           what must hold before a server is changed
+``install``          the steps on one server
+``membership``       which voters, replicas and brokers the cluster should have; pure
+``converge``         makes these changes
+``waiting``          the probes of a whole server, and when it may restart
+``running``          ``run`` and ``restart``
+===================  ========================================================================
+"""

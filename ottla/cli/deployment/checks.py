@@ -1,0 +1,176 @@
+"""What must hold before ``install`` changes a server. Each check raises :exc:`CommandError`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final
+
+from ottla.cli.deployment.handshakes import presented_certificate
+from ottla.cli.deployment.join_file import JoinFile, server_number
+from ottla.cli.deployment.layout import (
+    GRPC_PORT,
+    HTTP_PORT,
+    KAFKA_PORT,
+    REPLICATION_PORT,
+    Installation,
+    Layout,
+    broker_addresses,
+)
+from ottla.cli.deployment.machine import Machine
+from ottla.cli.failure import CommandError
+from ottla.cli.output import say
+from ottla.cli.server.ports import Endpoint, check_port
+from ottla.config.addresses import Address
+from ottla.config.registry_settings import REGISTRY_PORT_DEFAULT
+from ottla.model.wording import duration
+from ottla.runtime.posix import PosixFileSystem
+from ottla.security.certificates import expiry_ms
+from ottla.security.expiry import DAY_MS, day
+from ottla.security.identity import BROKER_NAME_PREFIX
+from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE, read_meta_properties
+
+CLOCK_DIFFERENCE_MAX_MS: Final = 60_000
+"""No clock that is synchronized is this wrong; ``doctor`` reports smaller differences."""
+
+SYNC_SLOW_MS: Final = 10.0
+SYNC_MAX_MS: Final = 500.0
+"""A controller steps down after one second without a majority, and each entry needs two syncs."""
+
+FOUNDING_DAYS: Final = 7
+"""Later, ``--new`` on an empty disk is far more likely to be an old script than a new cluster."""
+
+_REPLACE: Final = "if this server has lost its data, use --replace instead of --new"
+
+
+def check_names(join: JoinFile, machine: Machine, *, with_peers: bool) -> None:
+    """Check that the file is for this server, and that the others can be found from here."""
+    name = join.server_name
+    addresses = machine.addresses_of(name)
+    if not any(map(machine.has_address, addresses)):
+        found = f"is {', '.join(addresses)}, not this machine" if addresses else "does not resolve"
+        raise CommandError(
+            f"the join file is for {name}, which {found}; use the file of this server, or, if this "
+            f"is {name}, add that name with one of its own addresses to /etc/hosts"
+        )
+    for peer in join.cluster.names if with_peers else ():
+        if peer == name:
+            continue
+        if not (addresses := machine.addresses_of(peer)):
+            raise CommandError(
+                f"the server {peer} does not resolve on {name}; add it to DNS or /etc/hosts, or "
+                "correct the plan"
+            )
+        if any(map(machine.has_address, addresses)):
+            raise CommandError(
+                f"the servers {peer} and {name} are both this machine; correct DNS or /etc/hosts, "
+                "or the plan"
+            )
+
+
+def check_time(join: JoinFile, now_ms: int) -> None:
+    """Check the clock against the workstation's, and the certificates against the clock."""
+    if (behind_ms := join.written_ms - now_ms) > CLOCK_DIFFERENCE_MAX_MS:
+        raise CommandError(
+            f"the clock of {join.server_name} is at least {duration(behind_ms)} behind the "
+            "workstation's; synchronize both with NTP"
+        )
+    ends_ms = expiry_ms(next(iter(join.credentials.values())).encode())
+    if ends_ms <= now_ms:
+        raise CommandError(
+            f"the certificates in the join file expired on {day(ends_ms)}; check the clock of "
+            f"{join.server_name}, or repeat the plan on the workstation and use the new file"
+        )
+
+
+def check_clock_of_peer(name: str, peer: str, ahead_ms: float) -> None:
+    """Check how far this server's clock is ahead of another's."""
+    if abs(ahead_ms) > CLOCK_DIFFERENCE_MAX_MS:
+        raise CommandError(
+            f"the clock of {name} is {duration(abs(ahead_ms))} "
+            f"{'ahead of' if ahead_ms > 0 else 'behind'} that of {peer}; synchronize both with NTP"
+        )
+
+
+def check_revision(join: JoinFile, installed: Installation | None) -> None:
+    """Reject an older file, which could bring back a withdrawn CA or password."""
+    if installed is None or installed.cluster.cluster_id != join.cluster.cluster_id:
+        return
+    if join.cluster.revision < installed.cluster.revision:
+        raise CommandError(
+            f"the join file is older than the one that is installed on {join.server_name}; repeat "
+            "the plan on the workstation, and use the new file"
+        )
+
+
+def brokers_with_data(join: JoinFile, layout: Layout) -> list[int]:
+    """Return the brokers that have a data directory, after checking that they are this server's."""
+    if (layout.data / META_PROPERTIES_FILE).exists():
+        raise CommandError(
+            f"{layout.data} has the data of a broker that was installed by hand; keep managing "
+            "that cluster by hand, or use an empty server"
+        )
+    found: list[int] = []
+    for directory in sorted(layout.data.glob(f"{BROKER_NAME_PREFIX}*")):
+        if (meta := read_meta_properties(PosixFileSystem(), directory)) is None:
+            continue
+        is_other_cluster = meta.cluster_id not in {"", join.cluster.cluster_id}
+        if is_other_cluster or server_number(meta.node_id) != join.server.number:
+            whose = "another cluster" if is_other_cluster else "another or a removed server"
+            raise CommandError(
+                f"{directory} has the data of {whose}; use the join file that belongs to it, or "
+                f"stop the service ottla-server and empty {layout.data}"
+            )
+        found.append(meta.node_id)
+    return found
+
+
+def check_ports(installation: Installation, layout: Layout, new_brokers: Collection[int]) -> None:
+    """Check that the ports of brokers that do not run yet are free."""
+    rows = [
+        broker_addresses(installation, layout, port)
+        for port in (GRPC_PORT, REPLICATION_PORT, HTTP_PORT, KAFKA_PORT)
+    ]
+    rows.append([rows[0][0]._replace(port=REGISTRY_PORT_DEFAULT)])
+    for row in rows:
+        for broker_id, address in zip(installation.broker_ids, row, strict=False):
+            try:
+                if broker_id in new_brokers:
+                    check_port(Endpoint("server", address))
+            except CommandError as error:
+                raise CommandError(
+                    f"cannot listen on {address} ({error.__cause__}); stop the program that uses "
+                    f"the port, which 'ss -ltnp' shows, or check listen.host in {layout.settings}"
+                ) from error
+
+
+def check_disk(machine: Machine) -> None:
+    """Measure the data disk's sync time, which every acknowledged write waits for."""
+    time_ms = machine.sync_time_ms()
+    found = f"the disk of {machine.layout.data} takes {time_ms:,.1f} ms to sync a write"
+    if time_ms > SYNC_MAX_MS:
+        raise CommandError(f"{found}, which is too slow for a cluster; mount a faster disk there")
+    slow = "; producers wait at least that long, so prefer an SSD" if time_ms > SYNC_SLOW_MS else ""
+    say(found + slow)
+
+
+def check_may_found(join: JoinFile, installed: Installation | None, now_ms: int) -> None:
+    """Look for any sign that the cluster exists already."""
+    cluster = join.cluster
+    if installed is not None and installed.cluster.cluster_id == cluster.cluster_id:
+        raise CommandError(
+            f"{join.server_name} was a server of {cluster.name} before, but its data is missing; "
+            f"mount its disk or, {_REPLACE}"
+        )
+    if now_ms - cluster.created_ms > FOUNDING_DAYS * DAY_MS:
+        raise CommandError(
+            f"{cluster.name} was planned on {day(cluster.created_ms)}, and --new is accepted only "
+            f"for {FOUNDING_DAYS} days; {_REPLACE}. For a new cluster, make a plan with a new name"
+        )
+    for peer in cluster.names:
+        try:
+            presented_certificate(Address(peer, GRPC_PORT), cluster.authorities)
+        except OSError:
+            continue
+        raise CommandError(
+            f"{cluster.name} is already running on {peer}; omit --new to join it or, {_REPLACE}"
+        )

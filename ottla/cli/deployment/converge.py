@@ -1,0 +1,120 @@
+"""Makes the cluster match the plan, with the steps of ``ottla cluster``, as a super user.
+
+Voters change first, because a lost one weakens the quorum. Each step is derived from the cluster's
+state, and the controller keeps the goals, so a repeated command continues where one was stopped.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Sequence
+from typing import Final
+
+from ottla.cli.cluster.admin import leaders_quorum
+from ottla.cli.cluster.cluster_view import look_at
+from ottla.cli.cluster.grow import raise_min_insync
+from ottla.cli.cluster.growth import MIN_INSYNC_KEY, REPLICATION_FACTOR_KEY
+from ottla.cli.cluster.reassignment_run import carry_out, make_plan
+from ottla.cli.deployment.join_file import Cluster
+from ottla.cli.deployment.membership import changes_for
+from ottla.cli.failure import CommandError
+from ottla.cli.output import say
+from ottla.client.admin.admin import Admin
+from ottla.model.administration import ConfigChange, ConfigResource
+from ottla.model.ids import BrokerId
+from ottla.model.limits import REPLICAS_FOR_FAILOVER, REPLICAS_IN_SYNC_FOR_FAILOVER
+from ottla.model.moves import MoveGoal, MoveGoalKind
+from ottla.model.wording import counted, named
+
+READMITTED_WITHIN_S: Final = 120.0
+"""The broker has to start first."""
+READMISSION_POLL_S: Final = 0.2
+
+_AGAIN: Final = "ottla server install"
+
+
+async def converge(admin: Admin, cluster: Cluster, *, is_joining: bool) -> bool:
+    """Make the changes, and return whether none had to be postponed."""
+    image, quorum = await look_at(admin), await leaders_quorum(admin)
+    voters = {node.broker_id for node in quorum.nodes if node.is_voter}
+    changes = changes_for(cluster, image, voters, is_joining=is_joining)
+    if changes.awaited:
+        say(f"removed servers stay until {named(changes.awaited)} is installed")
+        return False
+    if changes.voters != voters:
+        await admin.set_voters(changes.voters)
+        hosts = sorted(image.brokers[BrokerId(each)].host for each in changes.voters)
+        say(f"the cluster's metadata is now kept by {', '.join(hosts)}")
+    if changes.leaving:
+        await _drain(admin, changes.leaving)
+    if changes.replicas:
+        await _grow(admin, changes.replicas)
+    if changes.leaving:
+        await _unregister(admin, changes.leaving)
+    return True
+
+
+async def readmit(admin: Admin, broker_id: int) -> None:
+    """If the broker is a voter with a new data directory, have the other voters accept that."""
+    deadline_s = time.monotonic() + READMITTED_WITHIN_S
+    while time.monotonic() < deadline_s:
+        quorum = await leaders_quorum(admin)
+        node = next((n for n in quorum.nodes if n.broker_id == broker_id and n.is_voter), None)
+        if node is None or (node.is_connected and node.offered_directory_id is None):
+            return
+        if node.offered_directory_id is not None:
+            await admin.readmit_voter(broker_id, node.offered_directory_id)
+        await asyncio.sleep(READMISSION_POLL_S)
+    raise CommandError(
+        f"broker {broker_id} has not reached the other servers; check 'journalctl -u ottla-server' "
+        "and the firewalls, and repeat this command"
+    )
+
+
+async def _drain(admin: Admin, leaving: Sequence[int]) -> None:
+    for broker_id in leaving:  # all at once, so that none gets the replicas of another
+        await admin.set_draining(broker_id, draining=True)
+    for broker_id in leaving:
+        await _reach(admin, MoveGoal(MoveGoalKind.DRAIN, brokers=(broker_id,)))
+
+
+async def _unregister(admin: Admin, leaving: Sequence[int]) -> None:
+    brokers = [
+        each for each in (await look_at(admin)).brokers.values() if each.broker_id in leaving
+    ]
+    for name in sorted({each.host for each in brokers}):
+        if any(each.host == name and not each.fenced for each in brokers):
+            raise CommandError(
+                f"{name} has no replicas left, but is still running; run 'sudo systemctl disable "
+                "--now ottla-server' there, and repeat this command"
+            )
+        for each in brokers:
+            if each.host == name:
+                await admin.unregister_broker(each.broker_id)
+        say(f"removed {name}; it still has valid keys, so replace the CA if it was stolen")
+
+
+async def _grow(admin: Admin, replicas: int) -> None:
+    """The default that shows that this is done is raised last: ``min.insync.replicas``."""
+    everyone = ConfigResource.all_brokers()
+    entries = (await admin.describe_configs([everyone]))[everyone]
+    defaults = {each.key: each.value for each in entries}
+    factor, in_sync = (int(defaults.get(k) or 1) for k in (REPLICATION_FACTOR_KEY, MIN_INSYNC_KEY))
+    if factor >= REPLICAS_FOR_FAILOVER and in_sync >= REPLICAS_IN_SYNC_FOR_FAILOVER:
+        return
+    if factor < replicas:
+        await admin.alter_configs({everyone: [ConfigChange(REPLICATION_FACTOR_KEY, str(replicas))]})
+    await _reach(admin, MoveGoal(MoveGoalKind.GROW, replication_factor=replicas))
+    # Replicas that shared a server, as those of internal topics did, are separated.
+    await _reach(admin, MoveGoal(MoveGoalKind.REBALANCE))
+    if replicas == REPLICAS_FOR_FAILOVER:
+        await raise_min_insync(admin, again=_AGAIN)
+    say(f"topics now have {replicas} replicas")
+
+
+async def _reach(admin: Admin, goal: MoveGoal) -> None:
+    plan = await make_plan(admin, goal)
+    if count := len(plan.moves) + len(plan.under_way):
+        say(f"{goal}: moving {counted(count, 'partition')}")
+    await carry_out(admin, plan, go_on_with=_AGAIN)

@@ -1,0 +1,45 @@
+"""Finds out which certificates a running broker presents and accepts, by a TLS handshake."""
+
+from __future__ import annotations
+
+import socket
+import ssl
+from pathlib import Path
+from typing import Final
+
+from ottla.config.addresses import Address
+
+HANDSHAKE_TIMEOUT_S: Final = 3.0
+RELOADED_WITHIN_S: Final = 20.0
+"""A broker looks at its files every five seconds."""
+
+
+def presented_certificate(
+    address: Address, authorities: str, credential: Path | None = None
+) -> bytes:
+    """Return a broker's certificate as DER.
+
+    Raises :exc:`ssl.SSLError` if none of ``authorities`` vouches for it, and :exc:`OSError` if
+    the broker is unavailable or rejects ``credential``, a file with a certificate and its key.
+    """
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    # In TLS 1.3, a client's handshake ends before the server has checked its certificate.
+    context.maximum_version = ssl.TLSVersion.TLSv1_2
+    context.load_verify_locations(cadata=authorities)
+    context.set_alpn_protocols(["h2"])
+    if credential is not None:
+        context.load_cert_chain(credential)
+    with (
+        socket.create_connection(address, HANDSHAKE_TIMEOUT_S) as plain,
+        context.wrap_socket(plain, server_hostname=address.host) as connection,
+    ):
+        return connection.getpeercert(binary_form=True) or b""
+
+
+def is_listening(address: Address) -> bool:
+    """Return whether anything accepts connections there."""
+    try:
+        socket.create_connection(address, HANDSHAKE_TIMEOUT_S).close()
+    except OSError:
+        return False
+    return True

@@ -1,0 +1,327 @@
+"""Implements ``ottla server install``: makes this server, then the cluster, match a join file.
+
+Every step may be repeated. Whether the server is new is decided by its data directories alone.
+They are created here, with the cluster's id, and only
+
+* with ``--new``, if nothing suggests that the cluster exists, or
+* after the running cluster has confirmed that it does not know these brokers, or
+* with ``--replace``, after it has confirmed that they are down. It then also readmits the voter.
+
+``server.json`` follows the directories, so one without them means that data is missing.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import ssl
+import uuid
+from collections.abc import Awaitable, Callable, Collection, Iterator
+from contextlib import contextmanager
+from enum import Enum, auto
+from pathlib import Path
+from typing import Final, TypeVar
+
+from ottla.cli.client_loop import run_client
+from ottla.cli.connection import CLIENT_ID
+from ottla.cli.deployment import checks
+from ottla.cli.deployment.converge import converge, readmit
+from ottla.cli.deployment.files import FOR_GROUP, PRIVATE, PUBLIC, write_file
+from ottla.cli.deployment.handshakes import RELOADED_WITHIN_S, presented_certificate
+from ottla.cli.deployment.join_file import (
+    ADMINISTRATOR,
+    IDS_PER_SERVER,
+    INSTALLER,
+    JoinFile,
+    credential_names,
+    encode,
+    server_number,
+)
+from ottla.cli.deployment.layout import (
+    GRPC_PORT,
+    Installation,
+    broker_settings,
+    first_addresses,
+    ports_to_open,
+)
+from ottla.cli.deployment.machine import Account, Machine, acting_as
+from ottla.cli.deployment.unit import unit_text
+from ottla.cli.deployment.waiting import restart, wait_ready, wait_synced, wait_until
+from ottla.cli.failure import CommandError
+from ottla.cli.output import say
+from ottla.client.admin.admin import Admin
+from ottla.config.addresses import Address
+from ottla.model.errors import InvalidConfigError
+from ottla.model.ids import NO_BROKER, BrokerId
+from ottla.model.wording import counted
+from ottla.runtime.posix import PosixFileSystem
+from ottla.security.certificates import checked_credential, expiry_ms
+from ottla.storage.directory.claim import claim_directory
+from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY, remember_voters
+
+T = TypeVar("T")
+
+LOCK_PATIENCE_S: Final = 600.0
+"""Ctrl-C ends ssh, but not the command on the server, which notices at its next output."""
+
+_CONFIGURATION_MODE: Final = 0o755
+_DATA_MODE: Final = 0o750
+
+
+class Mode(Enum):
+    """What may happen if the server has no data."""
+
+    JOIN = auto()
+    NEW = auto()
+    REPLACE = auto()
+
+
+def print_files(join: JoinFile, machine: Machine) -> None:
+    """Show what would be installed, without the secrets."""
+    layout = machine.layout
+    installation = _installation(join, machine, layout.installed(), ())
+    print(f"# {layout.unit}\n{unit_text()}")
+    print(f"# {layout.installation}\n{encode(installation).decode()}")
+    names = credential_names(join.server, installation.brokers)
+    print("# Certificates and keys", layout.authorities, *map(layout.credential, names), sep="\n")
+    for settings in broker_settings(installation, layout):
+        print(f"\n# Settings of broker {settings['node.id']}, derived at each start")
+        print("\n".join(f"{key}={text}" for key, text in settings.items()))
+
+
+def install(join: JoinFile, machine: Machine, mode: Mode) -> None:
+    """Install a join file; raises :exc:`CommandError` with what to do before repeating it."""
+    machine.check_can_manage()
+    checks.check_time(join, machine.now_ms())
+    checks.check_names(join, machine, with_peers=False)
+    try:
+        with _locked(machine.layout.configuration):
+            _Installer(join, machine, mode).run()
+    except BrokenPipeError:
+        raise
+    except OSError as error:
+        raise CommandError(
+            f"cannot use {error.filename or machine.layout.data}: {error.strerror}; fix that, and "
+            "repeat this command"
+        ) from error
+
+
+@contextmanager
+def _locked(directory: Path) -> Iterator[None]:
+    _make_directory(directory, _CONFIGURATION_MODE)
+    descriptor = os.open(directory, os.O_RDONLY)
+
+    def lock() -> str | None:
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return "another installation is running on this server"
+        return None
+
+    try:
+        wait_until(lock, LOCK_PATIENCE_S, "repeat this command when it has ended")
+        yield
+    finally:
+        os.close(descriptor)
+
+
+def _make_directory(directory: Path, mode: int) -> None:
+    if not directory.is_dir():
+        directory.mkdir(parents=True)
+        directory.chmod(mode)  # whatever the umask
+
+
+def _installation(
+    join: JoinFile, machine: Machine, installed: Installation | None, known: Collection[int]
+) -> Installation:
+    """The number of brokers changes only on request, and never leaves out a ``known`` one."""
+    least = max((each % IDS_PER_SERVER + 1 for each in known), default=1)
+    if (wanted := join.server.brokers) is not None and wanted < least:
+        say(f"{join.server_name} keeps its {least} brokers; to have fewer, replace the server")
+    present = installed.brokers if installed is not None and known else None
+    brokers = max(wanted or present or machine.fitting_brokers(), least)
+    return Installation(cluster=join.cluster, server_name=join.server_name, brokers=brokers)
+
+
+class _Installer:
+    def __init__(self, join: JoinFile, machine: Machine, mode: Mode) -> None:
+        self._join = join
+        self._machine = machine
+        self._layout = machine.layout
+        self._mode = mode
+        self._installed = self._layout.installed()
+        checks.check_revision(join, self._installed)
+        self._with_data = checks.brokers_with_data(join, self._layout)
+        self._installation = _installation(join, machine, self._installed, self._with_data)
+        self._founds = mode is Mode.NEW and not self._with_data
+        self._was_member = False
+
+    @property
+    def _without_data(self) -> list[BrokerId]:
+        return [each for each in self._installation.broker_ids if each not in self._with_data]
+
+    def run(self) -> None:
+        join, layout = self._join, self._layout
+        self._check()
+        account = self._machine.account()
+        os.chown(layout.data, *account)
+        self._write_credentials(account)
+        if self._without_data and not self._founds:
+            self._ask_cluster()
+            self._write_credentials(account)  # there may be more brokers now
+        with acting_as(account):
+            self._create_directories()
+        write_file(layout.installation, encode(self._installation), PUBLIC)
+        write_file(layout.unit, unit_text().encode(), PUBLIC)
+        self._start()
+        is_joining = layout.joining.exists()
+        if self._with_admin(lambda admin: self._adapt_cluster(admin, is_joining=is_joining)):
+            layout.joining.unlink(missing_ok=True)
+        brokers = counted(self._installation.brokers, "broker")
+        print(f"{join.server_name} runs {brokers} of {join.cluster.name}")
+
+    def _check(self) -> None:
+        join, machine = self._join, self._machine
+        broker_settings(self._installation, self._layout)
+        if not self._without_data:
+            return
+        checks.check_names(join, machine, with_peers=True)
+        if self._founds:
+            checks.check_may_found(join, self._installed, machine.now_ms())
+        if not machine.is_running():
+            checks.check_ports(self._installation, self._layout, self._without_data)
+        _make_directory(self._layout.data, _DATA_MODE)
+        checks.check_disk(machine)
+        say(f"open these TCP ports of {join.server_name}:")
+        say(ports_to_open(self._installation.brokers))
+
+    def _write_credentials(self, account: Account) -> None:
+        """The CAs come first: a broker that has loaded a new certificate has loaded them, too."""
+        write_file(self._layout.authorities, self._join.cluster.authorities.encode(), PUBLIC)
+        for name in credential_names(self._join.server, self._installation.brokers):
+            if not self._keeps_credential(name):
+                content = self._join.credentials[name].encode()
+                mode = PRIVATE if name == INSTALLER else FOR_GROUP
+                write_file(self._layout.credential(name), content, mode, group=account.group)
+
+    def _keeps_credential(self, name: str) -> bool:
+        if not self._join.keeps_credentials:
+            return False
+        try:
+            present = self._layout.credential(name).read_bytes()
+            checked_credential(present, name, self._join.cluster.authorities.encode())
+        except (FileNotFoundError, InvalidConfigError):
+            return False
+        return expiry_ms(present) > self._machine.now_ms()
+
+    def _ask_cluster(self) -> None:
+        """Check with the running cluster that brokers may start with empty directories."""
+        join, name = self._join, self._join.server_name
+        try:
+            cluster = self._with_admin(lambda admin: admin.describe_cluster())
+        except CommandError as error:
+            raise CommandError(
+                f"{name} cannot reach {join.cluster.name} ({error.message}); check that another "
+                f"server runs, and that its port {GRPC_PORT} is open. Only if the cluster does not "
+                "exist yet, create it with --new"
+            ) from error
+        if cluster.controller_id == NO_BROKER:
+            raise CommandError(
+                f"{join.cluster.name} has no controller, so {name} cannot join; start the other "
+                "servers, or restore a backup if they are lost"
+            )
+        own = [b for b in cluster.brokers if server_number(b.broker_id) == join.server.number]
+        lost = [each for each in own if each.broker_id not in self._with_data]
+        if any(not each.is_fenced for each in lost):
+            raise CommandError(
+                f"the brokers of {name} are still running, but their data is not in "
+                f"{self._layout.data}; mount its disk, or stop the service ottla-server first"
+            )
+        if lost and self._mode is not Mode.REPLACE:
+            raise CommandError(
+                f"{name} is a server of {join.cluster.name}, but its data is not in "
+                f"{self._layout.data}; mount its disk or, if that is permanently lost, repeat this "
+                "command with --replace"
+            )
+        self._was_member = bool(lost)
+        known = [*self._with_data, *(each.broker_id for each in lost)]
+        self._installation = _installation(join, self._machine, self._installed, known)
+        peer = self._with_admin(
+            lambda admin: admin.describe_broker(cluster.controller_id, with_partitions=False)
+        )
+        if peer.machine is not None:
+            host = next(b.address.host for b in cluster.brokers if b.broker_id == peer.broker_id)
+            checks.check_clock_of_peer(name, host, self._machine.now_ms() - peer.machine.now_ms)
+
+    def _create_directories(self) -> None:
+        file_system, first = PosixFileSystem(), self._installation.broker_ids[0]
+        if not self._with_data and not self._was_member:
+            file_system.replace(self._layout.joining, b"")
+        for broker_id in self._without_data:
+            directory = self._layout.directory(broker_id)
+            if self._founds and broker_id == first:
+                file_system.make_directory(directory)
+                remember_voters(directory, frozenset({first}), file_system=file_system)
+            lock, _ = claim_directory(
+                directory,
+                file_system=file_system,
+                cluster_id=self._join.cluster.cluster_id,
+                node_id=broker_id,
+                new_directory_id=uuid.uuid4(),
+            )
+            lock.release()
+        file_system.sync_directory(self._layout.data)
+
+    def _start(self) -> None:
+        installation, layout = self._installation, self._layout
+        directories = map(layout.directory, installation.broker_ids)
+        have_run = all((each / METADATA_DIRECTORY).exists() for each in directories)
+        was_running = self._machine.is_running()
+        self._machine.start()
+        if was_running and not have_run:
+            restart(installation, self._machine)
+        if self._mode is Mode.REPLACE:
+            self._with_admin(lambda admin: readmit(admin, installation.broker_ids[0]))
+        wait_ready(installation, layout)
+        wait_until(
+            self._why_not_reloaded,
+            RELOADED_WITHIN_S,
+            "look for tls.certificates_rejected in 'journalctl -u ottla-server'",
+        )
+        if self._mode is Mode.REPLACE:
+            wait_synced(installation, layout)
+
+    def _why_not_reloaded(self) -> str | None:
+        join = self._join
+        _, *names = credential_names(join.server, self._installation.brokers)
+        for port, name in enumerate(names, GRPC_PORT):
+            address = Address(join.server_name, port)
+            try:
+                presented = presented_certificate(address, join.cluster.authorities)
+            except OSError as error:
+                return f"{address} does not present a valid certificate ({error})"
+            if ssl.DER_cert_to_PEM_cert(presented) not in self._layout.credential(name).read_text():
+                return f"{address} has not loaded its new certificate"
+        return None
+
+    async def _adapt_cluster(self, admin: Admin, *, is_joining: bool) -> bool:
+        await admin.set_password(ADMINISTRATOR, self._join.password)
+        return await converge(admin, self._join.cluster, is_joining=is_joining)
+
+    def _with_admin(self, call: Callable[[Admin], Awaitable[T]]) -> T:
+        """Neither the environment nor a profile may choose the cluster or the user."""
+        cluster, credential = self._join.cluster, self._layout.credential(INSTALLER)
+
+        async def run() -> T:
+            async with Admin(
+                first_addresses(cluster.servers + cluster.removed, GRPC_PORT),
+                cluster_id=cluster.cluster_id,
+                ssl_ca_location=self._layout.authorities,
+                ssl_certificate_location=credential,
+                ssl_key_location=credential,
+                client_id=CLIENT_ID,
+                profile="",
+            ) as admin:
+                return await call(admin)
+
+        return run_client(run())

@@ -1,0 +1,149 @@
+"""What ``install`` and ``restart`` need of the operating system, besides files below a root."""
+
+from __future__ import annotations
+
+import os
+import pwd
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from ottla.cli.deployment.layout import UNIT, USER, Layout, brokers_that_fit
+from ottla.cli.failure import CommandError
+from ottla.cli.server.broker_count import usable_cores
+from ottla.runtime.memory import memory_limit_bytes
+
+PROGRAM_TIMEOUT_S: Final = 180.0
+"""Twice as long as the unit may take to stop."""
+
+SYNCS_MEASURED: Final = 9
+_BLOCK: Final = bytes(4096)
+_HIDDEN_FROM_THE_UNIT: Final = ("/home/", "/root/")
+
+
+class Account(NamedTuple):
+    """The user that runs the brokers, and its group."""
+
+    user: int
+    group: int
+
+
+class Machine:
+    """This server."""
+
+    def __init__(self, layout: Layout) -> None:
+        self.layout = layout
+
+    def check_can_manage(self) -> None:
+        """Raise :exc:`CommandError` unless this process can install and start the unit."""
+        if os.geteuid() != 0:
+            raise CommandError("this command must run as root; repeat it with sudo")
+        if not Path("/run/systemd/system").is_dir():
+            raise CommandError(
+                "systemd is not running on this machine; use a server that has it, or follow "
+                "docs/operations.md for other service managers"
+            )
+        if sys.executable.startswith(_HIDDEN_FROM_THE_UNIT):
+            raise CommandError(
+                f"the service cannot read {sys.executable}, which is in a home directory; install "
+                "Ottla in /opt/ottla"
+            )
+
+    def now_ms(self) -> int:
+        """Return the time since 1970."""
+        return time.time_ns() // 1_000_000
+
+    def fitting_brokers(self) -> int:
+        """Return how many brokers the cores and the memory allow."""
+        return brokers_that_fit(cores=usable_cores(), memory_bytes=memory_limit_bytes())
+
+    def addresses_of(self, name: str) -> list[str]:
+        """Return the IP addresses of a name; none if it does not resolve."""
+        try:
+            found = socket.getaddrinfo(name, None, type=socket.SOCK_STREAM)
+        except (OSError, UnicodeError):
+            return []
+        return [*dict.fromkeys(str(each[4][0]) for each in found)]
+
+    def has_address(self, address: str) -> bool:
+        """Return whether an IP address is one of this machine's."""
+        family = socket.AF_INET6 if ":" in address else socket.AF_INET
+        try:
+            with socket.socket(family) as probe:
+                probe.bind((address, 0))
+        except OSError:
+            return False
+        return True
+
+    def sync_time_ms(self) -> float:
+        """Return the median time that the data disk takes to make a small write durable."""
+        times_ms = []
+        with tempfile.TemporaryFile(dir=self.layout.data, buffering=0) as file:
+            for _ in range(SYNCS_MEASURED):
+                started_s = time.monotonic()
+                file.write(_BLOCK)
+                os.fsync(file.fileno())
+                times_ms.append((time.monotonic() - started_s) * 1000)
+        return statistics.median(times_ms)
+
+    def account(self) -> Account:
+        """Return the brokers' user, after creating it if necessary."""
+        try:
+            entry = pwd.getpwnam(USER)
+        except KeyError:
+            home = ("--home-dir", str(self.layout.data), "--shell", "/usr/sbin/nologin")
+            _run("useradd", "--system", "--user-group", *home, USER)
+            entry = pwd.getpwnam(USER)
+        return Account(entry.pw_uid, entry.pw_gid)
+
+    def is_running(self) -> bool:
+        """Return whether the service is active."""
+        return _run("systemctl", "show", "--property=ActiveState", "--value", UNIT) == "active"
+
+    def start(self) -> None:
+        """Load the unit, and have the service run, now and after each boot."""
+        _run("systemctl", "daemon-reload")
+        _run("systemctl", "enable", "--now", UNIT)
+
+    def restart(self) -> None:
+        """Stop the service, if it runs, and start it."""
+        _run("systemctl", "restart", UNIT)
+
+
+@contextmanager
+def acting_as(account: Account) -> Iterator[None]:
+    """Use the brokers' permissions, so that no link in their directory can misdirect root."""
+    before = Account(os.geteuid(), os.getegid())
+    os.setegid(account.group)
+    os.seteuid(account.user)
+    try:
+        yield
+    finally:
+        os.seteuid(before.user)
+        os.setegid(before.group)
+
+
+def _run(*command: str) -> str:
+    try:
+        done = subprocess.run(  # noqa: S603 -- nothing in it is from a join file
+            command,
+            check=False,
+            capture_output=True,
+            text=True,
+            stdin=subprocess.DEVNULL,
+            timeout=PROGRAM_TIMEOUT_S,
+        )
+    except (OSError, subprocess.TimeoutExpired) as error:
+        reason = str(error)
+    else:
+        if done.returncode == 0:
+            return done.stdout.strip()
+        reason = done.stderr.strip()
+    raise CommandError(f"{' '.join(command)} failed: {reason}; fix that, and repeat this command")

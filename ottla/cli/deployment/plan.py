@@ -1,0 +1,203 @@
+"""A plan, and how it changes. Nothing here touches files, the network or the clock.
+
+The CA is replaced in three rounds, each of which is installed everywhere before the next:
+
+=====  ==============  =================================
+round  servers trust   servers present certificates of
+=====  ==============  =================================
+1      old and new     the old CA: those that they have
+2      old and new     the new CA
+3      new             the new CA
+=====  ==============  =================================
+
+No round needs the old key, so the plan forgets it at once, and recovering from the loss of the
+workstation is just round 1. Round 3 is the normal state.
+"""
+
+from __future__ import annotations
+
+import secrets
+import uuid
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from typing import Final, Literal
+
+from msgspec import Struct
+
+from ottla.cli.deployment.join_file import (
+    BROKERS_PER_SERVER_MAX,
+    INSTALLER,
+    Cluster,
+    JoinFile,
+    Server,
+    credential_names,
+)
+from ottla.cli.failure import CommandError
+from ottla.cli.tools.certs_create import AUTHORITY_DAYS_MIN
+from ottla.model.limits import REPLICAS_FOR_FAILOVER
+from ottla.model.replacing import replace
+from ottla.security.certificates import Authority, Credential
+from ottla.storage.uuid_text import uuid_to_text
+
+Round = Literal[1, 2, 3]
+
+TRUSTING: Final = 1
+SWITCHING: Final = 2
+SETTLED: Final = 3
+
+
+class Plan(Struct, frozen=True, kw_only=True):
+    """A cluster with its secrets."""
+
+    cluster: Cluster
+    authority_certificate: str
+    authority_key: str
+    password: str
+    ca_round: Round = SETTLED
+    brokers: int | None = None
+    """For servers that are added."""
+
+    def __repr__(self) -> str:
+        return f"<Plan {self.cluster.name}>"
+
+    def authority(self, now_ms: int) -> Authority:
+        """Return the CA that signs, with that time on its clock."""
+        credential = Credential(
+            certificate=self.authority_certificate.encode(), key=self.authority_key.encode()
+        )
+        return Authority.load(credential, now=lambda: _moment(now_ms))
+
+
+def new_plan(name: str, hosts: Sequence[str], *, now_ms: int) -> Plan:
+    """Return the plan of a cluster that does not exist yet."""
+    authority = _new_authority(name, now_ms)
+    cluster = Cluster(
+        name=name,
+        cluster_id=uuid_to_text(uuid.uuid4()),
+        created_ms=now_ms,
+        revision=now_ms,
+        servers=_numbered(hosts, after=0, brokers=None),
+        authorities=authority.certificate.decode(),
+    )
+    return _signed_by(authority, cluster, password=new_password(), ca_round=SETTLED)
+
+
+def recovered_plan(cluster: Cluster, *, now_ms: int) -> Plan:
+    """Return a plan for what a server knows of its cluster, with a new CA and password."""
+    authority = _new_authority(cluster.name, now_ms)
+    trusting = replace(cluster, authorities=cluster.authorities + authority.certificate.decode())
+    plan = _signed_by(authority, trusting, password=new_password(), ca_round=TRUSTING)
+    return replace(plan, brokers=cluster.servers[-1].brokers)
+
+
+def new_password() -> str:
+    """Return a password for the administrator."""
+    return secrets.token_urlsafe(24)
+
+
+def with_servers(plan: Plan, *, added: Sequence[str], removed: Sequence[str]) -> Plan:
+    """Add and remove servers; those that are already so are skipped.
+
+    Raises :exc:`CommandError` for an unknown server, and if too few would be left.
+    """
+    cluster = plan.cluster
+    for name in removed:
+        if name in added:
+            raise CommandError(
+                f"{name} cannot be both added and removed; if it has lost its data, keep the plan, "
+                "and install its join file with --replace"
+            )
+        if name not in cluster.names and all(name != each.name for each in cluster.removed):
+            raise CommandError(
+                f"{name} is not a server of {cluster.name}; specify one of "
+                f"{', '.join(cluster.names)}"
+            )
+    new = [name for name in added if name not in cluster.names]
+    staying = tuple(each for each in cluster.servers if each.name not in removed)
+    servers = staying + _numbered(new, after=cluster.last_number, brokers=plan.brokers)
+    if len(servers) < (needed := min(len(cluster.servers), REPLICAS_FOR_FAILOVER)):
+        raise CommandError(
+            f"the replicas of {cluster.name} need {needed} servers, but only {len(servers)} would "
+            "be left; name a new server in the same command"
+        )
+    gone = cluster.removed + tuple(each for each in cluster.servers if each.name in removed)
+    return replace(plan, cluster=replace(cluster, servers=servers, removed=gone))
+
+
+def with_brokers(plan: Plan, brokers: int, hosts: Sequence[str]) -> Plan:
+    """Set the number of brokers of these servers, or else of all, and of later ones."""
+    servers = tuple(
+        replace(each, brokers=brokers) if not hosts or each.name in hosts else each
+        for each in plan.cluster.servers
+    )
+    return replace(plan, brokers=brokers, cluster=replace(plan.cluster, servers=servers))
+
+
+def in_round(plan: Plan, wanted: Round, *, now_ms: int) -> Plan:
+    """Return the plan in a round of replacing its CA. A round that has begun is not repeated.
+
+    The caller must have checked that the present round is complete, unless it is the last.
+    """
+    if plan.ca_round == SETTLED and wanted == TRUSTING:
+        renewed = recovered_plan(plan.cluster, now_ms=now_ms)
+        return replace(renewed, password=plan.password, brokers=plan.brokers)
+    if (plan.ca_round, wanted) in {(SETTLED, SWITCHING), (TRUSTING, SETTLED)}:
+        raise CommandError(
+            f"round {wanted} of replacing the CA must follow round {wanted - 1}; use --new-ca "
+            f"{wanted - 1} first"
+        )
+    if wanted <= plan.ca_round:
+        return plan
+    if wanted == SETTLED:
+        plan = replace(plan, cluster=replace(plan.cluster, authorities=plan.authority_certificate))
+    return replace(plan, ca_round=wanted)
+
+
+def revised(plan: Plan, *, now_ms: int) -> Plan:
+    """Return the plan with a revision that is higher than all before."""
+    revision = max(now_ms, plan.cluster.revision + 1)
+    return replace(plan, cluster=replace(plan.cluster, revision=revision))
+
+
+def join_file(plan: Plan, server: Server, *, days: int, now_ms: int) -> JoinFile:
+    """Return the join file of a server, with new keys and certificates."""
+    authority, hosts = plan.authority(now_ms), (server.name, *plan.cluster.shared_names)
+    credentials = {
+        name: authority.issue(name, days=days, hosts=() if name == INSTALLER else hosts)
+        for name in credential_names(server, BROKERS_PER_SERVER_MAX)
+    }
+    return JoinFile(
+        cluster=plan.cluster,
+        server_name=server.name,
+        written_ms=now_ms,
+        password=plan.password,
+        credentials={name: each.combined.decode() for name, each in credentials.items()},
+        keeps_credentials=plan.ca_round == TRUSTING,
+    )
+
+
+def _numbered(hosts: Sequence[str], *, after: int, brokers: int | None) -> tuple[Server, ...]:
+    return tuple(
+        Server(name=name, number=number, brokers=brokers)
+        for number, name in enumerate(dict.fromkeys(hosts), after + 1)
+    )
+
+
+def _new_authority(name: str, now_ms: int) -> Credential:
+    """TLS libraries find an issuer by its name, so two CAs of one cluster must not share it."""
+    title = f"Ottla {name[:40]} {secrets.token_hex(4)}"
+    return Authority.create(title, days=AUTHORITY_DAYS_MIN, now=lambda: _moment(now_ms)).credential
+
+
+def _signed_by(authority: Credential, cluster: Cluster, *, password: str, ca_round: Round) -> Plan:
+    return Plan(
+        cluster=cluster,
+        authority_certificate=authority.certificate.decode(),
+        authority_key=authority.key.decode(),
+        password=password,
+        ca_round=ca_round,
+    )
+
+
+def _moment(time_ms: int) -> datetime:
+    return datetime.fromtimestamp(time_ms / 1000, UTC)

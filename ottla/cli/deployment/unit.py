@@ -1,0 +1,63 @@
+"""The systemd unit of a server. Its limits are those of ``systemd/ottla.service``."""
+
+from __future__ import annotations
+
+import shlex
+import sys
+from typing import Final
+
+from ottla.cli.deployment.layout import USER
+
+_UNIT: Final = """\
+# All Ottla brokers of this server. Each installation replaces this file;
+# change it with: systemctl edit ottla-server
+
+[Unit]
+Description=Ottla server
+Wants=network-online.target
+After=network-online.target time-sync.target
+RequiresMountsFor=/var/lib/ottla
+StartLimitIntervalSec=0
+
+[Service]
+Type=exec
+ExecStart={command}
+# For secrets, such as the keys of the archive's bucket.
+EnvironmentFile=-/etc/ottla/server.env
+User={user}
+Restart=on-failure
+RestartSec=2
+# SIGTERM goes to the supervisor alone, whose brokers transfer leadership before they stop.
+KillMode=mixed
+TimeoutStopSec=90
+# If the kernel kills a broker for lack of memory, the supervisor restarts it.
+OOMPolicy=continue
+LimitNOFILE=524288
+
+StateDirectory=ottla
+StateDirectoryMode=0750
+ProtectSystem=strict
+ProtectHome=yes
+PrivateTmp=yes
+PrivateDevices=yes
+NoNewPrivileges=yes
+CapabilityBoundingSet=
+ProtectControlGroups=yes
+ProtectKernelModules=yes
+ProtectKernelTunables=yes
+RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX AF_NETLINK
+RestrictNamespaces=yes
+RestrictSUIDSGID=yes
+LockPersonality=yes
+SystemCallFilter=@system-service
+SystemCallErrorNumber=EPERM
+
+[Install]
+WantedBy=multi-user.target
+"""
+
+
+def unit_text() -> str:
+    """Return the unit, which runs the Python of this process."""
+    command = shlex.join((sys.executable, "-P", "-m", "ottla", "server", "run"))
+    return _UNIT.format(command=command.replace("%", "%%"), user=USER)

@@ -1,0 +1,159 @@
+"""Servers are installed and changed as ``ottla server`` says, with real brokers."""
+
+import json
+import os
+import shutil
+import signal
+from pathlib import Path
+
+import pytest
+
+from ottla.cli.deployment.running import restart_server, server_health
+from ottla.cli.failure import CommandError
+from ottla.client.profile import profile_file
+from tests.advice.holdings import with_admin
+from tests.cli.deployment.servers import local_servers, plan_directory
+from tests.commands import run_ottla
+from tests.polling import wait_until
+
+pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(300)]
+
+PLAN = "cli/deployment/workstation.py"
+
+
+@pytest.fixture
+def servers(user, tmp_path):
+    user.set_variable("XDG_CONFIG_HOME", str(tmp_path / "workstation"))
+    user.set_variable("OTTLA_PROFILE", "prod")
+    with local_servers(tmp_path, 5) as made:
+        yield made
+
+
+def plan(user, *arguments, status=0):
+    return user.run("server", "plan", "prod", *arguments, status=status)
+
+
+def found(user, servers, *options):
+    printed = plan(user, *(each.name for each in servers), *options)
+    servers[0].install(*user.copy(PLAN, "server install --new", printed))
+    for each in servers[1:]:
+        each.install(*user.copy(PLAN, "server install", printed.partition("--new")[2]))
+    return printed
+
+
+def install_all(servers):
+    for each in servers:
+        each.install()
+
+
+def describe():
+    """Return the servers of the voters, and those of each partition's replicas."""
+
+    async def look(admin):
+        hosts = {b.broker_id: b.address.host for b in (await admin.describe_cluster()).brokers}
+        voters = [hosts[n.broker_id] for n in (await admin.describe_quorum()).nodes if n.is_voter]
+        return sorted(voters), {
+            tuple(sorted(hosts[each] for each in partition.replicas))
+            for topic in await admin.describe_topics(include_internal=True)
+            for partition in topic.partitions
+        }
+
+    return with_admin(look)
+
+
+def names(*servers):
+    return sorted(each.name for each in servers)
+
+
+def problems(user):
+    found = json.loads(user.run("doctor", "--json", status=None).splitlines()[0])["findings"]
+    return [each["problem"] for each in found if each["severity"] == "error"]
+
+
+def test_one_server_grows_to_three_with_a_replica_and_a_voter_on_each(user, servers):
+    a, b, c, *_ = servers
+    printed = found(user, [a], "--brokers", 2)
+    user.follow(PLAN, "doctor --profile", printed)
+    held = user.holdings()
+
+    plan(user, b.name)
+    install_all([a, b])
+    voters, placements = describe()
+    assert voters == [a.name]
+    assert {frozenset(each) for each in placements} == {frozenset(names(a, b))}
+
+    plan(user, c.name)
+    install_all([a, b, c])
+    assert describe() == (names(a, b, c), {tuple(names(a, b, c))})
+    assert "min.insync.replicas\t2" in user.run("cluster", "config", "list")
+    assert a.starts == 1
+    assert a.stop() == 0
+    assert not user.lost(held)
+
+
+def test_lost_and_running_servers_are_replaced(user, servers):
+    a, b, c, d, e = servers
+    found(user, [a, b, c])
+    held = user.holdings()
+
+    a.wipe()
+    with pytest.raises(CommandError, match="already running on"):
+        a.install("--new")
+    with pytest.raises(CommandError, match="repeat this command with --replace"):
+        a.install()
+    assert list(a.layout.data.iterdir()) == []
+    a.install("--replace")
+    a.install("--replace")
+
+    b.wipe()
+    plan(user, d.name, "--remove", b.name)
+    install_all([a, c, d])
+    assert describe() == (names(a, c, d), {tuple(names(a, c, d))})
+
+    plan(user, e.name, "--remove", c.name)
+    with pytest.raises(CommandError, match="has no replicas left, but is still running"):
+        e.install()
+    c.stop()
+    e.install()
+    assert describe() == (names(a, d, e), {tuple(names(a, d, e))})
+    assert not user.lost(held)
+    assert problems(user) == []
+
+
+def test_lost_workstation_is_regained_with_a_new_ca_and_without_a_restart(user, servers, tmp_path):
+    a, b, *_ = servers
+    found(user, [a, b])
+    held = user.holdings()
+    shutil.move(tmp_path / "workstation", tmp_path / "lost")
+    old = Path(str(profile_file("prod")).replace("workstation", "lost"))
+
+    run_ottla("server", "plan", "prod", "--recover", input=a.layout.installation.read_text())
+    a.install()
+    assert f"{b.name}:7092 has not loaded" in plan(user, "--new-ca", 2, status=1)
+    b.install()
+    for ca_round in (2, 3):
+        plan(user, "--new-ca", ca_round)
+        install_all([a, b])
+
+    assert a.layout.authorities.read_text() == (plan_directory() / "ca.pem").read_text()
+    assert a.layout.authorities.read_text().count("BEGIN") == 1
+    assert (a.starts, b.starts) == (1, 1)
+    assert not user.lost(held)
+    user.run("--profile", old, "topic", "list", status=1)
+
+
+def test_server_gets_more_brokers_restarts_a_killed_one_and_restarts_whole(user, servers):
+    a, *_ = servers
+    found(user, [a])
+    plan(user, "--brokers", 2)
+    a.install()
+    children = Path(f"/proc/{a.process.pid}/task/{a.process.pid}/children").read_text().split()
+    assert len(children) == 2
+
+    os.kill(int(children[1]), signal.SIGKILL)
+    wait_until(lambda: "restarting it" in a.log)
+    with pytest.raises(CommandError, match="broker 101"):
+        server_health(a.layout, synced=True)
+    restart_server(a)
+
+    assert server_health(a.layout, synced=True) == f"All brokers of {a.name} are in sync."

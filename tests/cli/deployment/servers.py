@@ -1,0 +1,128 @@
+"""Servers for ``ottla server``: each has a directory as its root, and a loopback address."""
+
+import os
+import random
+import shutil
+import subprocess
+from contextlib import contextmanager
+
+from ottla.cli.deployment.install import Mode, install
+from ottla.cli.deployment.join_file import JoinFile, decode
+from ottla.cli.deployment.layout import Layout
+from ottla.cli.deployment.machine import Account, Machine
+from ottla.client.profile import profile_file
+from tests.commands import OTTLA
+
+STOP_S = 60
+
+
+def loopback_names(count):
+    """Return addresses that no other test uses, so that the usual ports are free."""
+    chance = random.SystemRandom()
+    network = f"127.{chance.randrange(1, 255)}.{chance.randrange(256)}"
+    return [f"{network}.{number}" for number in range(1, count + 1)]
+
+
+def plan_directory():
+    return profile_file("prod").with_suffix("")
+
+
+def join_file_of(name):
+    content = (plan_directory() / f"{name}.join").read_bytes()
+    return decode(content, JoinFile, what=name, remedy="")
+
+
+class LocalServer(Machine):
+    """Its service is a child process, and its brokers run as the present user."""
+
+    def __init__(self, root, name):
+        super().__init__(Layout(root))
+        self.root = root
+        self.name = name
+        self.process = None
+        self.starts = 0
+        self.clock_ahead_ms = 0
+        self.sync_ms = 1.0
+        self.unknown_names = set()
+        self._prepare()
+
+    def install(self, *flags, join=None):
+        """Do what ``ottla server install`` with these flags does."""
+        mode = Mode.NEW if "--new" in flags else Mode.REPLACE if "--replace" in flags else Mode.JOIN
+        install(join or join_file_of(self.name), self, mode)
+
+    def stop(self):
+        """Return the service's exit status."""
+        process, self.process = self.process, None
+        if process is None:
+            return None
+        process.terminate()
+        return process.wait(STOP_S)
+
+    def wipe(self):
+        self.stop()
+        shutil.rmtree(self.root)
+        self._prepare()
+
+    @property
+    def log(self):
+        return (self.root / "log").read_text()
+
+    def check_can_manage(self):
+        pass
+
+    def now_ms(self):
+        return super().now_ms() + self.clock_ahead_ms
+
+    def fitting_brokers(self):
+        return 1
+
+    def addresses_of(self, name):
+        return [] if name in self.unknown_names else [name]
+
+    def has_address(self, address):
+        return address == self.name
+
+    def sync_time_ms(self):
+        return self.sync_ms
+
+    def account(self):
+        return Account(os.geteuid(), os.getegid())
+
+    def is_running(self):
+        return self.process is not None and self.process.poll() is None
+
+    def start(self):
+        if not self.is_running():
+            self.starts += 1
+            with (self.root / "log").open("ab") as log:
+                self.process = subprocess.Popen(
+                    [*OTTLA, "server", "run", "--root", self.root],
+                    stdin=subprocess.DEVNULL,
+                    stdout=log,
+                    stderr=log,
+                )
+
+    def restart(self):
+        self.stop()
+        self.start()
+
+    def _prepare(self):
+        self.layout.unit.parent.mkdir(parents=True)
+        self.layout.configuration.mkdir()
+        self.layout.settings.write_text(
+            f'listen.host = "{self.name}"\noffsets.topic.num.partitions = 3\n'
+        )
+
+
+@contextmanager
+def local_servers(directory, count):
+    servers = [LocalServer(directory / name, name) for name in loopback_names(count)]
+    try:
+        yield servers
+    finally:
+        running = [each.process for each in servers if each.process is not None]
+        for process in running:
+            process.kill()  # its brokers then stop at once, because their input closes
+        for process in running:
+            process.wait(STOP_S)
