@@ -4,8 +4,10 @@ import json
 import os
 import shutil
 import signal
+import threading
 from pathlib import Path
 
+import click
 import pytest
 
 from ottla.cli.deployment.running import restart_server, server_health
@@ -17,8 +19,6 @@ from tests.commands import run_ottla
 from tests.polling import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(300)]
-
-PLAN = "cli/deployment/workstation.py"
 
 
 @pytest.fixture
@@ -35,9 +35,13 @@ def plan(user, *arguments, status=0):
 
 def found(user, servers, *options):
     printed = plan(user, *(each.name for each in servers), *options)
-    servers[0].install(*user.copy(PLAN, "server install --new", printed))
+    servers[0].install(*user.copy("cli/deployment/workstation.py", "server install --new", printed))
     for each in servers[1:]:
-        each.install(*user.copy(PLAN, "server install", printed.partition("--new")[2]))
+        each.install(
+            *user.copy(
+                "cli/deployment/workstation.py", "server install", printed.partition("--new")[2]
+            )
+        )
     return printed
 
 
@@ -73,7 +77,7 @@ def problems(user):
 def test_one_server_grows_to_three_with_a_replica_and_a_voter_on_each(user, servers):
     a, b, c, *_ = servers
     printed = found(user, [a], "--brokers", 2)
-    user.follow(PLAN, "doctor --profile", printed)
+    user.follow("cli/deployment/workstation.py", "doctor --profile", printed)
     held = user.holdings()
 
     plan(user, b.name)
@@ -118,6 +122,33 @@ def test_lost_and_running_servers_are_replaced(user, servers):
     assert describe() == (names(a, d, e), {tuple(names(a, d, e))})
     assert not user.lost(held)
     assert problems(user) == []
+
+
+def test_interrupted_installation_continues_when_it_is_repeated(user, servers, capfd):
+    a, b, *_ = servers
+    found(user, [a])
+    held = user.holdings()
+    user.run("topic", "create", "large")
+    for _ in range(2):
+        run_ottla("produce", "large", input=f"{os.urandom(200_000).hex()}\n" * 5)
+    user.run("cluster", "config", "set", "follower.replication.throttled.rate=1000")
+    plan(user, b.name)
+
+    def interrupt():
+        moving = lambda: with_admin(lambda admin: admin.describe_moves()).moves  # noqa: E731
+        wait_until(lambda: any(each.copied_bytes for each in moving()), timeout_s=120)
+        os.kill(os.getpid(), signal.SIGINT)
+
+    threading.Thread(target=interrupt).start()
+    with pytest.raises(click.exceptions.Exit):
+        b.install()
+    again = user.copy("cli/deployment/converge.py", "server install", capfd.readouterr().err)
+    user.run("cluster", "config", "unset", "follower.replication.throttled.rate")
+    b.install(*again)
+
+    assert describe()[1] == {tuple(names(a, b))}
+    assert not b.layout.joining.exists()
+    assert not user.lost(held)
 
 
 def test_lost_workstation_is_regained_with_a_new_ca_and_without_a_restart(user, servers, tmp_path):

@@ -29,6 +29,7 @@ CaptureFixture = pytest.CaptureFixture[str]
 NAMES = [
     "up",
     "broker",
+    "server",
     "health",
     "cluster",
     "doctor",

@@ -31,6 +31,8 @@ def run(program, *arguments, directory=None, first=""):
 
 def test_every_module_of_the_client_and_its_commands_loads():
     unix_only = ("server", "archive", "backup", "tools.log", "tools.simulate", "connect.up")
+    on_servers = ("checks", "converge", "install", "machine", "membership", "running", "waiting")
+    unix_only += tuple(f"deployment.{each}" for each in on_servers)
     files = [
         file for each in ("client", "cli") for file in (ROOT / "ottla" / each).rglob("[!_]*.py")
     ]
@@ -126,6 +128,7 @@ def test_commands_work_with_a_cluster(ottla_broker, tmp_path):
         "schema list",
         "doctor",
         "certs create --out certs",
+        "server plan --help",
     ):
         ottla(*command.split())
 

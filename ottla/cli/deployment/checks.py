@@ -104,11 +104,12 @@ def check_revision(join: JoinFile, installed: Installation | None) -> None:
 
 def brokers_with_data(join: JoinFile, layout: Layout) -> list[int]:
     """Return the brokers that have a data directory, after checking that they are this server's."""
-    if (layout.data / META_PROPERTIES_FILE).exists():
-        raise CommandError(
-            f"{layout.data} has the data of a broker that was installed by hand; keep managing "
-            "that cluster by hand, or use an empty server"
-        )
+    for file in (layout.data / META_PROPERTIES_FILE, layout.configuration / "ottla.toml"):
+        if file.exists():
+            raise CommandError(
+                f"{file} belongs to a broker that was installed by hand; keep managing that "
+                "cluster by hand, or use an empty server"
+            )
     found: list[int] = []
     for directory in sorted(layout.data.glob(f"{BROKER_NAME_PREFIX}*")):
         if (meta := read_meta_properties(PosixFileSystem(), directory)) is None:

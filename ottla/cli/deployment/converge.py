@@ -17,12 +17,13 @@ from ottla.cli.cluster.grow import raise_min_insync
 from ottla.cli.cluster.growth import MIN_INSYNC_KEY, REPLICATION_FACTOR_KEY
 from ottla.cli.cluster.reassignment_run import carry_out, make_plan
 from ottla.cli.deployment.join_file import Cluster
-from ottla.cli.deployment.membership import changes_for
+from ottla.cli.deployment.membership import changes_for, offline_partitions
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
 from ottla.client.admin.admin import Admin
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.ids import BrokerId
+from ottla.model.image import ClusterImage
 from ottla.model.limits import REPLICAS_FOR_FAILOVER, REPLICAS_IN_SYNC_FOR_FAILOVER
 from ottla.model.moves import MoveGoal, MoveGoalKind
 from ottla.model.wording import counted, named
@@ -73,10 +74,22 @@ async def readmit(admin: Admin, broker_id: int) -> None:
 
 
 async def _drain(admin: Admin, leaving: Sequence[int]) -> None:
-    for broker_id in leaving:  # all at once, so that none gets the replicas of another
+    goals = [MoveGoal(MoveGoalKind.DRAIN, brokers=(each,)) for each in leaving]
+    for broker_id in leaving:  # first, so that none gets the replicas of another
         await admin.set_draining(broker_id, draining=True)
-    for broker_id in leaving:
-        await _reach(admin, MoveGoal(MoveGoalKind.DRAIN, brokers=(broker_id,)))
+    for goal in goals:
+        await admin.start_moves(goal)
+    _check_can_drain(await look_at(admin), leaving)
+    for goal in goals:
+        await _reach(admin, goal)
+
+
+def _check_can_drain(image: ClusterImage, leaving: Sequence[int]) -> None:
+    if offline := offline_partitions(image, leaving):
+        raise CommandError(
+            f"no running server has all records of {named(offline)}; start the removed server "
+            "until they have moved, or delete those topics, and repeat this command"
+        )
 
 
 async def _unregister(admin: Admin, leaving: Sequence[int]) -> None:

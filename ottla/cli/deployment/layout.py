@@ -80,7 +80,7 @@ class Layout:
         self.installation = self.configuration / "server.json"
         self.settings = self.configuration / "server.toml"
         """The user's own, for all brokers; optional."""
-        self.authorities = self.configuration / "server-ca.pem"
+        self.authorities = self.configuration / "ca.pem"
         self.unit = root / "etc/systemd/system" / UNIT
         self.data = root / "var/lib/ottla"
         self.joining = self.data / "joining"

@@ -14,6 +14,7 @@ from ottla.cli.cluster.growth import usable_brokers
 from ottla.cli.deployment.join_file import IDS_PER_SERVER, Cluster, server_number
 from ottla.cli.failure import CommandError
 from ottla.cli.server.local_voters import voters_of
+from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import REPLICAS_FOR_FAILOVER
 
@@ -58,6 +59,16 @@ def changes_for(
         leaving=leaving,
         replicas=len(staying) if grows else 0,
     )
+
+
+def offline_partitions(image: ClusterImage, leaving: Collection[int]) -> list[TopicPartition]:
+    """Return the partitions of these brokers that cannot move, because they have no leader."""
+    return [
+        TopicPartition(topic.name, number)
+        for topic in image.topics.values()
+        for number, partition in enumerate(topic.partitions)
+        if partition.leader == NO_BROKER and not set(leaving).isdisjoint(partition.replicas)
+    ]
 
 
 def _voters(
