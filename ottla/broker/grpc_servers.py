@@ -33,6 +33,7 @@ def grpc_servers(
             relay=TlsRelay(tls) if tls else None,
             between_brokers=between_brokers(parts) if serves_brokers else (),
             listener=listener.name,
+            cluster_id=lambda: parts.control.applied.image.cluster_id,
         )
 
     return GrpcListeners(config.served_grpc_listeners, server, machine=socket.gethostname())

@@ -23,6 +23,7 @@ RELEVANT_MS: Final = 30_000
 """For how long a failure or a report says something about the present."""
 
 _REMEDY: Final = "check the network between this client and that address"
+_ADVERTISED: Final = "clients must reach the advertised addresses, also through a tunnel or NAT"
 
 
 class _Failures(NamedTuple):
@@ -71,7 +72,8 @@ class BrokenPaths:
             return ""
         return (
             f"; other brokers report that broker {report.brokers[address]} at {address} is healthy "
-            f"and leads its partitions (asked at {report.source}), so {_REMEDY}"
+            f"and leads its partitions (asked at {report.source}), so {_REMEDY}: "
+            f"{_ADVERTISED}"
         )
 
     def explained(self, address: Address, error: OttlaError) -> OttlaError:

@@ -16,6 +16,7 @@ import re
 import ssl
 import time
 from contextlib import suppress
+from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -24,9 +25,9 @@ from ottla import __version__
 from ottla.client import forks, host_process, slow_links
 from ottla.client.addresses import Address
 from ottla.client.authorization import authorization_of
-from ottla.client.authorized_channel import AuthorizedChannel
 from ottla.client.backoff import Backoff
 from ottla.client.clock import monotonic_ms
+from ottla.client.identity import ClusterIdentity
 from ottla.client.proxies import Proxies
 from ottla.client.rpc import (
     ANY_PING_TIMEOUT_MS,
@@ -37,6 +38,7 @@ from ottla.client.rpc import (
 from ottla.client.settings import ConnectionSettings
 from ottla.client.sockets.caller_loop import CallerLoop
 from ottla.client.stubs import BrokerConnection as BrokerConnection  # noqa: PLC0414
+from ottla.client.tls_files import TlsFiles
 from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import GRPC_METADATA_BYTES_MAX, REQUEST_BYTES_MAX
 from ottla.security.tls import channel_credentials, client_context
@@ -73,8 +75,9 @@ class Connections:
         self._uses_sockets = uses_sockets or has_no_thread or not host_process.suits_grpc()
         self._is_lasting = is_lasting
         self._settings = settings
-        load = _tls_context if self._uses_sockets else _channel_credentials
-        self._credentials: Any = load(settings) if settings.uses_tls else None
+        load = _tls_context if self._uses_sockets else channel_credentials
+        self.tls: TlsFiles[Any] | None = TlsFiles(settings, load) if settings.uses_tls else None
+        self.identity = ClusterIdentity(settings)
         fits = _FITS_USER_AGENT.fullmatch(settings.client_id) is not None
         self._client_id = None if fits else settings.client_id
         comment = settings.client_id if fits else ""
@@ -145,23 +148,42 @@ class Connections:
     def _is_too_slow_for_grpc(self, address: Address) -> bool:
         return not self._uses_sockets and slow_links.is_suspected(address)
 
-    def _channel(self, address: Address) -> grpc.aio.Channel:
+    def _channel(
+        self, address: Address, credentials: grpc.ChannelCredentials | None
+    ) -> grpc.aio.Channel:
         import grpc  # noqa: PLC0415 -- slow, and not needed with sockets
 
         target = str(address)
         options = [*self._options, ("grpc.enable_http_proxy", int(bool(self.proxy_to(address))))]
         with forks.connecting(self, address.port, is_lasting=self._is_lasting):
-            if self._credentials is None:
+            if credentials is None:
                 return grpc.aio.insecure_channel(target, options=options)
-            return grpc.aio.secure_channel(target, self._credentials, options=options)
+            return grpc.aio.secure_channel(target, credentials, options=options)
 
-    def _socket_channel(self, address: Address, tls: ssl.SSLContext | None, timeout_ms: int) -> Any:  # noqa: ANN401
+    def _grpcio_channel(self, address: Address) -> object:
+        from ottla.client.grpcio_channel import GrpcioChannel  # noqa: PLC0415 -- loads grpcio
+
+        return GrpcioChannel(
+            address,
+            partial(self._channel, address),
+            tls=self.tls,
+            identity=self.identity,
+            request_timeout_ms=self._settings.request_timeout_ms,
+            client_id=self._client_id,
+            authorization=self._authorization,
+        )
+
+    def _socket_channel(
+        self, address: Address, tls: TlsFiles[ssl.SSLContext] | None, timeout_ms: int
+    ) -> object:
         from ottla.client.sockets.channel import SocketChannel  # noqa: PLC0415 -- loads h2
 
         variable = self.proxy_to(address)
         return SocketChannel(
             address,
             tls=tls,
+            identity=self.identity,
+            request_timeout_ms=self._settings.request_timeout_ms,
             proxy_url=variable and os.environ.get(variable),
             connect_timeout_ms=timeout_ms,
             user_agent=self._user_agent,
@@ -171,28 +193,20 @@ class Connections:
         )
 
     def _open_on_slow_link(self, address: Address) -> BrokerConnection:
-        tls = _tls_context(self._settings) if self._settings.uses_tls else None
+        tls = TlsFiles(self._settings, _tls_context) if self._settings.uses_tls else None
         channel = self._socket_channel(address, tls, SUSPECTED_CONNECT_TIMEOUT_MS)
-        connection = self._on_slow_links[address] = BrokerConnection(address, channel, channel)
+        connection = self._on_slow_links[address] = BrokerConnection(address, channel)
         return connection
 
     def _open(self, address: Address) -> BrokerConnection:
-        if self._uses_sockets:
-            timeout_ms = self._settings.connect_timeout_ms
-            channel = called = self._socket_channel(address, self._credentials, timeout_ms)
-        else:
-            channel = called = self._channel(address)
-            if self._authorization is not None or self._client_id is not None:
-                called = AuthorizedChannel(channel, self._authorization, self._client_id)
-        return BrokerConnection(address, channel, called)
+        if not self._uses_sockets:
+            return BrokerConnection(address, self._grpcio_channel(address))
+        timeout_ms = self._settings.connect_timeout_ms
+        return BrokerConnection(address, self._socket_channel(address, self.tls, timeout_ms))
 
 
-def _tls_context(settings: ConnectionSettings) -> ssl.SSLContext:
-    context = client_context(
-        ca=_path(settings.ssl_ca_location) or _authorities_of_grpc(),
-        certificate=_path(settings.ssl_certificate_location),
-        key=_path(settings.ssl_key_location),
-    )
+def _tls_context(*, ca: Path | None, certificate: Path | None, key: Path | None) -> ssl.SSLContext:
+    context = client_context(ca=ca or _authorities_of_grpc(), certificate=certificate, key=key)
     context.set_alpn_protocols(["h2"])
     return context
 
@@ -206,15 +220,3 @@ def _authorities_of_grpc() -> Path | None:
         return None
     bundled = Path(package.origin).parent / "_cython" / "_credentials" / "roots.pem"
     return bundled if bundled.is_file() else None
-
-
-def _channel_credentials(settings: ConnectionSettings) -> grpc.ChannelCredentials:
-    return channel_credentials(
-        ca=_path(settings.ssl_ca_location),
-        certificate=_path(settings.ssl_certificate_location),
-        key=_path(settings.ssl_key_location),
-    )
-
-
-def _path(location: str | Path | None) -> Path | None:
-    return None if location is None else Path(location)

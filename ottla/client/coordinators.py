@@ -16,6 +16,7 @@ from ottla.client.addresses import Address
 from ottla.client.backoff import Backoff
 from ottla.client.clock import loop_time_ms
 from ottla.client.connections import BrokerConnection, Connections
+from ottla.client.errors import WrongClusterError
 from ottla.client.metadata import MetadataCache
 from ottla.client.routing import call_any_broker
 from ottla.client.rpc import call
@@ -85,7 +86,7 @@ class Coordinator(ABC):
                 return await call(
                     method(connection), request, address=address, timeout_ms=timeout_ms
                 )
-        except (MetadataError, RequestTimedOutError):
+        except (MetadataError, RequestTimedOutError, WrongClusterError):
             if self._address == address:
                 self._address = None
             raise

@@ -14,6 +14,7 @@ cross the wire:
     * :exc:`LogTruncatedError` -- records that were read are not in the log any more
     * :exc:`RebalanceListenerError` -- the application's rebalance listener failed
     * :exc:`AccessDeniedError` -- the broker does not let this client in
+    * :exc:`WrongClusterError` -- an address leads to another cluster
     * :exc:`PartialFailureError` -- some parts of an administrative request failed
     * :exc:`~ottla.model.errors.MetadataError`
         * :exc:`BrokerUnavailableError` -- one broker cannot be reached
@@ -26,7 +27,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Generic, Self, TypeVar
 
 from ottla.model.errors import (
     AuthenticationError,
@@ -151,6 +152,34 @@ class AccessDeniedError(RefusedError):
 
     name = "ACCESS_DENIED"
     status = "PERMISSION_DENIED"
+
+
+class WrongClusterError(OttlaError):
+    """An address leads to another cluster, whose id is ``reached``. The call had no effect."""
+
+    name = "WRONG_CLUSTER"
+    status = "FAILED_PRECONDITION"
+
+    def __init__(self, message: str = "", reached: str = "") -> None:
+        super().__init__(message)
+        self.reached = reached
+
+    @classmethod
+    def at_advertised(cls, address: object, failure: str, reached: str) -> Self:
+        """Return the error for an address that a broker has advertised."""
+        return cls(
+            f"at the advertised address {address}, {failure}; make the advertised addresses lead "
+            "to their own brokers from this machine: through a tunnel, forward the same port "
+            "numbers, or else change what the brokers advertise",
+            reached,
+        )
+
+
+class TransientWrongClusterError(WrongClusterError, MetadataError):
+    """The same, while new metadata may still explain it."""
+
+    retriable = True
+    refreshes_metadata = True
 
 
 class BrokerUnavailableError(MetadataError):

@@ -12,16 +12,17 @@ one is in flight share the next response.
 Any broker can be asked: known brokers first, then the bootstrap addresses. Each request starts at a
 different broker and tries the watched one last, so that a lagging broker does not mislead the
 client for long. If the response is newer than the watch, the client watches another broker.
+
+If no address leads to the cluster, and a bootstrap address leads to another, the client continues
+in that one (:mod:`ottla.client.identity`).
 """
 
 from __future__ import annotations
 
 import asyncio
 import math
-import time
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from contextlib import asynccontextmanager, suppress
-from pathlib import Path
 from typing import Final
 
 from ottla.client.addresses import Address, parse_addresses
@@ -30,7 +31,12 @@ from ottla.client.broken_paths import BrokenPaths
 from ottla.client.brokers_time import BrokersTime
 from ottla.client.cluster_metadata import ClusterMetadata, TopicLeaders
 from ottla.client.connections import Connections
-from ottla.client.errors import AccessDeniedError, NoBrokersAvailableError
+from ottla.client.errors import (
+    AccessDeniedError,
+    NoBrokersAvailableError,
+    TransientWrongClusterError,
+    WrongClusterError,
+)
 from ottla.client.metadata_watch import MetadataWatch
 from ottla.client.rpc import call
 from ottla.client.settings import ConnectionSettings
@@ -88,6 +94,7 @@ class MetadataCache:
         on_update: Callable[[], None],
     ) -> None:
         self._connections = connections
+        self._identity = connections.identity
         self._settings = settings
         self._create_topics = create_topics
         self._on_update = on_update
@@ -107,6 +114,7 @@ class MetadataCache:
             topics=lambda: sorted(self._topics),
             addresses=self.addresses,
             received=self._watched,
+            misdirected=self.request_refresh,
         )
         self._time = BrokersTime(now_ms=connections.now_ms, wall_ms=connections.wall_ms)
         self.paths = BrokenPaths(connections.now_ms)
@@ -120,6 +128,7 @@ class MetadataCache:
                 ``connect_timeout_ms``.
             AccessDeniedError: one answered that it does not let this client in.
             AuthenticationError: one did not take the user's password, or wants one.
+            WrongClusterError: the bootstrap addresses lead to another cluster than ``cluster_id``.
         """
         await self._connections.authorize()
         timeout_ms = timeout_ms or self._settings.connect_timeout_ms
@@ -131,6 +140,8 @@ class MetadataCache:
                 )
             except (AccessDeniedError, AuthenticationError):
                 raise
+            except WrongClusterError as error:
+                await retries.wait_or_raise(error)
             except OttlaError as error:
                 if not await retries.wait():
                     raise self._no_brokers(error, timeout_ms) from error
@@ -201,10 +212,16 @@ class MetadataCache:
         began_ms = self._connections.now_ms()
         try:
             yield
+        except WrongClusterError as error:
+            if error.retriable:
+                await self.find_cluster()
+            raise
         except OttlaError as error:
             took_ms = self._connections.now_ms() - began_ms
-            others = [each for each in self.snapshot.brokers.values() if each != address]
-            is_listed = len(others) < len(self.snapshot.brokers)
+            listed = self.snapshot.brokers.values()
+            others = [each for each in listed if each != address]
+            others = others or [each for each in self._bootstrap if each != address]
+            is_listed = address in listed
             if is_listed and self.paths.failed(address, error, took_ms=took_ms) and others:
                 self._turn += 1
                 with suppress(OttlaError):
@@ -214,6 +231,19 @@ class MetadataCache:
                 raise
             raise explained from error
 
+    async def find_cluster(self) -> None:
+        """Refresh after a call has reached another cluster, which may have replaced this one.
+
+        Raises :exc:`WrongClusterError` if no retry can succeed.
+        """
+        try:
+            await self._refresh(
+                timeout_ms=self._settings.request_timeout_ms, patience_ms=PATIENCE_MS
+            )
+        except OttlaError as error:
+            if isinstance(error, WrongClusterError) and not error.retriable:
+                raise
+
     def stream_ended(self, address: Address, reason: OttlaError) -> OttlaError:
         """Ask for a new snapshot; return ``reason``, explained as by :meth:`explaining`."""
         self.request_refresh()
@@ -221,8 +251,9 @@ class MetadataCache:
         return self.paths.explained(address, reason)
 
     def addresses(self) -> list[Address]:
-        """Return where a broker may be found: those known first, then the bootstrap addresses."""
-        return list(dict.fromkeys([*self.snapshot.brokers.values(), *self._bootstrap]))
+        """Return where a broker may be: known ones, bootstrap addresses, then foreign ones."""
+        found = dict.fromkeys([*self.snapshot.brokers.values(), *self._bootstrap])
+        return sorted(found, key=self._identity.is_foreign)
 
     def want(self, topics: Iterable[str]) -> None:
         """Make these topics part of every refresh, without waiting for the next."""
@@ -332,7 +363,7 @@ class MetadataCache:
         else:
             addresses = _rotated(addresses, self._turn)
         deadline_ms = self._connections.now_ms() + timeout_ms
-        failure: OttlaError | None = None
+        failures: dict[Address, OttlaError] = {}
         for number, address in enumerate(addresses):
             # A broker that hangs must leave time to ask the others.
             left = len(addresses) - number
@@ -342,12 +373,25 @@ class MetadataCache:
                     address, timeout_ms=share_ms if left == 1 else min(share_ms, patience_ms)
                 )
             except OttlaError as error:
-                failure = error
+                failures[address] = error
                 continue
             self._take(snapshot)
             return
-        assert failure is not None, "there is always a bootstrap address"
-        raise failure
+        await self._after_all_have_failed(failures, deadline_ms - self._connections.now_ms())
+
+    async def _after_all_have_failed(
+        self, failures: dict[Address, OttlaError], left_ms: float
+    ) -> None:
+        """Refresh in the cluster that has replaced this one, or raise the most telling error."""
+        errors = {a: error for a, error in failures.items() if isinstance(error, WrongClusterError)}
+        if (address := self._identity.follow_bootstrap(errors)) is not None:
+            self._take(await self._request_metadata(address, timeout_ms=max(left_ms, PATIENCE_MS)))
+        elif len(errors) == len(failures):
+            raise self._identity.lost(errors)
+        elif at_bootstrap := [errors[each] for each in self._bootstrap if each in errors]:
+            raise TransientWrongClusterError(str(at_bootstrap[0]), at_bootstrap[0].reached)
+        else:
+            raise next(failures[each] for each in reversed(failures.keys()) if each not in errors)
 
     async def _request_metadata(self, address: Address, *, timeout_ms: float) -> ClusterMetadata:
         cluster = self._connections.to(address).cluster
@@ -360,7 +404,6 @@ class MetadataCache:
                 address=address,
                 timeout_ms=timeout_ms,
             )
-            self._time.received(described.now_ms)
             return self._reported(address, described, self.snapshot.with_cluster(described))
         if new := sorted(self._to_create & self._topics):
             # The flag applies to every topic of a request, so these need a request of their own.
@@ -378,7 +421,6 @@ class MetadataCache:
             address=address,
             timeout_ms=timeout_ms,
         )
-        self._time.received(answer.now_ms)
         snapshot = self.snapshot.with_metadata(answer, wanted=self._topics)
         return self._reported(address, answer, snapshot)
 
@@ -388,6 +430,9 @@ class MetadataCache:
         answer: cluster_pb2.GetMetadataResponse | cluster_pb2.DescribeClusterResponse,
         snapshot: ClusterMetadata,
     ) -> ClusterMetadata:
+        self._identity.check(source, answer.cluster_id)
+        self._identity.confirm()
+        self._time.received(answer.now_ms)
         if answer.has_controller:
             self.paths.reported(source, snapshot.brokers)
         return snapshot
@@ -415,12 +460,14 @@ class MetadataCache:
 
     def _no_brokers(self, error: OttlaError, timeout_ms: int) -> NoBrokersAvailableError:
         tried = ", ".join(str(address) for address in self._bootstrap)
-        return NoBrokersAvailableError(
+        text = (
             f"no broker responded at {tried} within {timeout_ms / 1000:g} s ({error}); check that "
             "one is running there ('ottla up' starts one), that bootstrap_servers has its gRPC "
             "port, and that both sides use TLS or neither "
             f"does{self._about_certificates()}{self._about_proxies()}"
         )
+        tls = self._connections.tls
+        return NoBrokersAvailableError(tls.explained(text) if tls else text)
 
     def _about_proxies(self) -> str:
         for address in self._bootstrap:
@@ -441,20 +488,7 @@ class MetadataCache:
                 ", and the broker may require a client certificate (ssl_certificate_location and "
                 "ssl_key_location)"
             )
-        return text + self._about_ended_certificate()
-
-    def _about_ended_certificate(self) -> str:
-        from ottla.security.expiry import day, validities  # noqa: PLC0415 -- for the message only
-
-        file = self._settings.ssl_certificate_location
-        found = [] if file is None else validities(certificate=Path(file), ca=None)
-        now_ms = int(time.time() * 1000)
-        ended = (each for each in found if each.has_ended(now_ms))
-        return "".join(
-            f"; the certificate in {each.file} expired on {day(each.ends_ms)}: get a new one "
-            "(ottla certs renew --out DIR)"
-            for each in ended
-        )
+        return text
 
 
 def _rotated(addresses: list[Address], turn: int) -> list[Address]:

@@ -17,7 +17,7 @@ from typing import Final
 
 from ottla.client.addresses import Address
 from ottla.client.connections import Connections
-from ottla.client.errors import BrokerUnavailableError
+from ottla.client.errors import BrokerUnavailableError, WrongClusterError
 from ottla.client.settings import ConnectionSettings
 from ottla.client.tasks import StreamTasks
 from ottla.model.errors import OttlaError, UnsupportedVersionError
@@ -45,6 +45,7 @@ class MetadataWatch:
         topics: which to watch; asked for each new stream. Without any, nothing is watched.
         addresses: where brokers may be.
         received: called with every answer.
+        misdirected: called when an address leads to another cluster.
     """
 
     def __init__(
@@ -55,6 +56,7 @@ class MetadataWatch:
         topics: Callable[[], Sequence[str]],
         addresses: Callable[[], Sequence[Address]],
         received: Callable[[cluster_pb2.WatchMetadataResponse], None],
+        misdirected: Callable[[], None],
     ) -> None:
         self.is_live = False
         """Whether changes are being received."""
@@ -65,6 +67,7 @@ class MetadataWatch:
         self._topics = topics
         self._addresses = addresses
         self._received = received
+        self._misdirected = misdirected
         self._tasks: StreamTasks | None = None
         self._changed = asyncio.Event()
         self._first_answer = asyncio.Event()
@@ -94,6 +97,8 @@ class MetadataWatch:
             reason = await self._watch_one(topics)
             if reason is _CHANGED or reason is _MOVED:
                 continue
+            if isinstance(reason, WrongClusterError):
+                self._misdirected()
             self._turn += 1
             if self._first_answer.is_set():
                 failures = 0
@@ -123,6 +128,12 @@ class MetadataWatch:
         return reason
 
     def _receive(self, answer: cluster_pb2.WatchMetadataResponse) -> None:
+        assert self.address is not None
+        try:
+            self._connections.identity.check(self.address, answer.metadata.cluster_id)
+        except WrongClusterError as error:
+            self._end(error)
+            return
         self.is_live = True
         self._first_answer.set()
         self._received(answer)

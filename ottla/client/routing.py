@@ -15,6 +15,7 @@ from ottla.client.addresses import Address
 from ottla.client.backoff import Retries
 from ottla.client.cluster_metadata import ClusterMetadata
 from ottla.client.connections import BrokerConnection, Connections
+from ottla.client.errors import WrongClusterError
 from ottla.client.metadata import MetadataCache
 from ottla.client.rpc import call, error_from_message
 from ottla.client.settings import ConnectionSettings
@@ -72,6 +73,11 @@ async def call_any_broker(
                 address=connection.address,
                 timeout_ms=retries.left_ms + LAST_WORD_MS,
             )
+        except WrongClusterError:
+            await metadata.find_cluster()
+            if not await retries.wait():
+                raise
+            turn = 0  # that address is the last now
         except OttlaError as error:
             await retries.wait_or_raise(error)
 

@@ -17,7 +17,13 @@ from google.protobuf.message import DecodeError
 
 from ottla.client import slow_links
 from ottla.client.addresses import Address
-from ottla.client.errors import AccessDeniedError, BrokerUnavailableError, NoResponseError
+from ottla.client.errors import (
+    AccessDeniedError,
+    BrokerUnavailableError,
+    NoResponseError,
+    TransientWrongClusterError,
+)
+from ottla.model.cluster_identity import CLUSTER_ID_HEADER
 from ottla.model.errors import (
     AuthenticationError,
     InvalidRequestError,
@@ -74,10 +80,12 @@ class Status(IntEnum):
 class StatusError(Exception):
     """How a call of :mod:`ottla.client.sockets` ended, with the methods of grpcio's error."""
 
-    def __init__(self, status: Status, text: str = "", described: bytes = b"") -> None:
+    def __init__(
+        self, status: Status, text: str = "", trailers: Iterable[tuple[str, str | bytes]] = ()
+    ) -> None:
         super().__init__(text)
         self._status = status
-        self._described = described
+        self._trailers = list(trailers)
 
     def code(self) -> Status:
         return self._status
@@ -85,8 +93,16 @@ class StatusError(Exception):
     def details(self) -> str:
         return str(self)
 
-    def trailing_metadata(self) -> list[tuple[str, bytes]]:
-        return [(DETAILS_KEY, self._described)] if self._described else []
+    def trailing_metadata(self) -> list[tuple[str, str | bytes]]:
+        return self._trailers
+
+
+class NotSentError(StatusError):
+    """A call was held back, because its connection has no proof; ``error`` says why."""
+
+    def __init__(self, error: OttlaError) -> None:
+        super().__init__(Status.FAILED_PRECONDITION, str(error))
+        self.error = error
 
 
 _ERRORS_BY_STATUS: Final[dict[Status, type[OttlaError]]] = {
@@ -143,6 +159,10 @@ def invalid_response(address: Address) -> OttlaError:
 
 def error_from_status(error: StatusError | grpc.aio.AioRpcError, address: Address) -> OttlaError:
     """Return the error that a call to ``address`` ended with."""
+    if isinstance(error, NotSentError):
+        return error.error
+    if reached := cluster_reached(error):
+        return TransientWrongClusterError.at_advertised(address, error.details() or "", reached)
     described = _described_by_broker(error.trailing_metadata() or ())
     if described is not None:
         return described
@@ -163,6 +183,12 @@ def error_from_status(error: StatusError | grpc.aio.AioRpcError, address: Addres
     if status is Status.RESOURCE_EXHAUSTED and _TOO_LARGE in (error.details() or ""):
         kind = MessageTooLargeError
     return kind(f"{address}: {error.details() or status.name}")
+
+
+def cluster_reached(error: StatusError | grpc.aio.AioRpcError) -> str:
+    """Return the id of the cluster that has rejected a call as meant for another, if one has."""
+    trailers: Iterable[Any] = error.trailing_metadata() or ()
+    return next((str(value) for key, value in trailers if key == CLUSTER_ID_HEADER), "")
 
 
 def error_from_message(error: types_pb2.Error) -> OttlaError:

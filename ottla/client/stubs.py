@@ -54,29 +54,29 @@ class _Stub:
 
 
 class BrokerConnection:
-    """The services of the broker at one address. ``called`` is the channel with credentials."""
+    """The services of the broker at one address."""
 
-    def __init__(self, address: Address, channel: grpc.aio.Channel, called: Any) -> None:  # noqa: ANN401
+    def __init__(self, address: Address, channel: Any) -> None:  # noqa: ANN401
         self.address = address
         self.channel = channel
-        self.log = cast("LogAsyncStub", _Stub(called, "log"))
-        self.keys = cast("KeysAsyncStub", _Stub(called, "keys"))
-        self.topics = cast("TopicsAsyncStub", _Stub(called, "topics"))
-        self.configs = cast("ConfigsAsyncStub", _Stub(called, "configs"))
-        self.cluster = cast("ClusterAsyncStub", _Stub(called, "cluster"))
-        self.groups = cast("GroupsAsyncStub", _Stub(called, "groups"))
-        self.share_groups = cast("ShareGroupsAsyncStub", _Stub(called, "share_groups"))
-        self.transactions = cast("TransactionsAsyncStub", _Stub(called, "transactions"))
-        self.access = cast("AccessControlAsyncStub", _Stub(called, "access"))
-        self.archives = cast("ArchivesAsyncStub", _Stub(called, "archives"))
-        self.backups = cast("BackupsAsyncStub", _Stub(called, "backups"))
+        self.log = cast("LogAsyncStub", _Stub(channel, "log"))
+        self.keys = cast("KeysAsyncStub", _Stub(channel, "keys"))
+        self.topics = cast("TopicsAsyncStub", _Stub(channel, "topics"))
+        self.configs = cast("ConfigsAsyncStub", _Stub(channel, "configs"))
+        self.cluster = cast("ClusterAsyncStub", _Stub(channel, "cluster"))
+        self.groups = cast("GroupsAsyncStub", _Stub(channel, "groups"))
+        self.share_groups = cast("ShareGroupsAsyncStub", _Stub(channel, "share_groups"))
+        self.transactions = cast("TransactionsAsyncStub", _Stub(channel, "transactions"))
+        self.access = cast("AccessControlAsyncStub", _Stub(channel, "access"))
+        self.archives = cast("ArchivesAsyncStub", _Stub(channel, "archives"))
+        self.backups = cast("BackupsAsyncStub", _Stub(channel, "backups"))
         self.fetch_serialized: grpc.aio.UnaryUnaryMultiCallable[FetchRequest, bytes] = (
-            called.unary_unary(
+            channel.unary_unary(
                 "/ottla.v1.Log/Fetch", request_serializer=FetchRequest.SerializeToString
             )
         )
         """``Log.Fetch`` without decoding the response, which would copy its batches twice."""
         self.restore_serialized: grpc.aio.UnaryUnaryMultiCallable[bytes, bytes] = (
-            called.unary_unary("/ottla.v1.Backups/RestoreBatches")
+            channel.unary_unary("/ottla.v1.Backups/RestoreBatches")
         )
         """``Backups.RestoreBatches`` for a request that is already serialized."""

@@ -228,7 +228,7 @@ class _RelayedContext:
 
 
 class RelayedCalls(ServerInterceptor):
-    """The outermost interceptor of a server behind a relay; its handlers are all coroutines."""
+    """Precedes the interceptors that need the caller; its handlers are all coroutines."""
 
     def __init__(self, relay: TlsRelay, client_services: Collection[str]) -> None:
         self._relay = relay

@@ -42,7 +42,9 @@ def to_message(error: OttlaError) -> types_pb2.Error:
     )
 
 
-async def abort(context: Context, error: OttlaError) -> NoReturn:
+async def abort(
+    context: Context, error: OttlaError, *, trailers: tuple[tuple[str, str], ...] = ()
+) -> NoReturn:
     """End the call with the status of ``error`` and its details."""
     # Imported late: importing the client must not load gRPC, and most brokers never get here.
     import grpc  # noqa: PLC0415
@@ -54,8 +56,8 @@ async def abort(context: Context, error: OttlaError) -> NoReturn:
     detail = any_pb2.Any()
     detail.Pack(message)
     status = status_pb2.Status(code=code.value[0], message=message.message, details=[detail])
-    trailers = ((DETAILS_TRAILER, status.SerializeToString()), (NAME_TRAILER, error.name))
-    await context.abort(code, message.message, trailing_metadata=trailers)
+    own = ((DETAILS_TRAILER, status.SerializeToString()), (NAME_TRAILER, error.name))
+    await context.abort(code, message.message, trailing_metadata=(*own, *trailers))
 
 
 async def abort_incident(context: Context, method: str, error: Exception) -> NoReturn:

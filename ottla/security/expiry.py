@@ -62,7 +62,7 @@ def day(at_ms: int) -> str:
     return datetime.fromtimestamp(at_ms / 1000, UTC).strftime("%Y-%m-%d")
 
 
-def validities(*, certificate: Path, ca: Path | None) -> list[CertificateValidity]:
+def validities(*, certificate: Path | None, ca: Path | None) -> list[CertificateValidity]:
     """Return the validities of a broker's certificate and of the authorities that it trusts.
 
     Of a chain the part that ends first counts, of several authorities the one that ends last. What
@@ -70,7 +70,7 @@ def validities(*, certificate: Path, ca: Path | None) -> list[CertificateValidit
 
     Raises :exc:`InvalidConfigError` if a file cannot be read. Waits for the disk.
     """
-    found = [min(_in(certificate), key=_end, default=None)]
+    found = [] if certificate is None else [min(_in(certificate), key=_end, default=None)]
     if ca is not None:
         found.append(max(_in(ca), key=_end, default=None))
     return [validity for validity in found if validity is not None]

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import codecs
 import ssl
+from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -123,6 +124,18 @@ def peer_credentials(*, certificate: Path, key: Path, ca: Path | None) -> grpc.C
     return grpc.ssl_channel_credentials(authorities, *_checked_pair(certificate, key))
 
 
+def stamps_of(files: Iterable[Path | None]) -> list[tuple[int, int, int] | None]:
+    """Return what changes with each file. Waits for the disk."""
+    found: list[tuple[int, int, int] | None] = []
+    for file in files:
+        try:
+            status = None if file is None else file.stat()
+        except OSError:
+            status = None
+        found.append(status and (status.st_mtime_ns, status.st_ino, status.st_size))
+    return found
+
+
 def _checked_authorities(ca: Path, context: ssl.SSLContext | None = None) -> bytes:
     """Return the file's content, after loading it into ``context``."""
     content = _read(ca, "CA certificates")
@@ -136,6 +149,8 @@ def _checked_authorities(ca: Path, context: ssl.SSLContext | None = None) -> byt
             f"{ca} has no certificate in PEM form (-----BEGIN CERTIFICATE-----); specify a file "
             "with the trusted CA certificates"
         ) from error
+    except OSError as error:  # replaced since it was read
+        raise InvalidConfigError(f"cannot read {ca}: {error.strerror}") from error
     return content
 
 

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any, Final, cast
-
-import grpc
+from typing import Any, Final
 
 from ottla.client.addresses import Address
 from ottla.client.admin.admin import Admin
@@ -84,9 +82,8 @@ class SimulatedConnections(Connections):
         """Never open a real socket."""
         return False
 
-    def _channel(self, address: Address) -> grpc.aio.Channel:
-        channel = SimulatedChannel(self._network, self._process, address.port - PORT)
-        return cast("grpc.aio.Channel", channel)
+    def _grpcio_channel(self, address: Address) -> SimulatedChannel:
+        return SimulatedChannel(self._network, self._process, address.port - PORT)
 
 
 class SimulatedAdmin(Admin):

@@ -23,6 +23,7 @@ from google.protobuf import any_pb2
 from google.rpc import status_pb2
 from grpc_status import rpc_status
 
+from ottla.grpc_api.misdirected_calls import MisdirectedCalls
 from ottla.model.errors import (
     FencedLeaderEpochError,
     NotLeaderOrFollowerError,
@@ -135,6 +136,9 @@ class FakeCluster:
     """Brokers that share one memory, and the switches of what goes wrong."""
 
     def __init__(self, *, brokers: int = 1, auto_create: bool = False) -> None:
+        self.cluster_id = "fake"
+        self.checks_cluster_id = False
+        """Whether brokers reject calls for another cluster; those up to 0.5.0 do not."""
         self.schema_registry_url = ""
         self.topics: dict[str, list[FakePartition]] = {}
         self.brokers = [FakeBroker(self, number) for number in range(1, brokers + 1)]
@@ -267,7 +271,7 @@ class FakeCluster:
     def describe(self, names: Iterable[str]) -> cluster_pb2.GetMetadataResponse:
         topics = [self.describe_topic(name) for name in names]
         return cluster_pb2.GetMetadataResponse(
-            cluster_id="fake",
+            cluster_id=self.cluster_id,
             controller_id=1,
             has_controller=self.has_controller,
             brokers=self.describe_brokers(),
@@ -280,7 +284,7 @@ class FakeCluster:
             cluster_pb2.Broker(
                 id=broker.id,
                 host="127.0.0.1",
-                port=broker.port,
+                port=broker.advertised_port or broker.port,
                 schema_registry_url=self.schema_registry_url,
             )
             for broker in self.brokers
@@ -294,6 +298,7 @@ class FakeBroker:
         self.cluster = cluster
         self.id = number
         self.port = 0
+        self.advertised_port = 0
         self.version = "9.9"
         self.batches_sent = 0
         """Answers to readers with something in them."""
@@ -309,12 +314,14 @@ class FakeBroker:
         self._server: grpc.aio.Server | None = None
 
     async def start(self) -> None:
+        guard = MisdirectedCalls(lambda: self.cluster.cluster_id, ["ottla.v1.Cluster"])
         server = grpc.aio.server(
+            interceptors=[guard] if self.cluster.checks_cluster_id else [],
             options=[
                 ("grpc.max_receive_message_length", 8 << 20),
                 ("grpc.max_send_message_length", 8 << 20),
                 ("grpc.http2.min_ping_interval_without_data_ms", 400),
-            ]
+            ],
         )
         log_pb2_grpc.add_LogServicer_to_server(FakeLogService(self), server)
         cluster_pb2_grpc.add_ClusterServicer_to_server(FakeClusterService(self), server)

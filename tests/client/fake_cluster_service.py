@@ -66,7 +66,7 @@ class FakeClusterService(cluster_pb2_grpc.ClusterServicer):
         await self.cluster.speaks.wait()
         await self.broker.flow.wait()
         return cluster_pb2.DescribeClusterResponse(
-            cluster_id="fake",
+            cluster_id=self.cluster.cluster_id,
             controller_id=1,
             brokers=self.cluster.describe_brokers(),
             topics=len(self.cluster.topics),

@@ -37,7 +37,9 @@ def host(name):
         return x509.DNSName(name)
 
 
-def issue(subject, issuer=None, *, key=None, names=(), usages=(), signs=False, rsa_padding=None):
+def issue(
+    subject, issuer=None, *, key=None, names=(), usages=(), signs=False, rsa_padding=None, days=90
+):
     """Return a certificate; without an issuer, that of a root authority."""
     key = key or ec.generate_private_key(ec.SECP256R1())
     if isinstance(subject, str):
@@ -49,8 +51,8 @@ def issue(subject, issuer=None, *, key=None, names=(), usages=(), signs=False, r
         .issuer_name(issuer.certificate.subject if issuer else subject)
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
-        .not_valid_before(now - timedelta(days=1))
-        .not_valid_after(now + timedelta(days=90))
+        .not_valid_before(now - timedelta(days=2))
+        .not_valid_after(now + timedelta(days=days))
         .add_extension(x509.BasicConstraints(signs or not issuer, None), critical=True)
     )
     if names:

@@ -265,6 +265,8 @@ class Sender:
         for queue in queues:
             queue.is_offered = False
             queue.hindrance = reason  # also if the stream ended before anything could be sent
+            if not reason.retriable and not stream.was_connected:
+                queue.fail_unsent(reason)
         unanswered = [pair for sent in stream.unanswered for pair in sent.open_batches()]
         suspects = sum(len(sent.batches) for sent in stream.unanswered)
         left = stream.cautious_requests

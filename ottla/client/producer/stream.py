@@ -110,6 +110,7 @@ class ProduceStream:
         """Queues with something to send."""
         self.unanswered: deque[SentRequest] = deque()
         self.answered_count = 0
+        self.was_connected = False
         self.cautious_requests = cautious_requests
         self.address = connection.address
         self._connection = connection
@@ -168,6 +169,7 @@ class ProduceStream:
 
         async def write_requests() -> None:
             if await is_connected(call):  # until then, batches count as never sent
+                self.was_connected = True
                 await self._write(call)
 
         try:

@@ -13,7 +13,7 @@ URL uses only the credentials that it is given with it, and reads no profile.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self, TypeVar, Unpack
@@ -29,8 +29,8 @@ from ottla.client.schemas.errors import (
     SchemaNotFoundError,
     SchemaRegistryError,
 )
-from ottla.client.schemas.transport import Transport
-from ottla.client.schemas.urls import Endpoint, parse_urls
+from ottla.client.schemas.transport import Location, Transport
+from ottla.client.schemas.urls import parse_urls
 from ottla.client.settings import (
     BOOTSTRAP_DEFAULT,
     ConnectionOptions,
@@ -119,10 +119,11 @@ class _Mode(msgspec.Struct):
 class _Discovery(ClusterAdmin):
     """The part of the admin client that does not depend on producers, which use this module."""
 
-    async def urls(self, settings: ConnectionSettings) -> list[str]:
+    async def urls(self, settings: ConnectionSettings) -> tuple[list[str], str]:
+        """Return the registry's URLs, and the cluster's id."""
         self._session = session = await AdminSession.start(settings)
         try:
-            return await self.schema_registry_urls()
+            return await self.schema_registry_urls(), session.connections.identity.cluster_id
         finally:
             await session.stop()
 
@@ -174,8 +175,8 @@ class SchemaRegistry(RegistryClient):
         settings.validate()
         endpoints = parse_urls(url)
 
-        async def locate() -> Sequence[Endpoint]:
-            return endpoints
+        async def locate() -> Location:
+            return Location(endpoints)
 
         self._use(Transport(locate, settings))
 
@@ -192,14 +193,14 @@ class SchemaRegistry(RegistryClient):
         """
         settings = read_settings(ConnectionSettings, bootstrap_servers, options)
 
-        async def locate() -> Sequence[Endpoint]:
-            urls = await _Discovery().urls(settings)
+        async def locate() -> Location:
+            urls, cluster_id = await _Discovery().urls(settings)
             if not urls:
                 raise NoSchemaRegistryError(
                     "the cluster has no schema registry; set schema.registry.listen on its "
                     "brokers, or specify the URL of another registry"
                 )
-            return parse_urls(",".join(urls))
+            return Location(parse_urls(",".join(urls)), cluster_id)
 
         registry = cls.__new__(cls)
         registry._use(Transport(locate, settings))  # noqa: SLF001 -- an alternative constructor

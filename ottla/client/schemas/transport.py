@@ -6,6 +6,10 @@ would take the credentials to another host.
 
 After a failure, the next attempt goes to the next URL. A ``DELETE`` that may have arrived is not
 repeated: ``latest`` would then be another version.
+
+URLs that a cluster has advertised must lead to that cluster (:mod:`ottla.model.cluster_identity`).
+Each request names it. For brokers up to 0.5.0, a URL is also asked for its cluster before its first
+request, and again after a failure.
 """
 
 from __future__ import annotations
@@ -15,8 +19,7 @@ import os
 import ssl
 from collections.abc import Awaitable, Callable, Sequence
 from http import HTTPStatus
-from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import h11
 import msgspec
@@ -25,6 +28,7 @@ from ottla import __version__
 from ottla.client.authorization import PasswordAuthorization, TokenAuthorization, authorization_of
 from ottla.client.backoff import Backoff
 from ottla.client.clock import loop_time_ms, monotonic_ms
+from ottla.client.errors import WrongClusterError
 from ottla.client.schemas.errors import (
     IncompatibleSchemaError,
     SchemaNotFoundError,
@@ -35,6 +39,8 @@ from ottla.client.schemas.errors import (
 )
 from ottla.client.schemas.urls import Endpoint
 from ottla.client.settings import ConnectionSettings
+from ottla.client.tls_files import TlsFiles
+from ottla.model.cluster_identity import CLUSTER_ID_HEADER, is_misdirected, misdirection
 from ottla.model.errors import OttlaError
 from ottla.model.limits import KIB, MIB
 from ottla.security.tls import client_context
@@ -49,6 +55,7 @@ CONNECT_TIMEOUT_S: Final = 3.0
 """A host that drops packets must leave time for the next URL."""
 
 _CONTENT_TYPE: Final = "application/vnd.schemaregistry.v1+json"
+_IDENTITY: Final = "/v1/metadata/id"
 _TRANSIENT: Final = frozenset({408, 429, 500, 502, 503, 504})
 _UNKNOWN_ROUTE: Final = frozenset({404, 405, 501})
 _NOT_FOUND_CODES: Final = range(40401, 40410)
@@ -58,24 +65,34 @@ class _NotSentError(SchemaRegistryUnavailableError):
     """No connection was established."""
 
 
+class Location(NamedTuple):
+    """The URLs of a registry, and the cluster that has advertised them, if one has."""
+
+    endpoints: Sequence[Endpoint]
+    cluster_id: str = ""
+
+
 class Transport:
-    """See above. ``locate`` returns the URLs; it is called again when all of them have failed."""
+    """See above. ``locate`` is called again when all URLs have failed."""
 
     def __init__(
-        self, locate: Callable[[], Awaitable[Sequence[Endpoint]]], settings: ConnectionSettings
+        self, locate: Callable[[], Awaitable[Location]], settings: ConnectionSettings
     ) -> None:
         self._locate = locate
         self._settings = settings
         self._endpoints: Sequence[Endpoint] = ()
-        self._tls: ssl.SSLContext | None = None
+        self._cluster_id = ""
+        self._proven: Endpoint | None = None
+        self._tls: TlsFiles[ssl.SSLContext] | None = None
         self._authorization = authorization_of(settings)
         self._renewal_ms = 0.0
 
     async def endpoints(self) -> Sequence[Endpoint]:
         """Return the URLs that have not failed, starting with the one in use."""
-        endpoints = self._endpoints or await self._locate()
-        self._endpoints = endpoints
-        return endpoints
+        if not self._endpoints:
+            self._endpoints, self._cluster_id = await self._locate()
+            self._proven = None
+        return self._endpoints
 
     async def request(self, method: str, target: str, document: object = None) -> Any:  # noqa: ANN401
         """Return the JSON of a successful response; raises a :exc:`SchemaRegistryError`."""
@@ -83,15 +100,22 @@ class Transport:
         body = b"" if document is None else msgspec.json.encode(document)
         backoff = Backoff(settings.retry_backoff_ms, settings.retry_backoff_max_ms)
         began_ms = loop_time_ms()
+        is_located = False
         while True:
+            is_located |= not self._endpoints
             endpoint, *others = await self.endpoints()
             timeout_ms = max(1, began_ms + settings.request_timeout_ms - loop_time_ms())
             if others and method == "GET":
                 timeout_ms /= 2  # for another broker if this one hangs; a check may need it all
             try:
+                await self._prove(endpoint, timeout_ms / 1000)
                 return await self._attempt(endpoint, method, target, body, timeout_ms / 1000)
+            except WrongClusterError:
+                self._endpoints, delay_ms = others, 0.0
+                if is_located and not others:  # otherwise the cluster may have been recreated
+                    raise
             except SchemaRegistryUnavailableError as error:
-                self._endpoints = others
+                self._endpoints, self._proven = others, None
                 delay_ms = 0 if others else backoff.next_delay_ms()
                 limit_ms = settings.request_timeout_ms
                 if not isinstance(error, _NotSentError):
@@ -105,8 +129,35 @@ class Transport:
                     ) from None
             await asyncio.sleep(delay_ms / 1000)
 
+    async def _prove(self, endpoint: Endpoint, timeout_s: float) -> None:
+        """Raise :exc:`WrongClusterError` if an advertised URL leads to another cluster."""
+        if not (meant := self._cluster_id) or self._proven == endpoint:
+            return
+        try:
+            document = await self._attempt(
+                endpoint, "GET", _IDENTITY, b"", timeout_s, is_proof=True
+            )
+        except SchemaRegistryUnavailableError as error:
+            raise _NotSentError(str(error), error.error_code) from None
+        except (UnknownRouteError, SchemaNotFoundError):
+            document = None  # a proxy hides the route, or the registry is not Ottla's
+        match document:
+            case {"scope": {"clusters": {"kafka-cluster": str(reached)}}} if is_misdirected(
+                meant=meant, reached=reached
+            ):
+                failure = misdirection(meant=meant, reached=reached)
+                raise WrongClusterError.at_advertised(endpoint, failure, reached)
+        self._proven = endpoint
+
     async def _attempt(
-        self, endpoint: Endpoint, method: str, target: str, body: bytes, timeout_s: float
+        self,
+        endpoint: Endpoint,
+        method: str,
+        target: str,
+        body: bytes,
+        timeout_s: float,
+        *,
+        is_proof: bool = False,
     ) -> object:
         headers = [
             ("Host", endpoint.authority),
@@ -114,6 +165,8 @@ class Transport:
             ("Accept", f"{_CONTENT_TYPE}, application/json"),
             ("Connection", "close"),
         ]
+        if self._cluster_id and not is_proof:
+            headers.append((CLUSTER_ID_HEADER, self._cluster_id))
         if body:
             headers += [("Content-Type", _CONTENT_TYPE), ("Content-Length", str(len(body)))]
         if authorization := await self._credentials(endpoint):
@@ -124,19 +177,22 @@ class Transport:
             async with asyncio.timeout(timeout_s):
                 status, content = await _exchange(reader, writer, request, body)
         except (OSError, h11.RemoteProtocolError) as error:
-            raise SchemaRegistryUnavailableError(_reason(error)) from None
+            raise SchemaRegistryUnavailableError(self._explained(error)) from None
         finally:
             writer.transport.abort()
         if status == HTTPStatus.UNAUTHORIZED:
             self._renewal_ms = 0.0
+        if status == HTTPStatus.MISDIRECTED_REQUEST and self._cluster_id:
+            raise _NotSentError("it belongs to another cluster")  # the next proof names that
         return _result(endpoint, status, content)
+
+    def _explained(self, error: Exception) -> str:
+        return self._tls.explained(_reason(error)) if self._tls else _reason(error)
 
     async def _connect(
         self, endpoint: Endpoint, timeout_s: float
     ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        if endpoint.uses_tls and self._tls is None:
-            self._tls = await asyncio.to_thread(_tls_context, self._settings)
-        tls = self._tls if endpoint.uses_tls else None
+        tls = await asyncio.to_thread(self._tls_context) if endpoint.uses_tls else None
         try:
             async with asyncio.timeout(timeout_s):
                 return await asyncio.open_connection(endpoint.host, endpoint.port, ssl=tls)
@@ -146,7 +202,11 @@ class Transport:
                 f"({error.verify_message}); check the host name, and specify the CA that signed it"
             ) from None
         except OSError as error:
-            raise _NotSentError(_reason(error)) from None
+            raise _NotSentError(self._explained(error)) from None
+
+    def _tls_context(self) -> ssl.SSLContext:
+        self._tls = self._tls or TlsFiles(self._settings, client_context)
+        return self._tls.current()
 
     async def _credentials(self, endpoint: Endpoint) -> str | None:
         if endpoint.credentials is not None:
@@ -163,18 +223,6 @@ class Transport:
                 ) from renewed
             self._renewal_ms = monotonic_ms() + 1000 * renewed
         return None if authorization is None else authorization.header.strip()
-
-
-def _tls_context(settings: ConnectionSettings) -> ssl.SSLContext:
-    ca, certificate, key = (
-        None if location is None else Path(location)
-        for location in (
-            settings.ssl_ca_location,
-            settings.ssl_certificate_location,
-            settings.ssl_key_location,
-        )
-    )
-    return client_context(certificate=certificate, key=key, ca=ca)
 
 
 async def _exchange(

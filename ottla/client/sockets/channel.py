@@ -3,6 +3,7 @@
 As with grpcio, a channel connects at its first call, and again at the first call after a failure.
 It tries all addresses of a host, and keeps the first at which a server speaks HTTP/2. A call waits
 for its turn if the peer limits streams, and moves to the next connection if it was not processed.
+Each new connection gets the current TLS files, and needs a :class:`~ottla.client.identity.Proof`.
 A call that fails raises :exc:`~ottla.client.rpc.StatusError`.
 """
 
@@ -12,7 +13,7 @@ import asyncio
 import base64
 import math
 import ssl
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any, Final, Self
 
@@ -20,12 +21,20 @@ from google.protobuf.message import DecodeError
 
 from ottla.client.addresses import Address
 from ottla.client.authorization import Authorization
-from ottla.client.rpc import PING_INTERVAL_MS, Status, StatusError
+from ottla.client.identity import PROOF_PATH, ClusterIdentity, Proof
+from ottla.client.rpc import PING_INTERVAL_MS, NotSentError, Status, StatusError
 from ottla.client.sockets.dialing import routes_to
 from ottla.client.sockets.http2 import Connection, Stream
+from ottla.client.tls_files import TlsFiles
+from ottla.v1.cluster_pb2 import DescribeClusterRequest, DescribeClusterResponse
 
 Serializer = Callable[[Any], bytes]
 Deserializer = Callable[[bytes], Any]
+Open = Callable[[Stream, float | None], Awaitable[Connection]]
+"""Starts a call with a deadline, and returns its connection. Raises :exc:`StatusError`."""
+
+_PROOFS_PER_CALL_MAX: Final = 3
+"""A proxy may close a connection right after its proof, but hardly each one."""
 
 _NEXT_ROUTE_S: Final = 0.25
 """The head start of one address of a host before the next, as in grpcio and RFC 8305."""
@@ -41,7 +50,9 @@ class SocketChannel:
         self,
         address: Address,
         *,
-        tls: ssl.SSLContext | None,
+        tls: TlsFiles[ssl.SSLContext] | None,
+        identity: ClusterIdentity,
+        request_timeout_ms: int,
         proxy_url: str | None,
         connect_timeout_ms: int,
         user_agent: str,
@@ -51,6 +62,12 @@ class SocketChannel:
     ) -> None:
         self._address = address
         self._tls = tls
+        self._identity = identity
+        self._new_proof = partial(
+            Proof, identity, address, self._ask, timeout_ms=request_timeout_ms
+        )
+        self._proof = self._new_proof()
+        """Of the last connection."""
         self._proxy_url = proxy_url
         self._connect_timeout_ms = connect_timeout_ms
         self._on_unreachable = on_unreachable
@@ -79,19 +96,11 @@ class SocketChannel:
         **_: object,
     ) -> Callable[..., Any]:
         """Return a coroutine function that sends one request, and returns the response."""
+        open_call = partial(self._open, path)
 
         async def invoke(request: object, *, timeout: float | None = None) -> object:  # noqa: ASYNC109
-            call = Call(self, path, request_serializer, response_deserializer, request, timeout)
-            try:
-                async with asyncio.timeout(timeout):
-                    response, surplus = await call.read(), await call.read()
-            except TimeoutError:
-                raise StatusError(Status.DEADLINE_EXCEEDED) from None
-            finally:
-                call.cancel()
-            if response is None or surplus is not None:
-                raise StatusError(Status.INTERNAL, "the call did not have exactly one response")
-            return response
+            call = Call(open_call, request_serializer, response_deserializer, request, timeout)
+            return await call.only_response()
 
         return invoke
 
@@ -103,7 +112,7 @@ class SocketChannel:
         **_: object,
     ) -> Callable[..., Call]:
         """Return a function that starts a call with its only request."""
-        return partial(Call, self, path, request_serializer, response_deserializer)
+        return partial(Call, partial(self._open, path), request_serializer, response_deserializer)
 
     def stream_stream(
         self,
@@ -116,7 +125,7 @@ class SocketChannel:
 
         def start(request_iterator: None = None) -> Call:
             assert request_iterator is None
-            return Call(self, path, request_serializer, response_deserializer)
+            return Call(partial(self._open, path), request_serializer, response_deserializer)
 
         return start
 
@@ -130,20 +139,46 @@ class SocketChannel:
             connection.close()
         await asyncio.gather(*(each.task for each in self._connections), return_exceptions=True)
 
-    async def open(self, stream: Stream, path: str, deadline_s: float | None) -> Connection:
-        """Start a call and return its connection. Raises :exc:`StatusError`."""
+    async def _ask(self, request: DescribeClusterRequest, timeout_s: float) -> Any:  # noqa: ANN401
+        open_call = partial(self._open, PROOF_PATH, needs_proof=False)
+        conversions = DescribeClusterRequest.SerializeToString, DescribeClusterResponse.FromString
+        return await Call(open_call, *conversions, request, timeout_s).only_response()
+
+    async def _open(
+        self, path: str, stream: Stream, deadline_s: float | None, *, needs_proof: bool = True
+    ) -> Connection:
+        """See ``Open``."""
         headers = [(":path", path), *self._headers]
         if self._authorization is not None and not self._is_closed:
             headers.append(("authorization", await self._authorization.current_header()))
+        connection = await self._with_room()
+        if needs_proof and not self._proof.is_valid:
+            connection = await self._proven(connection, path)
+        headers += self._identity.headers
+        if deadline_s is not None:
+            headers.append(_timeout_header(deadline_s - asyncio.get_running_loop().time()))
+        connection.open(stream, headers)
+        return connection
+
+    async def _with_room(self) -> Connection:
         while not await (connection := await self._connection()).wait_for_room():
             if not connection.was_used:  # so the next one would hardly do better
                 raise StatusError(
                     Status.UNAVAILABLE, connection.failure or "the broker is stopping"
                 )
-        if deadline_s is not None:
-            headers.append(_timeout_header(deadline_s - asyncio.get_running_loop().time()))
-        connection.open(stream, headers)
         return connection
+
+    async def _proven(self, connection: Connection, path: str) -> Connection:
+        for _ in range(_PROOFS_PER_CALL_MAX):
+            try:
+                await self._proof.obtain(path)
+            except NotSentError:
+                connection.close()  # so that the host name is resolved again
+                raise
+            if await connection.wait_for_room():
+                return connection
+            connection = await self._with_room()
+        raise StatusError(Status.UNAVAILABLE, "each connection was closed after its first call")
 
     async def _connection(self) -> Connection:
         """Concurrent calls share one attempt to connect."""
@@ -153,7 +188,8 @@ class SocketChannel:
             await asyncio.wait([connecting := self._connecting])
             if not self._is_closed:
                 if isinstance(outcome := connecting.result(), str):
-                    raise StatusError(Status.UNAVAILABLE, f"failed to connect: {outcome}")
+                    reason = self._tls.explained(outcome) if self._tls else outcome
+                    raise StatusError(Status.UNAVAILABLE, f"failed to connect: {reason}")
                 return outcome
         if self._is_closed:
             raise StatusError(Status.CANCELLED, "the client was stopped")
@@ -176,6 +212,7 @@ class SocketChannel:
             draining = [each for each in (*losers, *self._connections) if not each.task.done()]
             self._connections = [*draining, winner] if winner else draining
         if winner is not None:
+            self._proof = self._new_proof()
             return winner
         self._on_unreachable(self._address)
         if len(attempts) == 1:
@@ -187,13 +224,12 @@ class SocketChannel:
         for each in self._connections:
             self._ping_interval_ms = max(self._ping_interval_ms, each.ping_interval_ms)
         untried = await routes_to(self._address, self._proxy_url)
+        tls = None if self._tls is None else self._tls.current()
         pending: set[asyncio.Future[None]] = set()
         while untried or pending:
             if untried:
                 route = untried.pop(0)
-                attempt = Connection(
-                    route.dial, self._tls, self._address.host, self._ping_interval_ms
-                )
+                attempt = Connection(route.dial, tls, self._address.host, self._ping_interval_ms)
                 attempts[attempt] = str(route)
                 pending.add(attempt.attempted)
             _, pending = await asyncio.wait(
@@ -211,17 +247,15 @@ class SocketChannel:
 class Call:
     """One call, with at most one reader and one writer at a time."""
 
-    def __init__(  # noqa: PLR0917
+    def __init__(
         self,
-        channel: SocketChannel,
-        path: str,
+        open_call: Open,
         serialize: Serializer,
         deserialize: Deserializer,
         only_request: object = None,
         timeout_s: float | None = None,
     ) -> None:
-        self._channel = channel
-        self._path = path
+        self._open_call = open_call
         self._serialize = serialize
         self._deserialize = deserialize
         self._deadline_s = (
@@ -266,6 +300,19 @@ class Call:
             self.cancel()
             raise StatusError(Status.INTERNAL, f"the response is not valid: {error}") from None
 
+    async def only_response(self) -> object:
+        """Return the response of a call that has exactly one, by its deadline."""
+        try:
+            async with asyncio.timeout_at(self._deadline_s):
+                response, surplus = await self.read(), await self.read()
+        except TimeoutError:
+            raise StatusError(Status.DEADLINE_EXCEEDED) from None
+        finally:
+            self.cancel()
+        if response is None or surplus is not None:
+            raise StatusError(Status.INTERNAL, "the call did not have exactly one response")
+        return response
+
     def cancel(self) -> None:
         """End the call, unless it has ended."""
         self._repeatable = None
@@ -290,7 +337,7 @@ class Call:
 
     async def _open(self, stream: Stream, message: bytes | None) -> None:
         try:
-            self._connection = await self._channel.open(stream, self._path, self._deadline_s)
+            self._connection = await self._open_call(stream, self._deadline_s)
         except StatusError as error:
             stream.end(error)
             return

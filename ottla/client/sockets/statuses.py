@@ -14,6 +14,7 @@ from urllib.parse import unquote
 from h2.errors import ErrorCodes
 
 from ottla.client.rpc import DETAILS_KEY, Status, StatusError
+from ottla.model.cluster_identity import CLUSTER_ID_HEADER
 
 _GRPC: Final = b"application/grpc"
 
@@ -51,11 +52,14 @@ def of_response(headers: Mapping[bytes, bytes]) -> StatusError:
             kind,
         )
         return StatusError(_BY_HTTP_STATUS.get(code, Status.UNKNOWN), text.decode("latin-1"))
-    details = b""
-    with suppress(ValueError):
-        details = base64.b64decode(headers.get(DETAILS_KEY.encode(), b"") + b"==")
+    trailers: list[tuple[str, str | bytes]] = []
+    if details := headers.get(DETAILS_KEY.encode()):
+        with suppress(ValueError):
+            trailers.append((DETAILS_KEY, base64.b64decode(details + b"==")))
+    if reached := headers.get(CLUSTER_ID_HEADER.encode()):
+        trailers.append((CLUSTER_ID_HEADER, reached.decode("latin-1")))
     status = _BY_NUMBER.get(number, Status.UNKNOWN)
-    return StatusError(status, unquote(headers.get(b"grpc-message", b"")), details)
+    return StatusError(status, unquote(headers.get(b"grpc-message", b"")), trailers)
 
 
 def of_reset(code: int) -> StatusError:

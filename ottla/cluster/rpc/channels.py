@@ -14,16 +14,17 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections import deque
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final, TypeAlias, cast
 
 import grpc
 
-from ottla.cluster.rpc.signing import Sign, SigningChannel
+from ottla.cluster.rpc.signing import Headers, Sign, SigningChannel
 from ottla.config.addresses import Address
+from ottla.model.cluster_identity import CLUSTER_ID_HEADER
 from ottla.model.limits import REQUEST_BYTES_MAX
+from ottla.security.broker_secret import PROOF_HEADER
 
 RECONNECT_BACKOFF_MIN_MS: Final = 50
 RECONNECT_BACKOFF_MAX_MS: Final = 500
@@ -43,7 +44,10 @@ CONNECT_TIMEOUT_MS: Final = 1_000
 
 LEFT_CHANNELS_MAX: Final = 16
 """Those whose names stand for another machine by now, or that were made with an older certificate:
-calls on them may not have ended yet."""
+those beyond this number are closed, once their calls have ended."""
+
+_CHECK_THE_CLUSTER: Final = ("/ottla.v1.Quorum/Link", "/ottla.v1.Replication/Follow")
+"""Their first messages name the cluster, and their errors have a remedy for the broker."""
 
 _OPTIONS: Final = [
     ("grpc.max_receive_message_length", REQUEST_BYTES_MAX),
@@ -98,9 +102,11 @@ class BrokerChannels:
         self._made_with: dict[Address, grpc.ChannelCredentials] = {}
         self._machines: dict[Address, frozenset[str]] = {}
         """What each name stood for when it was last looked up."""
-        self._left: deque[grpc.aio.Channel] = deque()
+        self._left: list[grpc.aio.Channel] = []
         self.replication_port: Callable[[Address], int | None] | None = None
         """With TLS: returns the port that the broker at an address has for its followers."""
+        self.cluster_id: Callable[[], str] = str
+        """Returns the cluster that calls are meant for; empty while that is not known."""
 
     def to(self, address: Address) -> grpc.aio.Channel:
         """Return the channel to ``address``; it connects by itself."""
@@ -117,11 +123,16 @@ class BrokerChannels:
             else:
                 channel = grpc.aio.secure_channel(target, credentials, options=_OPTIONS)
                 self._made_with[address] = credentials
-            if self._sign is not None:
-                signing = SigningChannel(channel, partial(self._sign, address))
-                channel = cast("grpc.aio.Channel", signing)
-            self._channels[address] = channel
+            signing = SigningChannel(channel, partial(self._headers, address))
+            channel = self._channels[address] = cast("grpc.aio.Channel", signing)
         return channel
+
+    def _headers(self, address: Address, method: str) -> Headers:
+        proofs = () if self._sign is None else self._sign(address, method)
+        headers = tuple((PROOF_HEADER, proof) for proof in proofs)
+        if method not in _CHECK_THE_CLUSTER and (cluster_id := self.cluster_id()):
+            headers += ((CLUSTER_ID_HEADER, cluster_id),)
+        return headers
 
     async def current(self, address: Address) -> grpc.aio.Channel:
         """Return the channel to whatever the name in ``address`` stands for now.
@@ -138,8 +149,10 @@ class BrokerChannels:
         if before != machines and (channel := self._channels.pop(address, None)) is not None:
             self._left.append(channel)
         newest = self.to(address)
-        while len(self._left) > LEFT_CHANNELS_MAX:
-            await self._left.popleft().close(None)
+        for channel in self._left[:-LEFT_CHANNELS_MAX]:
+            if channel in self._left and not cast("SigningChannel", channel).is_in_use:
+                self._left.remove(channel)
+                await channel.close(None)
         return newest
 
     async def close(self) -> None:

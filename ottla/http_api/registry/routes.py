@@ -32,6 +32,7 @@ from ottla.http_api.registry.messages import (
     version_in,
     version_json,
 )
+from ottla.model.cluster_identity import CLUSTER_ID_HEADER, is_misdirected, misdirection
 from ottla.model.errors import OttlaError
 from ottla.model.limits import KIB
 from ottla.model.registry import Code, RegistryError
@@ -121,7 +122,12 @@ def routes_of(service: Callable[[], SchemaService]) -> list[Route]:
             ("DELETE", f"/mode{scope}", "DeleteRegistryMode", at.delete_mode),
         ]
     return [
-        Route(method, path, f"schemas.{name}", _responding(handle, has_subject="{subject}" in path))
+        Route(
+            method,
+            path,
+            f"schemas.{name}",
+            _responding(handle, service, has_subject="{subject}" in path),
+        )
         for method, path, name, handle in table
     ]
 
@@ -133,10 +139,16 @@ def _constant(value: object) -> _Handler:
     return handle
 
 
-def _responding(handle: _Handler, *, has_subject: bool) -> Callable[..., Awaitable[None]]:
+def _responding(
+    handle: _Handler, service: Callable[[], SchemaService], *, has_subject: bool
+) -> Callable[..., Awaitable[None]]:
     """Send a handler's value: bytes as they are, an iterator as a streamed array, else JSON."""
 
     async def respond(request: Request, _session: Session, *parameters: str) -> None:
+        if meant := request.headers.get(CLUSTER_ID_HEADER):
+            own = service().cluster_id()
+            if is_misdirected(meant=meant, reached=own):
+                raise HttpRequestError(421, misdirection(meant=meant[:100], reached=own))
         if has_subject and (subject := subject_in(parameters[0])) != parameters[0]:
             # In settings, the default context itself stands for the registry.
             is_registry = not subject and re.search(rb"/(config|mode)/[^/]+/?$", request.raw_path)

@@ -20,6 +20,7 @@ class Subjects:
     """The registry's contents and routes, without a server."""
 
     def __init__(self):
+        self.cluster_id = "fake"
         self.schemas = []
         self.subjects = {}
 
@@ -33,8 +34,10 @@ class Subjects:
             self.subjects[subject].append(schema_id)
         return schema_id
 
-    def respond(self, method, path, body):  # noqa: PLR0911
+    def respond(self, method, path, body):  # noqa: C901, PLR0911
         match method, [unquote(each) for each in path.split("/")[1:]]:
+            case "GET", ["v1", "metadata", "id"]:
+                return {"scope": {"clusters": {"kafka-cluster": self.cluster_id}}}
             case "GET", ["subjects"]:
                 return list(self.subjects)
             case "GET", ["schemas", "ids", number] if int(number) <= len(self.schemas):

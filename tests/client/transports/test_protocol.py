@@ -87,7 +87,11 @@ async def test_stream_ends_with_a_retriable_error_at_a_message_that_is_not_proto
     received = []
     frames = [framed(b""), framed(b"\xff"), framed(b"")]
     async with transport.with_proxy(lambda each: each.respond(frames=frames)) as (client, _):
-        start = client.channel.unary_stream("/test/any", bytes, DescribeClusterResponse.FromString)
+        start = client.channel.unary_stream(
+            "/test/any",
+            request_serializer=bytes,
+            response_deserializer=DescribeClusterResponse.FromString,
+        )
         reason = await StreamTasks(client.address).run(start(b""), received.append, ())
 
     assert (type(reason), received) == (BrokerUnavailableError, [DescribeClusterResponse()])
