@@ -40,7 +40,7 @@ NINES: Final = bytes.maketrans(b"012345678", b"9" * 9)
 """Translates UTF-8 to its layout."""
 
 ISO_DURATION: Final = r"-?P(-?\d+[YMWD])*(T(-?\d+(\.\d+)?[HMS])+)?"
-ZONE: Final = r"(Z| UTC|[+-]\d\d(:?\d\d)?)"
+ZONE: Final = r"(Z| UTC|[+-]\d\d(:?\d\d){0,2})"
 
 _CLOCK: Final = r"\d\d?:\d\d(:\d\d(\.\d{1,9})?)?"
 _GAP: Final = "[ \xa0\u202f]"

@@ -84,10 +84,10 @@ def test_partition_column_has_the_type_of_all_its_folders(values):
     assert list(found.values()) == [{"x": each} for each in values]
 
 
-def typed(cells, **spelling):
+def typed(cells, delimiter=";", **spelling):
     """Return the values that a column's cells become, and the notes."""
     options = InputFormat(cells=CellFormat(is_typed=True, **spelling))
-    lines = [b"id;x", *(f"1;{each}".encode() for each in cells)]
+    lines = [f"id{delimiter}x".encode(), *(f"1{delimiter}{each}".encode() for each in cells)]
     found, parser = CsvTypes(options.cells), options.parser("a.csv")
     parser.observe = partial(found.observe, "a.csv")
     parser.records(lines)
@@ -130,7 +130,6 @@ def test_one_late_cell_keeps_a_column_text(odd):
         "02-Feb-2026",
         "31.12.25",
         "10:30 PM",
-        "05.3",
     ],
 )
 def test_formatted_column_stays_text_with_a_warning(cell):
@@ -160,6 +159,7 @@ def test_word_for_a_missing_value_stays_in_a_column_that_is_sent_as_text(cells):
         (["17.1", "17.10"], {}),
         (["12E3", "12000"], {}),
         (["+5", "5"], {}),
+        (["05.3", "5.3"], {}),
         ([str(2**63 + 1), str(2**63 + 2)], {}),
         (["0.1", "0.10000000000000000001"], {}),
         (["TRUE", "true"], {}),
@@ -187,6 +187,11 @@ def test_strict_import_fails_for_each_warning(cells):
 def test_number_that_depends_on_the_country_is_rejected(cell):
     with pytest.raises(CommandError, match=r"'x' has .* line 3 .*--decimal-separator"):
         typed(["1", cell])
+
+
+def test_point_that_may_separate_thousands_is_rejected_whatever_the_delimiter():
+    with pytest.raises(CommandError, match=r"'x' has '1.200' in line 3 .*--decimal-separator"):
+        typed(["950", "1.200"], delimiter=",")
 
 
 @pytest.mark.parametrize("text", ["-5.5", "+1e-3", "-1.234,5", "-.5", "-3%"])

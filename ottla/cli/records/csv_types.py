@@ -1,8 +1,8 @@
 """Finds the types of CSV columns for ``--typed``, from every cell of every file.
 
-``ottla.record.shapes`` recognises the cells, as it does for queries. An import differs where it
-knows more, from its options and the delimiter, and where JSON is the limit: NaN is missing, and a
-whole number of 20 or more digits is text. Times are rewritten only if the user describes them.
+``ottla.record.shapes`` recognises the cells, as it does for queries. An import also knows its
+options and the delimiter. It reads ``+5`` and ``05.3`` as numbers, NaN as missing, and a whole
+number of 20 or more digits as an identifier. Times are rewritten only if the user describes them.
 """
 
 from __future__ import annotations
@@ -117,7 +117,8 @@ class CsvTypes:
             shape = "number"
             if not self._spelling.decimal_separator:
                 for mark, pattern in column.shapes.open_marks(has_point="." in text):
-                    column.shapes.add(mark, bool(re.match(pattern, unsigned)), example)
+                    if mark != CODE and re.match(pattern, unsigned):
+                        column.shapes.add(mark, 1, example)
         else:
             shape, value = self._unconverted(column, text, shape, example), None
         column.shapes.add(shape, 1, example)
@@ -232,8 +233,6 @@ class CsvTypes:
             return f"{zoned} has a time zone, unlike others; specify --time-zone"
         if column.has_identifier:
             return None
-        if odd == CODE:
-            return f"{shapes.objection(odd)}; specify --decimal-separator '.' if it is a number"
         if odd == FORMATTED and column.formatted:
             return column.formatted
         if shapes.counts.keys() == {"boolean", TEXT} and shapes.counts.most_common()[0][0] != TEXT:
