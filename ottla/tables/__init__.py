@@ -1,6 +1,8 @@
 """Topics as tables: Arrow holds the data, and DuckDB runs the SQL. See docs/tables.md.
 
-The extra ``tables`` installs what this package needs.
+The extra ``tables`` installs what this package needs. For a read, begin with ``reading``,
+``topic``, ``decoding`` and ``evidence``. For a query, go on with ``querying``, ``planning``,
+``coercion`` (what a column means), ``expressions`` and ``rewriting`` (where that applies).
 
 **Irregular values**
 
@@ -33,17 +35,16 @@ The extra ``tables`` installs what this package needs.
 **Natural types**
 
 * Recognised are ``-7``, ``9.4``, ``1e-3``, ``true``, ``2026-01-31``, ``2026/01/31``,
-  ``31.01.2026``, ``1/31/2026``, such a date with a time, ``02:30`` and ``PT90S``. Empty text is
-  then null, and a time without a zone among others is UTC.
+  ``31.01.2026``, ``1/31/2026``, such a date with a time, ``02:30`` and ``PT90S``. A time without
+  a zone among others is UTC.
 * Fractions are doubles. They are decimals if they have too many digits, or if the keys are JSON
   objects, as in a captured table. The type ``decimal`` takes the places that the values need.
 * A declared type widens if a value needs that. A decimal with NaN or more than 38 digits becomes a
   double, with a note.
 * Without ``typed``, undeclared whole numbers in quotes beside numbers without quotes sort as text,
   with a note. A table from such a read declares no types when it is written.
-* Even without ``typed``, a column gets its natural type where text would change the result, as in
-  ``summarize`` or a join by ``using``. So it does in a ``pivot`` without ``in``, and if a double
-  would round a declared decimal.
+* Even without ``typed``, a result has the natural type after a function that is not known to keep
+  the text, after ``summarize`` or a ``pivot`` without ``in``, and where text would change it.
 """
 
 from importlib.util import find_spec

@@ -1,29 +1,33 @@
-"""The rules by which a query treats a text column as the numbers or times that it holds.
+"""What a column of text means in a query: the numbers or times that it holds.
 
-The column keeps its type, so that selecting it, ``like`` and ``substr`` see the text that was sent.
-Only the place that sorts, compares or calculates gets a conversion. Where SQL has no such place, as
-in ``using``, the whole column is converted, if the text could give another result.
+DuckDB gets the text, so that a result can have the spelling that was sent. Every reference to the
+column gets its natural type (:meth:`Coercion.natural`), unless the value is only passed on or is
+plainly used as text. Where SQL has no reference that could be converted, as in ``using`` or inside
+a list, the whole column is, unless its text is known to give the same result.
+
+Only equality can go by the text. A number that is merely guessed may be a version, so 1.1 and 1.10
+differ. Wherever two such texts meet, a note names both, and says whether they were equal.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 import pyarrow as pa
 
+from ottla.record.shapes import MISSING
+from ottla.tables.column_types import JSON
 from ottla.tables.engine import evaluate
 from ottla.tables.evidence import Evidence
-from ottla.tables.leaves import leaves_of
 from ottla.tables.lineage import OTHER, Field, Origin, Scalar, flat, merged, scalars_in
-from ottla.tables.natural_types import doubt_about
-from ottla.tables.syntax import Node, Syntax
+from ottla.tables.natural_types import doubt_about, note_on_spellings, notes_on_conversion
+from ottla.tables.syntax import Node, Syntax, has_columns
 from ottla.tables.text_types import UNQUOTED, TextType
 
 _FAMILIES: Final = ("number", "date", "time", "interval", "boolean")
-_PREFIX: Final = re.compile(r"(\d{4}(-\d\d)?)?")
-"""A year or a month has its right place among the texts of dates."""
+_START_OF_DATE: Final = re.compile(r"\d{4}([-/]\d\d){0,2}[-/]?")
 
 
 class Operand(NamedTuple):
@@ -38,306 +42,326 @@ class Coercion:
 
     def __init__(self, syntax: Syntax) -> None:
         self._syntax = syntax
-        self.notes: dict[str, str] = {}
-        """What may make the result wrong, by column."""
-        self.hints: dict[str, str] = {}
-        """What may make the query fail, by column."""
+        self.doubts: set[str] = set()
+        self.hints: set[str] = set()
+        """What may make the query fail."""
+        self._equated: set[tuple[Scalar, bool]] = set()
+        """Values that may be tested for equality, and whether that goes by their natural type."""
         self.edited: set[Field] = set()
-        """The fields that are converted somewhere."""
+        """The fields that are converted at some reference."""
         self.whole: set[Field] = set()
         """The fields that must be converted as whole columns."""
 
-    def type_of(self, origin: Origin) -> TextType | None:
-        """Return the natural type of an expression that SQL takes for text."""
-        if not isinstance(origin, Scalar) or not origin.texts or origin.has_text:
-            return None
-        kind = _evidence(origin).type
-        if kind is None or kind.family not in _FAMILIES:
-            return None
-        literals = sorted(origin.literals - {""})
-        return _literal_type(literals, kind) if literals else kind
+    # --- One reference ---
 
-    def convert(self, operand: Operand) -> bool:
-        """Give an expression its natural type; return whether it has one."""
-        if (kind := self.type_of(operand.origin)) is None:
-            return False
-        self.unquote(operand)
-        self._syntax.wrap(operand.node, kind.sql)
-        self.edited.update(flat(operand.origin).texts)
-        return True
-
-    def unquote(self, operand: Operand) -> None:
-        """Remove the quotes that strings have in a column of mixed types."""
-        origin = operand.origin
-        if isinstance(origin, Scalar) and any(each.is_json for each in origin.fields):
-            self._syntax.wrap(operand.node, UNQUOTED)
+    def natural(self, operand: Operand) -> None:
+        """Give a value its natural type. This is the rule for every use that has no other."""
+        self.calculate(operand)
+        self._equate(operand.origin)
 
     def calculate(self, operand: Operand) -> None:
-        """Prepare an argument that cannot be text."""
+        """Like :meth:`natural`, for a use that cannot depend on which values are equal."""
         if not isinstance(operand.origin, Scalar):
-            self.order_whole(operand.origin)
-        elif not self.convert(operand):
+            self.convert_whole(operand.origin)
+        elif kind := type_of(operand.origin):
+            self._wrap(operand, kind.sql)
+        else:
             self._doubt(operand.origin)
+
+    def pass_on(self, operand: Operand) -> None:
+        """Keep the spelling of a value, but make it null if it is missing."""
+        if has_columns(operand.node):
+            self.nullify_whole(operand.origin)
+        elif (kind := type_of(operand.origin)) and evidence_of(operand.origin).has_blanks:
+            self._wrap(operand, f"if({kind.sql} is null, null, x)")
+
+    def as_text(self, operand: Operand) -> None:
+        """Keep the text, without the quotes that strings have in a column of mixed types."""
+        origin = operand.origin
+        if isinstance(origin, Scalar) and origin.has_json:
+            self._syntax.wrap(operand.node, UNQUOTED)
 
     def order(self, operand: Operand) -> bool:
         """Prepare a sort key; return whether it was changed."""
-        origin = operand.origin
-        if not isinstance(origin, Scalar):
-            self.order_whole(origin)
+        if not isinstance(operand.origin, Scalar):
+            self.order_whole(operand.origin)
             return False
-        if self._keeps_text_order(origin):
+        if self._keeps_order(operand.origin):
             return False
-        if self.convert(operand):
-            return True
-        self._doubt(origin)
-        return False
+        self.natural(operand)
+        return type_of(operand.origin) is not None
 
-    def order_whole(self, origin: Origin) -> None:
-        """Prepare values that are sorted where no expression names them."""
-        for scalar in scalars_in(origin):
-            for field in scalar.texts:
-                if self.type_of(field.alone) is None:
-                    self._doubt(field.alone)
-                elif not self.sorts_as_text(scalar) and not self._keeps_text_order(scalar):
-                    self.whole.add(field)
+    def _wrap(self, operand: Operand, template: str) -> None:
+        self.as_text(operand)
+        self._syntax.wrap(operand.node, template)
+        self.edited.update(flat(operand.origin).texts)
 
-    def sorts_as_text(self, origin: Origin) -> bool:
-        """Return whether only text is involved, which has the order of its values."""
-        whole = flat(origin)
-        is_plain = not whole.has_other and not any(each.is_json for each in whole.fields)
-        evidence = _evidence(whole)
-        evidence.add(pa.array(sorted(whole.literals), pa.string()), str)
-        return is_plain and evidence.sorts_as_text
-
-    def compare(self, operands: Sequence[Operand], *, is_ordering: bool) -> bool:
-        """Prepare the sides of a comparison; return whether they are no longer text."""
-        whole = merged(each.origin for each in operands)
-        if not isinstance(whole, Scalar):
-            (self.order_whole if is_ordering else self.match)(whole)
-            return False
-        if whole.has_other:
-            for each in operands:
-                self.calculate(each)
-            return True
-        if (self._keeps_text_order if is_ordering else self._keeps_spellings)(whole):
-            return False
-        if not whole.has_text and self._convert_all(operands):
-            return True
-        self._compare_as_text(operands, whole, is_ordering=is_ordering)
-        return False
-
-    def _compare_as_text(
-        self, operands: Sequence[Operand], whole: Scalar, *, is_ordering: bool
-    ) -> None:
-        if is_ordering and not (whole.literals and all(map(_PREFIX.fullmatch, whole.literals))):
-            self._doubt(whole)
-        for each in operands:
-            origin = flat(each.origin)
-            # Nobody expects a quoted literal to match another spelling, unless it is a time.
-            is_text = whole.literals and "date" not in _evidence(origin).usual_shape
-            if self.type_of(origin) is None and (is_ordering or not is_text):
-                self._doubt(origin)
-            if not has_json_literal(whole) and (
-                whole.literals or len(whole.fields) > 1 or whole.has_text
-            ):
-                self.unquote(each)
+    # --- Values that meet ---
 
     def choose(self, operands: Sequence[Operand]) -> Origin:
         """Prepare the branches of ``case`` or ``coalesce``, and return the result's origin."""
         whole = merged(each.origin for each in operands)
         if isinstance(whole, Scalar) and whole.has_other and whole.texts:
-            if any(each.is_json for each in whole.fields):  # or else all branches become JSON
-                return OTHER if self._convert_all(operands) else whole
-            self.compare(operands, is_ordering=False)
+            if whole.has_json and not type_of(Scalar(whole.fields)):  # all branches become JSON
+                return whole
+            for each in operands:
+                self.natural(each)
             return OTHER
+        self.unite(whole)
         return whole
 
-    def group(self, origin: Origin) -> None:
-        """Prepare a key by which rows are grouped or made distinct."""
-        for field in flat(origin).texts:
-            if self._has_versions(field):
-                continue
-            is_uneven = field.topic.evidence(field.path).two_spellings or field.is_json
-            if is_uneven and self.type_of(field.alone):
-                self.whole.add(field)
+    def compare(self, operands: Sequence[Operand], operator: str) -> None:
+        """Prepare the sides of a comparison."""
+        whole = merged(each.origin for each in operands)
+        is_ordering = re.search("LESS|GREATER|BETWEEN", operator)
+        if not isinstance(whole, Scalar):
+            self.order_whole(whole) if is_ordering else self.match(whole, is_join=True)
+            return
+        kind = _common_type([each.origin for each in operands if flat(each.origin).texts])
+        is_in_order = bool(is_ordering and kind and "" not in whole.literals)
+        is_by_value = not self._keeps_order(whole) if is_in_order else _equals_by_value(whole)
+        if not (is_ordering and whole.has_other and len(whole.fields) == 1):  # as in price > 10
+            self._equate(whole, is_by_value=is_by_value or whole.has_other)
+        if whole.has_other:
+            for each in operands:
+                self.calculate(each)
+        elif kind and is_by_value:
+            self._compare_values(operands, whole, kind)
+        elif type_of(whole) and whole.literals.isdisjoint({"", *MISSING}):
+            for each in operands:  # a missing value is neither equal nor unequal to the others
+                self.pass_on(each)
+        elif whole.literals != {""}:
+            self._doubt(whole) if is_ordering else self._doubt_match(whole)
+            has_strings = whole.literals or whole.has_text or whole.texts[1:]
+            for each in operands if has_strings and not has_json_literal(whole) else ():
+                self.as_text(each)
 
-    def summarize(self, origin: Origin) -> None:
-        """Prepare columns for their extremes, and those that are surely numbers for their means."""
-        self.order_whole(origin)
-        for field in flat(origin).texts:
-            kind, evidence = self.type_of(field.alone), _evidence(field.alone)
-            if (
-                kind
-                and kind.family == "number"
-                and not (evidence.is_guess and evidence.are_integers)
-            ):
-                self.whole.add(field)
+    def _compare_values(self, operands: Sequence[Operand], whole: Scalar, kind: TextType) -> None:
+        """Other text gets the type of the columns, or else the query fails."""
+        other = _literal_type(whole, kind) if not whole.has_text else None
+        is_start = all(map(_START_OF_DATE.fullmatch, whole.literals))
+        is_start &= not whole.has_text or sorts_as_text(Scalar(whole.fields))
+        for each in operands:
+            if flat(each.origin).texts:
+                self.calculate(each)
+            elif other:
+                self._syntax.wrap(each.node, other.sql)
+            if not other and kind.family == "date" and is_start:
+                # A year or a month has its right place among ISO dates.
+                self._syntax.wrap(each.node, "translate(x::varchar, '/T', '- ')")
+            elif not other:
+                name = "double" if kind.family == "number" else kind.name
+                self._syntax.wrap(each.node, f"x::{name}")
+
+    # --- Whole columns ---
 
     def convert_whole(self, origin: Origin) -> None:
-        """Give all fields of an origin their natural types."""
-        self.order_whole(origin)
-        self.whole.update(f for f in flat(origin).texts if self.type_of(f.alone))
+        """Give all fields of an origin their natural types, in the whole query."""
+        for scalar in scalars_in(origin):
+            self._equate(scalar)
+            for field in scalar.texts:
+                self.whole.add(field) if type_of(field.alone) else self._doubt(field.alone)
 
-    def unite(self, origin: Origin, *, is_distinct: bool) -> None:
-        """Prepare a column of a union, an intersection or a difference."""
+    def nullify_whole(self, origin: Origin) -> None:
+        """Make missing values null where no expression names them."""
+        self.whole.update(
+            f for f in flat(origin).texts if type_of(f.alone) and f.evidence.has_blanks
+        )
+
+    def order_whole(self, origin: Origin) -> None:
+        """Prepare values that are sorted where no expression names them."""
         for each in scalars_in(origin):
-            if each.has_other and not each.has_text:  # the other values would become text
+            if not sorts_as_text(each) and not self._keeps_order(each):
                 self.convert_whole(each)
-            elif is_distinct:
-                (self.match if len(each.texts) > 1 else self.group)(each)
 
-    def match(self, origin: Origin) -> None:
-        """Prepare columns that are tested for equality where no expression names them."""
+    def unite(self, origin: Origin) -> None:
+        """Prepare a column that has the values of several, as in a union."""
         for each in scalars_in(origin):
-            if not each.has_text and not self._keeps_spellings(each):
-                self._match(each)
+            # Other values would become text, and dates in two formats have no one conversion.
+            is_uneven = _common_type([f.alone for f in each.texts]) and not evidence_of(each).type
+            if (each.has_other or is_uneven) and not each.has_text:
+                self.convert_whole(each)
 
-    def _match(self, origin: Scalar) -> None:
-        sides = [each.alone for each in origin.texts]
-        kinds, is_json = list(map(self.type_of, sides)), any(f.is_json for f in origin.fields)
-        if None in kinds or len({each.family for each in kinds if each}) != 1:
-            for side, kind in zip(sides, kinds, strict=True):
-                if kind is None:
-                    self._doubt(side)
-            return
-        evidence = _evidence(origin)
-        evidence.add(pa.array(sorted(origin.literals), pa.string()), str)
-        is_same = evidence.are_integers if origin.has_other else evidence.has_one_spelling
-        blanks = [_evidence(each).has_blanks for each in sides]
-        is_blank = any(blanks) if origin.has_other else all(blanks)
-        is_same |= evidence.layouts == {"9999-99-99"}
-        if origin.has_other:  # DuckDB casts the text, and only a double takes it without rounding
-            is_same |= len(sides) == 1 and any(map(_is_double, origin.fields))
-        elif not is_same and not origin.literals:
-            is_same = Evidence.are_spelled_alike([f.topic.evidence(f.path) for f in origin.texts])
-        if is_json or is_blank or not is_same:
-            self.whole.update(origin.texts)
+    def match(self, origin: Origin, *, is_join: bool = False) -> None:
+        """Prepare values that are grouped, or joined where no expression names them."""
+        for each in scalars_in(origin):
+            is_by_value = each.has_other or _equals_by_value(each)
+            self._equate(each, is_by_value=is_by_value)
+            if not _compared_type(each):
+                if is_join or each.texts[1:]:
+                    self._doubt_match(each)
+            elif _text_would_mismatch(each, is_by_value=is_by_value, is_join=is_join):
+                self.whole.update(each.texts)
 
-    def nullify(self, operand: Operand) -> None:
-        """Make an empty cell among numbers or times null."""
-        if self.type_of(operand.origin) and _evidence(flat(operand.origin)).has_blanks:
-            self.unquote(operand)
-            self._syntax.wrap(operand.node, "nullif(x, '')")
+    # --- Notes ---
 
-    def needs_help_to_cast(self, origin: Origin) -> bool:
-        """Return whether DuckDB's own cast may reject values, such as ``2026-01-31Z``."""
-        kind = self.type_of(origin)
-        return kind is not None and (kind.family != "number" or _evidence(flat(origin)).has_blanks)
+    def notes(self) -> Iterator[str]:
+        """Yield what may make the result wrong."""
+        yield from self.doubts
+        for field in self.edited:
+            yield from notes_on_conversion(field.name, field.evidence)
+        for origin, are_equal in self._equated:
+            guessed = [each for each in _spelled(origin) if each.evidence.is_undeclared]
+            if guessed and (pair := _two_spellings(origin)):
+                yield note_on_spellings(guessed[0].name, pair, are_equal=are_equal)
 
-    def exact_type(self, origin: Origin) -> str | None:
-        """Return the declared decimal type of a column of floats."""
-        if not isinstance(origin, Scalar) or len(origin.fields) != 1:
-            return None
-        (field,) = origin.fields
-        if not _is_double(field):
-            return None
-        kind = field.topic.evidence(field.path).type
-        return kind.name if kind and kind.name.startswith("decimal") else None
-
-    def _convert_all(self, operands: Sequence[Operand]) -> bool:
-        """Convert columns and literals if all are of one family."""
-        columns = [each for each in operands if flat(each.origin).texts]
-        literals = [each for each in operands if each not in columns and flat(each.origin).literals]
-        kinds = [self.type_of(each.origin) for each in columns]
-        if len({each and each.family for each in kinds}) != 1 or kinds[0] is None:
-            return False
-        if literals:
-            texts = sorted(flat([each.origin for each in literals]).literals)
-            if (kind := _literal_type(texts, kinds[0])) is None:
-                return False
-            for each in literals:
-                self._syntax.wrap(each.node, kind.sql)
-        for each in columns:
-            self.convert(each)
-        return True
+    def _equate(self, origin: Origin, *, is_by_value: bool = True) -> None:
+        for each in scalars_in(origin):
+            self._equated.add((each, is_by_value))
+            if any(field.evidence.is_undeclared for field in _spelled(each)):
+                for field in _spelled(each):
+                    field.evidence.watch_spellings()
 
     def _doubt(self, origin: Scalar) -> None:
-        """Explain why values that are sorted or calculated with stay text."""
-        for field in (*origin.texts, *origin.parts_of):
-            name, evidence = ".".join(field.path), field.topic.evidence(field.path)
-            if field in origin.parts_of:
-                self.notes[name] = (
-                    f"column {name} is JSON, whose parts are compared as text or rounded; cast "
-                    f"them, as in ({name}->>'amount')::double"
-                )
-            elif doubt := doubt_about(name, evidence):
-                (self.hints if evidence.sorts_as_text else self.notes)[name] = doubt
-            elif field.is_json and evidence.type is None:
-                self.notes[name] = (
+        """Explain why values that should have a natural type stay text."""
+        for field in origin.parts_of:
+            self.doubts.add(
+                f"column {field.name} is JSON, whose parts are compared as text or rounded; cast "
+                f"them, as in ({field.name}->>'amount')::double"
+            )
+        for field in origin.texts:
+            name, evidence = field.name, field.evidence
+            if doubt := doubt_about(name, evidence):
+                (self.hints if evidence.sorts_as_text else self.doubts).add(doubt)
+            elif field.kind == JSON and evidence.type is None:
+                self.doubts.add(
                     f"column {name} has mixed types, such as {evidence.example()}, and is compared "
                     f'as JSON text; cast it, or specify types={{"{name}": "text"}}'
                 )
-            elif self.type_of(field.alone) and not evidence.sorts_as_text:
-                self.notes[name] = (
+            elif type_of(field.alone) and not evidence.sorts_as_text:
+                self.doubts.add(
                     f"column {name} is compared as text, because the query combines it with other "
                     "text; cast that, or specify typed=True"
                 )
             elif evidence.declared and evidence.type is None and evidence.layouts:
-                self.hints[name] = (
-                    f"column {name} is declared as text; cast it to calculate with it"
-                )
+                self.hints.add(f"column {name} is declared as text; cast it to calculate with it")
 
-    def _keeps_text_order(self, origin: Scalar) -> bool:
+    def _doubt_match(self, origin: Scalar) -> None:
+        """Nobody expects a quoted literal to match another spelling, unless it is a time."""
+        for field in origin.texts:
+            is_literal = origin.literals and "date" not in field.evidence.usual_shape
+            if not type_of(field.alone) and not is_literal:
+                self._doubt(field.alone)
+
+    def _keeps_order(self, origin: Scalar) -> bool:
         """A source that writes other numbers without quotes probably means these digits as text."""
-        found = {".".join(f.path): f.topic.evidence(f.path) for f in origin.texts}
         if not _is_plain_text(origin) or not all(
             each.is_beside_numbers and each.is_guess and each.are_integers
-            for each in found.values()
+            for each in (field.evidence for field in origin.texts)
         ):
             return False
-        for name, evidence in () if self.sorts_as_text(origin) else found.items():
-            self.notes[name] = (
-                f"column {name} has digits in quotes, such as {evidence.example()}, which are "
-                "sorted as text; specify typed=True to sort them as numbers, or "
-                f'types={{"{name}": "text"}} if it is meant as text'
+        for field in () if sorts_as_text(origin) else origin.texts:
+            self.doubts.add(
+                f"column {field.name} has digits in quotes, such as {field.evidence.example()}, "
+                "which are sorted as text; specify typed=True to sort them as numbers, or "
+                f'types={{"{field.name}": "text"}} if it is meant as text'
             )
         return True
 
-    def _keeps_spellings(self, origin: Scalar) -> bool:
-        """Return whether equality is that of the texts, as in ``version = '1.10'``."""
-        if not _is_plain_text(origin):
-            return False
-        if origin.literals:
-            return _evidence(origin).is_guess
-        return any(map(self._has_versions, origin.texts))
 
-    def _has_versions(self, field: Field) -> bool:
-        """Return whether a field has texts like 1.1 and 1.10, which may be meant to differ."""
-        evidence, name = field.topic.evidence(field.path), ".".join(field.path)
-        evidence.watch_spellings()
-        if not (evidence.two_spellings and evidence.is_guess):
-            return False
-        self.notes[name] = (
-            f"column {name} is matched and grouped as text, so {evidence.two_spellings} differ; "
-            f'specify typed=True to unite them, or types={{"{name}": "text"}} if it is '
-            "meant as text"
-        )
-        return True
+def evidence_of(origin: Origin) -> Evidence:
+    """Return what is known of all text fields in an origin."""
+    return Evidence.of_all(each.evidence for each in flat(origin).texts)
+
+
+def type_of(origin: Origin) -> TextType | None:
+    """Return the natural type of an expression that SQL takes for text."""
+    if not isinstance(origin, Scalar) or not origin.texts or origin.has_text:
+        return None
+    kind = evidence_of(origin).type
+    return _literal_type(origin, kind) if kind and kind.family in _FAMILIES else None
+
+
+def sorts_as_text(origin: Origin) -> bool:
+    """Return whether only text is involved, which has the order of its values."""
+    return _is_plain_text(flat(origin)) and _with_literals(flat(origin)).sorts_as_text
+
+
+def has_json_literal(origin: Origin) -> bool:
+    """Return whether a query expects the quotes of JSON, as in ``name = '"Ann"'``."""
+    return any('"' in each for each in flat(origin).literals)
 
 
 def _is_plain_text(origin: Scalar) -> bool:
-    return bool(origin.texts) and not origin.has_other and not any(f.is_json for f in origin.fields)
+    return bool(origin.texts) and not origin.has_other and not origin.has_json
 
 
-def _is_double(field: Field) -> bool:
-    return (field.path, pa.float64()) in leaves_of(field.topic.decoder.fields)
+def _common_type(origins: Sequence[Origin]) -> TextType | None:
+    """Return the type of the first origin, if all have types of one family."""
+    kinds = list(map(type_of, origins))
+    return kinds[0] if len({each and each.family for each in kinds}) == 1 else None
 
 
-def has_json_literal(origin: Scalar) -> bool:
-    """Return whether a query expects the quotes of JSON, as in ``name = '"Ann"'``."""
-    return any('"' in each for each in origin.literals)
-
-
-def _evidence(origin: Scalar) -> Evidence:
-    return Evidence.of_all(each.topic.evidence(each.path) for each in origin.texts)
-
-
-def _literal_type(texts: list[str], column: TextType) -> TextType | None:
-    """Return the type that holds both a column and literals, if there is one."""
+def _literal_type(origin: Scalar, column: TextType) -> TextType | None:
+    """Return the type that holds both a column and an origin's literals, if there is one."""
+    texts = [each for each in origin.literals if each]
     values = pa.array(texts, pa.string())
+    if not texts:
+        return column
     if column.family != "number":
         return None if evaluate(column.sql, values).null_count else column
     if any(re.match(r"-?0\d", each) for each in texts):
         return None
     kinds = (column, TextType("double"))
     return next((each for each in kinds if not each.convert(values).null_count), None)
+
+
+def _with_literals(origin: Scalar) -> Evidence:
+    evidence = evidence_of(origin)
+    evidence.add(pa.array(sorted(origin.literals), pa.string()), lambda _: "in the query")
+    return evidence
+
+
+def _compared_type(origin: Scalar) -> TextType | None:
+    """Return the type of the first field, unless it meets what can only be compared as text."""
+    kind = _common_type([each.alone for each in origin.texts])
+    is_text = origin.has_text or "" in origin.literals
+    return kind if kind and not is_text and _literal_type(origin, kind) else None
+
+
+def _equals_by_value(origin: Scalar) -> bool:
+    """Return whether texts are equal if their values are.
+
+    That does not hold for guessed numbers, unless whole numbers meet fractions: 0 is 0.0.
+    """
+    if not (kind := _compared_type(origin)):
+        return False
+    sides = [each.evidence for each in origin.texts]
+    if kind.family != "number" or origin.has_json or not any(each.is_guess for each in sides):
+        return True
+    fractions = [each for each in sides if not each.are_integers]
+    if any(each.two_spellings for each in fractions):
+        return False
+    has_fraction = not all(each.removeprefix("-").isdigit() for each in origin.literals)
+    return len(fractions) + has_fraction == 1 < len(sides) + bool(origin.literals)
+
+
+def _spelled(origin: Scalar) -> list[Field]:
+    """Return the fields that were sent as text, including those that are converted whole."""
+    converted = (each for each in origin.fields if each.path in each.topic.natural.watched)
+    return sorted({*origin.texts, *converted}, key=lambda each: (each.topic.name, each.path))
+
+
+def _two_spellings(origin: Scalar) -> str | None:
+    return Evidence.two_spellings_in([each.evidence for each in _spelled(origin)], origin.literals)
+
+
+def _text_would_mismatch(origin: Scalar, *, is_by_value: bool, is_join: bool) -> bool:
+    """Return whether DuckDB, given the text, might take other values for equal than it should."""
+    evidence, sides = _with_literals(origin), [each.evidence for each in origin.texts]
+    if origin.has_json:
+        return True
+    if origin.has_other:  # DuckDB casts the text, and only a double takes it without rounding
+        is_exact = len(sides) == 1 and any(each.kind == pa.float64() for each in origin.fields)
+        is_exact |= evidence.are_integers or evidence.layouts == {"9999-99-99"}
+        return evidence.has_blanks or not is_exact
+    for each in sides:
+        each.watch_spellings()
+    # Missing values are one group, and join nothing.
+    is_missing = all(each.has_blanks for each in sides) if is_join else len(evidence.missing) > 1
+    if not is_by_value:
+        return is_missing and not _two_spellings(origin)
+    if is_missing or evidence.has_one_spelling:
+        return is_missing
+    is_unknown = is_join and not all(each.has_all_spellings for each in sides)
+    return is_unknown or _two_spellings(origin) is not None

@@ -42,6 +42,7 @@ _LAYOUTS_WITHOUT_FILTER_MAX: Final = 100
 
 _ANY_SHAPE: Final = f"^({'|'.join(SHAPES.values())})$"
 _MISSING: Final = pa.array(["", *sorted(MISSING)])
+_NO_TEXTS: Final = pa.array([], pa.string())
 _DOUBLE: Final = TextType("double")
 
 
@@ -80,15 +81,16 @@ class Evidence:
         return result
 
     @classmethod
-    def are_spelled_alike(cls, several: Sequence[Evidence]) -> bool:
-        """Return whether the watched spellings show that equal values have equal texts."""
+    def two_spellings_in(cls, several: Sequence[Evidence], literals: Iterable[str]) -> str | None:
+        """Name two texts of one value among the watched spellings and a query's literals."""
+        parts = [each._spellings or _NO_TEXTS for each in several]  # noqa: SLF001
+        texts = pa.concat_arrays([*parts, pa.array(sorted(literals), pa.string())]).unique()
         whole = cls.of_all(several)
-        parts = [each._spellings for each in several]  # noqa: SLF001
-        is_known = all(each is not None and len(each) < SPELLINGS_MAX for each in parts)
-        if not is_known or whole.two_spellings or (kind := whole.type) is None:
-            return False
-        texts = pa.concat_arrays(parts).unique()
-        return len(kind.convert(texts).drop_null().unique()) == len(texts)
+        if whole.two_spellings or len(texts) == max(map(len, parts)):
+            return whole.two_spellings
+        kinds = filter(None, (each.type for each in (whole, *several)))
+        same = next(filter(None, (_of_one_value(texts, each) for each in dict.fromkeys(kinds))), ())
+        return " and ".join(repr(each.as_py()[:60]) for each in same[:2]) or None
 
     # --- Collecting ---
 
@@ -118,7 +120,7 @@ class Evidence:
     def watch_spellings(self) -> None:
         """Set :attr:`two_spellings` if later texts differ although their values are equal."""
         if self._spellings is None:
-            self._spellings = pa.array([], pa.string())
+            self._spellings = _NO_TEXTS
 
     def is_missing(self, texts: pa.Array) -> pa.Array:
         """Return whether each text stands for no value, if the field is not text."""
@@ -151,17 +153,14 @@ class Evidence:
                 count(mark, pc.match_substring_regex(texts, pattern))
 
     def _compare_spellings(self, texts: pa.Array, example: Callable[[pa.Scalar], str]) -> None:
-        if self._spellings is None or self.two_spellings or not (self.told or self._remaining()):
+        if self._spellings is None or self.two_spellings or not self.layouts:
             return
-        texts = pa.concat_arrays([self._spellings[:SPELLINGS_MAX], texts]).unique()
-        self._spellings = texts
-        if self.has_one_spelling or (kind := self.type) is None:
-            return
-        values = kind.convert(texts)
-        found = values.drop_null().value_counts()
-        if len(twice := found.field(0).filter(pc.greater(found.field(1), 1))):
-            same = texts.filter(pc.is_in(values, twice[:1]))
-            self.two_spellings = f"{same[0].as_py()[:60]!r} and {example(same[-1])}"
+        if self.has_all_spellings or not self.has_one_spelling:
+            known = self._spellings[:SPELLINGS_MAX]
+            self._spellings = pa.concat_arrays([known, texts]).unique()
+            kind = len(self._spellings) > len(known) and not self.has_one_spelling and self.type
+            if kind and (same := _of_one_value(self._spellings, kind)):
+                self.two_spellings = f"{same[0].as_py()[:60]!r} and {example(same[-1])}"
 
     # --- Concluding ---
 
@@ -174,11 +173,20 @@ class Evidence:
         return next(iter(remaining or (self._candidates() if self.told else ())), None)
 
     @property
+    def is_undeclared(self) -> bool:
+        """Whether only their looks show that the values are numbers or booleans."""
+        kind = None if self._is_stated else self.type
+        return kind is not None and kind.family in ("number", "boolean")
+
+    @property
     def is_guess(self) -> bool:
         """Whether the values may be meant as text, like the versions 1.1 and 1.10."""
-        kind = self.type
-        is_known = self._is_stated or self._scales() == {2}  # money
-        return kind is not None and kind.family in ("number", "boolean") and not is_known
+        return self.is_undeclared and self._scales() != {2}  # money
+
+    @property
+    def has_all_spellings(self) -> bool:
+        """Whether no watched spelling has been forgotten."""
+        return len(self._spellings or ()) < SPELLINGS_MAX
 
     @property
     def has_blanks(self) -> bool:
@@ -346,6 +354,13 @@ class Evidence:
 
     def _has(self, pattern: str) -> bool:
         return any(map(re.compile(pattern).search, self.layouts))
+
+
+def _of_one_value(texts: pa.Array, kind: TextType) -> pa.Array:
+    """Return those of some distinct texts that have the first value that is repeated."""
+    values = kind.convert(texts)
+    found = values.drop_null().value_counts()
+    return texts.filter(pc.is_in(values, found.field(0).filter(pc.greater(found.field(1), 1))[:1]))
 
 
 def _without_exponents(texts: pa.Array) -> pa.Array:

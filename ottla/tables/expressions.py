@@ -1,4 +1,9 @@
-"""Finds the origin of each expression in a query, and applies the rules of coercion to it."""
+"""Finds the origin of each expression in a query, and the use that it makes of its operands.
+
+An operand gets its natural type, also in an expression or a function that is unknown here. So this
+module lists only the exceptions, which pass a value on or take it as text. If one is missing, a
+result loses its spelling or the query fails, but numbers are never sorted as text.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +13,16 @@ from copy import deepcopy
 from functools import reduce
 from typing import Final
 
-from ottla.tables.coercion import Coercion, Operand, has_json_literal
+import pyarrow as pa
+
+from ottla.tables.coercion import (
+    Coercion,
+    Operand,
+    evidence_of,
+    has_json_literal,
+    sorts_as_text,
+    type_of,
+)
 from ottla.tables.lineage import (
     NOTHING,
     OTHER,
@@ -24,26 +38,25 @@ from ottla.tables.lineage import (
 )
 from ottla.tables.syntax import Node, Syntax, expressions_in, nodes
 
-_ORDERING: Final = re.compile("LESS|GREATER|BETWEEN")
-_TEXT_TYPES: Final = ("varchar", "text", "string", "char", "bpchar", "json", "blob")
+_TEXT_TYPES: Final = {"varchar", "text", "string", "char", "bpchar", "json", "blob", "bit", "enum"}
+_KEYS: Final = ("order_bys", "orders", "arg_orders")
 
-# Functions by what they do with their arguments. DuckDB's catalog describes the others.
+# The functions that pass values on.
 _RETURNS_FIRST: Final = re.compile(
-    "any_value|arbitrary|first|last|mode|(first|last|nth)_value|lag|lead|map_values|map_extract"
-    "|(list|array)_(distinct|reverse|slice|filter)|filter"
+    "arbitrary|first|last|(first|last|nth)_value|map_values|map_extract|filter"
+    "|(list|array)_(reverse|slice|filter)"
 )
+_SKIPS_NULLS: Final = re.compile("any_value|mode|arg_?(min|max).*|(min|max)_by")
 _RETURNS_PART: Final = re.compile(
-    "unnest|(list|array|struct)_(extract|element|first|last)|map_extract_value|json_extract"
+    "unnest|flatten|(list|array|struct)_(extract|element|first|last)|map_extract_value|json_extract"
 )
-_SELECTS_BY_SECOND: Final = re.compile("arg_?(min|max)(_null)?|(min|max)_by")
-_SORTS_ITEMS: Final = re.compile(
-    "(list|array)_((reverse_)?sort|min|max|median|grade_up|aggr(egate)?)"
-)
+_RETURNS_LIST: Final = re.compile("list|array_agg|list_value|list_pack")
+_RETURNS_ONE: Final = re.compile("if|lag|lead|(list|array)_(concat|cat)")
 _SELECTS_BY_ORDER: Final = re.compile("median|quantile(_disc)?|greatest|least")
-_CALCULATES: Final = re.compile(
-    "date_add|fdiv|fmod|geomean|geometric_mean|wavg|weighted_avg|round_even|roundbankers"
-)
-_RETURNS_TEXT: Final = re.compile(r"\|\||concat|split_part|array_to_string")
+_SEARCHES: Final = re.compile("contains|(list|array)_(contains|has.*|position|indexof|distinct)")
+# The functions of text, or of a list's size, for which DuckDB's catalog does not show that.
+_RETURNS_TEXT: Final = re.compile(r"\|\||concat|split_part|array_to_string.*|list_string_agg")
+_TAKES_TEXT: Final = re.compile("len|(array_)?length|cardinality|map_keys|md5.*|hash|json.*")
 _TAKES_JSON: Final = re.compile(".*json.*|->>|typeof|hash|md5.*|sha.*")
 
 
@@ -65,35 +78,45 @@ class Expressions:
         """The fields that the query names."""
         self.needs_all_fields = False
         """Whether a field that is still unknown could change the result."""
+        self.has_unknown_name = False
 
     def operand(self, node: Node, scope: Scope) -> Operand:
         """Edit an expression, and return it with its origin."""
-        handlers: dict[str, Callable[[Node, Scope], Origin]] = {
-            "BETWEEN": self._comparison,
-            "CASE": self._case,
-            "CAST": self._cast,
-            "COLUMN_REF": self._column,
-            "COMPARISON": self._comparison,
-            "CONJUNCTION": self._conjunction,
-            "CONSTANT": self._constant,
-            "FUNCTION": self._function,
-            "OPERATOR": self._operator,
-            "PARAMETER": self._constant,
-            "POSITIONAL_REFERENCE": self._positional,
-            "STAR": self._columns,
-            "SUBQUERY": self._subquery,
-            "WINDOW": self._function,
-        }
-        return Operand(node, handlers.get(node["class"], self._other)(node, scope))
+        origin: Origin = OTHER
+        match node["class"]:
+            case "COLUMN_REF" | "POSITIONAL_REFERENCE" | "STAR":
+                origin = self._column(node, scope)
+                self.named |= flat(origin).fields
+            case "CONSTANT" | "PARAMETER":
+                origin = self._constant(node)
+            case "COLLATE" | "LAMBDA":  # here that is the operator -> of JSON
+                origin = part_of(self.operands(list(node.values()), scope)[0].origin)
+            case "BETWEEN" | "COMPARISON":
+                self._rules.compare(self.operands(list(node.values()), scope), node["type"])
+            case "CASE":
+                self.naturals([each["when_expr"] for each in node["case_checks"]], scope)
+                branches = [*(each["then_expr"] for each in node["case_checks"]), node["else_expr"]]
+                origin = self._rules.choose(self.operands(branches, scope))
+            case "CAST":
+                origin = self._cast(node, self.operand(node["child"], scope))
+            case "OPERATOR":
+                origin = self._operator(node["type"], self.operands(node["children"], scope))
+            case "SUBQUERY":
+                origin = self._subquery(node, scope)
+            case "FUNCTION" | "WINDOW":
+                origin = self._function(node, scope)
+            case _:
+                self.naturals(list(node.values()), scope)
+        return Operand(node, origin)
 
     def operands(self, tree: object, scope: Scope) -> list[Operand]:
         """Apply :meth:`operand` to the outermost expressions in lists and nodes."""
         return [self.operand(each, scope) for each in expressions_in(tree)]
 
-    def conditions(self, tree: object, scope: Scope) -> None:
-        """Like :meth:`operands`, for expressions that DuckDB casts to booleans."""
+    def naturals(self, tree: object, scope: Scope) -> None:
+        """Give the outermost expressions in lists and nodes their natural types."""
         for each in self.operands(tree, scope):
-            self._rules.nullify(each)
+            self._rules.natural(each)
 
     def star(self, node: Node, scope: Scope) -> list[Column]:
         """Return the columns that ``*`` or ``columns(...)`` stands for."""
@@ -113,223 +136,201 @@ class Expressions:
         }
         return [c for c in columns if excluded.isdisjoint([("", c.name), (c.table, c.name)])]
 
-    def _columns(self, node: Node, scope: Scope) -> Origin:
-        """One expression stands for several columns here, so they are treated like a struct."""
-        origins = {str(n): each.origin for n, each in enumerate(self.star(node, scope))}
-        self.named |= flat(origins).fields
-        return origins
-
     def _column(self, node: Node, scope: Scope) -> Origin:
-        names = node["column_names"]
-        origin, rest = scope.find(names) or (OTHER, ())
+        if node["class"] == "STAR":  # its columns are treated like a struct
+            self.naturals(node["replace_list"], scope)
+            return {each.name: each.origin for each in self.star(node, scope)}
+        names = node.get("column_names", [""])
         if len(names) == 1 and all(each.name != names[0].lower() for each in scope.columns):
             self.needs_all_fields = True  # a whole row, or a name that a rare field would hide
-        origin = reduce(part_of, rest, origin)
-        self.named |= flat(origin).fields
-        return origin
+        if index := node.get("index"):
+            return merged([c.origin for c in scope.columns if not c.is_hidden][index - 1 : index])
+        if found := scope.find(names):
+            return reduce(part_of, found[1], found[0])
+        self.has_unknown_name |= not self._syntax.stands_alone(node)
+        return OTHER
 
-    def _positional(self, node: Node, scope: Scope) -> Origin:
-        self.needs_all_fields = True
-        return merged(each.origin for each in scope.columns[node["index"] - 1 : node["index"]])
-
-    def _constant(self, node: Node, _: Scope) -> Origin:
-        if node["class"] == "PARAMETER":
-            value = self._parameters.get(node["identifier"].lower())
-        else:
-            literal = node["literal"]
+    def _constant(self, node: Node) -> Origin:
+        if literal := node.get("literal"):
             value = {"STRING": literal.get("text", ""), "NULL_LITERAL": None}.get(
                 literal["kind"], 0
             )
+        else:
+            value = self._parameters.get(node["identifier"].lower())
         if isinstance(value, str):
             return Scalar(literals=frozenset([value]))
         return NOTHING if value is None else OTHER
 
-    def _other(self, node: Node, scope: Scope) -> Origin:
-        inner = self.operands(list(node.values()), scope)
-        if node["class"] == "LAMBDA":  # the operator -> of JSON
-            return part_of(inner[0].origin)
-        return TEXT if node["class"] == "COLLATE" else OTHER
-
-    def _comparison(self, node: Node, scope: Scope) -> Origin:
-        sides = self.operands(list(node.values()), scope)
-        self._rules.compare(sides, is_ordering=bool(_ORDERING.search(node["type"])))
-        return OTHER
-
-    def _conjunction(self, node: Node, scope: Scope) -> Origin:
-        self.conditions(node["children"], scope)
-        return OTHER
-
-    def _case(self, node: Node, scope: Scope) -> Origin:
-        self.conditions([each["when_expr"] for each in node["case_checks"]], scope)
-        branches = [*(each["then_expr"] for each in node["case_checks"]), node["else_expr"]]
-        return self._rules.choose(self.operands(branches, scope))
-
-    def _cast(self, node: Node, scope: Scope) -> Origin:
-        child = self.operand(node["child"], scope)
-        if (node.get("type_expr") or {}).get("type_name", "").lower() in _TEXT_TYPES:
+    def _cast(self, node: Node, child: Operand) -> Origin:
+        targets = {each.get("type_name", "").lower() for each in nodes(node.get("type_expr"))}
+        if targets & _TEXT_TYPES:
             return TEXT
-        direct = deepcopy(node) | {"try_cast": True, "alias": ""}
-        if self._rules.needs_help_to_cast(child.origin) and self._rules.convert(child):
-            self._syntax.wrap(child.node, "x::varchar")
-            self._syntax.wrap(node, "coalesce(null, x)")
-            node["children"][0] = direct
+        kind = type_of(child.origin)
+        if kind and kind.family == "number" and targets & {"decimal", "numeric", "double"}:
+            if not node["try_cast"]:  # these read the digits themselves, which a double would round
+                self._rules.pass_on(child)
+        elif kind or not isinstance(child.origin, Scalar):
+            self._rules.calculate(child)
+            if kind and kind.family not in ("number", "boolean"):  # text has more casts
+                self._syntax.wrap(child.node, "x::varchar")
+        elif evidence_of(child.origin).usual_shape == "date":  # a cast of text would drop its zone
+            zoned = r"regexp_matches(x, ':\d\d(\.\d+)?[+-]\d')"
+            self._syntax.wrap(child.node, f"if({zoned}, try_cast(x as timestamptz)::varchar, x)")
         return OTHER
 
-    def _operator(self, node: Node, scope: Scope) -> Origin:
-        inner = self.operands(node["children"], scope)
-        match node["type"]:
+    def _operator(self, name: str, inner: list[Operand]) -> Origin:
+        match name:
             case "COMPARE_IN" | "COMPARE_NOT_IN":
-                self._rules.compare(inner, is_ordering=False)
-            case "OPERATOR_IS_NULL" | "OPERATOR_IS_NOT_NULL" | "OPERATOR_NOT":
-                self._rules.nullify(inner[0])
+                self._rules.compare(inner, name)
+            case "OPERATOR_IS_NULL" | "OPERATOR_IS_NOT_NULL":
+                self._rules.pass_on(inner[0])
             case "OPERATOR_COALESCE" | "OPERATOR_TRY":
-                for each in inner[:-1]:
-                    self._rules.nullify(each)
-                return self._rules.choose(inner)
+                origin = self._rules.choose(inner)
+                for each in inner[:-1] if flat(origin).texts else ():
+                    self._rules.pass_on(each)
+                return origin
             case "ARRAY_CONSTRUCTOR":
                 return [self._rules.choose(inner)]
             case "ARRAY_EXTRACT" | "STRUCT_EXTRACT":
                 return _part(inner)
             case "ARRAY_SLICE":
                 return inner[0].origin if isinstance(inner[0].origin, list) else TEXT
+            case _ if name != "GROUPING_FUNCTION":  # which only names keys
+                for each in inner:
+                    self._rules.natural(each)
         return OTHER
 
     def _subquery(self, node: Node, scope: Scope) -> Origin:
-        query = node["subquery"]["node"]
-        columns = self._query(query, scope)
-        if node["subquery_type"] == "SCALAR":
-            return merged(each.origin for each in columns)
-        if node["subquery_type"] != "ANY":
-            return OTHER
-        left = self.operand(node["child"], scope)
-        if len(columns) == 1:
+        origins = [each.origin for each in self._query(node["subquery"]["node"], scope)]
+        if node["subquery_type"] == "ANY":
             outer = self._syntax.expression("(select x from (select 1) as found(x))")["subquery"]
-            right = Operand(outer["node"]["select_list"][0], columns[0].origin)
-            is_ordering = bool(_ORDERING.search(node["comparison_type"]))
-            self._rules.compare([left, right], is_ordering=is_ordering)
+            row = (
+                {str(n): each for n, each in enumerate(origins)} if origins[1:] else merged(origins)
+            )
+            right = Operand(outer["node"]["select_list"][0], row)
+            self._rules.compare(
+                [self.operand(node["child"], scope), right], node["comparison_type"]
+            )
             if right.node["class"] != "COLUMN_REF":
                 outer["node"]["from_table"]["subquery"] = node["subquery"]
                 node["subquery"] = outer
-        elif isinstance(left.origin, dict):
-            for origin, column in zip(left.origin.values(), columns, strict=False):
-                self._rules.match(merged([origin, column.origin]))
-        return OTHER
+        return merged(origins) if node["subquery_type"] == "SCALAR" else OTHER
 
     # --- Functions ---
 
     def _function(self, node: Node, scope: Scope) -> Origin:
-        name = node["function_name"].lower()
+        name, rules = node["function_name"].lower(), self._rules
         if scope.of_aggregates and self._syntax.is_aggregate(node):
             scope = scope.of_aggregates
+        arguments = self._arguments(node, scope)
+        self.naturals([node[k] for k in node.keys() - {"arguments", "partitions", *_KEYS}], scope)
+        rules.match([each.origin for each in self.operands(node.get("partitions"), scope)])
+        keys = self.operands([node.get(each) for each in _KEYS], scope)
+        # With "within group", the key is the result. With "distinct", it must be an argument.
+        is_result = name in ("quantile_disc", "mode") and node["class"] == "FUNCTION" and keys
+        for key in keys:
+            rules.order_whole(key.origin) if is_result or node["distinct"] else rules.order(key)
+        if is_result or not arguments:
+            return keys[0].origin if is_result else [NOTHING] if name == "list_value" else OTHER
+        if node["distinct"] or name == "mode":
+            rules.match(arguments[0].origin)
+        if name == "count" or node.get("ignore_nulls") or _SKIPS_NULLS.fullmatch(name):
+            rules.pass_on(arguments[0])
+        result = self._selecting(name, node, arguments) or self._passing(name, arguments)
+        return result or self._computing(name, node, arguments)
+
+    def _arguments(self, node: Node, scope: Scope) -> list[Operand]:
+        *path, name = node.get("qualified_name", {}).get("path") or [""]
+        if path and scope.find(path):  # day.month() is month(day)
+            column = self._syntax.expression("x") | {"column_names": path}
+            node["arguments"].insert(0, {"name": "", "expression": column})
+            node.update(qualified_name={"path": [name]}, schema="", catalog="")
         arguments: list[Operand] = []
         for each in expressions_in(node["arguments"]):
             if each.get("syntax_type") == "LAMBDA_KEYWORD" and arguments:
                 names = [n["column_names"][0] for n in nodes(each["lhs"]) if "column_names" in n]
+                if "reduce" in name:  # its lambda gets its own results
+                    self._rules.natural(arguments[0])
                 item = Column(names[0].lower(), part_of(arguments[0].origin))
                 inner = scope.inner([item, *(Column(n.lower(), OTHER) for n in names[1:])])
                 arguments.append(self.operand(each["expr"], inner))
             else:
                 arguments.append(self.operand(each, scope))
-        self.conditions([node.get("filter"), node.get("filter_expr")], scope)
-        for key in self.operands(node.get("partitions"), scope):
-            self._rules.group(key.origin)
-        keys = self.operands([node.get(n) for n in ("order_bys", "orders", "arg_orders")], scope)
-        # With "within group", the key is the result. With "distinct", it must be an argument.
-        is_result = name in ("quantile_disc", "mode") and node["class"] == "FUNCTION" and keys
-        for key in keys:
-            if is_result or node["distinct"]:
-                self._rules.order_whole(key.origin)
-            else:
-                self._rules.order(key)
-        if node["distinct"] and name not in ("sum", "avg"):
-            self._rules.group([each.origin for each in arguments])
-        if is_result or not arguments:
-            return keys[0].origin if is_result else OTHER
-        return (
-            self._sorting(name, node, arguments)
-            or self._passing(name, arguments)
-            or self._computing(name, node, arguments)
-        )
+        return arguments
 
-    def _sorting(self, name: str, node: Node, arguments: list[Operand]) -> Origin | None:
-        """Handle the functions that depend on the order of values."""
-        rules, first = self._rules, arguments[0]
+    def _selecting(self, name: str, node: Node, arguments: list[Operand]) -> Origin | None:
+        """Return the origin of the result, if that is a value of the first argument."""
+        rules, (first, *others) = self._rules, arguments
         if name in ("min", "max"):  # the result is the text of the right row
-            key = Operand(deepcopy(first.node), first.origin)
-            if rules.order(key):
+            if rules.order(key := Operand(deepcopy(first.node), first.origin)):
                 node["arguments"].insert(1, {"name": "", "expression": key.node})
                 node.update(function_name=f"arg_{name}", qualified_name={"path": [f"arg_{name}"]})
-            return [first.origin] if arguments[1:] else first.origin
-        if _SELECTS_BY_SECOND.fullmatch(name) and arguments[1:]:
-            rules.order(arguments[1])
-            return [first.origin] if arguments[2:] else first.origin
-        if _SORTS_ITEMS.fullmatch(name):
-            rules.order_whole(first.origin)
-            return first.origin if name.endswith("sort") else part_of(first.origin)
+            return [first.origin] if others else first.origin
+        if _RETURNS_FIRST.fullmatch(name) or _SKIPS_NULLS.fullmatch(name):
+            for each in others:
+                rules.order(each)
+            return [first.origin] if others[1:] and "slice" not in name else first.origin
         if _SELECTS_BY_ORDER.fullmatch(name):
-            values = arguments if name in ("greatest", "least") else [first]
-            whole = merged(each.origin for each in values)
-            kind = rules.type_of(whole)
-            is_mean = name == "median" and kind is not None and kind.family == "number"
-            is_kept = not is_mean and rules.sorts_as_text(whole)
-            return whole if is_kept or not rules.compare(values, is_ordering=True) else OTHER
+            values = merged(a.origin for a in (arguments if name.endswith("st") else [first]))
+            is_mean = name == "median" and evidence_of(values).usual_shape == "number"
+            return values if sorts_as_text(values) and not is_mean else None
         return None
 
     def _passing(self, name: str, arguments: list[Operand]) -> Origin | None:
-        """Handle the functions that return their arguments, or parts of them."""
+        """Return the origin of the result, if the function takes values apart or together."""
         rules, first, result = self._rules, arguments[0], None
-        if name in ("lag", "lead") and arguments[2:]:
-            result = rules.choose([first, arguments[2]])
-        elif _RETURNS_FIRST.fullmatch(name):
-            result = first.origin
-        elif _RETURNS_PART.fullmatch(name):
+        if _RETURNS_PART.fullmatch(name):
             result = _part(arguments)
-        elif name in ("list", "array_agg", "list_value", "list_pack"):
+        elif _RETURNS_LIST.fullmatch(name):
             result = [rules.choose(arguments)]
+        elif _RETURNS_ONE.fullmatch(name) or (name == "||" and isinstance(first.origin, list)):
+            place = {"if": 0, "lag": 1, "lead": 1}.get(name, len(arguments))  # of what is no value
+            for each in arguments[place : place + 1]:
+                rules.natural(each)
+            result = rules.choose(arguments[:place] + arguments[place + 1 :])
+        elif name == "nullif" and not (both := flat([a.origin for a in arguments])).has_other:
+            rules.match(both)
+            result = first.origin
         elif name.endswith(("apply", "_transform")) and isinstance(first.origin, list):
             result = [arguments[-1].origin]
         elif name in ("struct_pack", "row"):
-            result = {
-                (name_in(each.node) if name == "struct_pack" else str(number)): each.origin
-                for number, each in enumerate(arguments)
-            }
-        elif name in ("if", "ifnull"):
-            rules.nullify(first)
-            result = rules.choose(arguments[-2:])
-        elif name == "nullif":
-            is_text = not flat(arguments[-1].origin).has_other
-            result = first.origin if is_text else rules.choose(arguments)
+            names = (str(n) if name == "row" else name_in(a.node) for n, a in enumerate(arguments))
+            result = {n: each.origin for n, each in zip(names, arguments, strict=True)}
         return result
 
     def _computing(self, name: str, node: Node, arguments: list[Operand]) -> Origin:
-        rules, first = self._rules, arguments[0]
-        whole = flat([each.origin for each in arguments])
-        if name == "count":
-            rules.nullify(first)
-            return OTHER
-        is_column = first.node["class"] == "COLUMN_REF"
-        if name == "sum" and is_column and (exact := rules.exact_type(first.origin)):
+        rules, first, every = self._rules, arguments[0], flat([a.origin for a in arguments])
+        if _SEARCHES.fullmatch(name) and isinstance(first.origin, list):
+            rules.match(every, is_join=True)
+            return first.origin if name.endswith("distinct") else OTHER
+        if name == "sum" and first.node["class"] == "COLUMN_REF" and (exact := _exact(every)):
             self._syntax.wrap(first.node, f"try_cast(x::varchar as {exact})")
             self._syntax.wrap(node, "x::varchar::double")
-            return OTHER
-        if name in ("sum", "avg", "+", "-", "*", "/") or _CALCULATES.fullmatch(name):
+        elif name in ("sum", "avg", "+", "-", "*", "/"):  # reading the catalog takes 60 ms
             for each in arguments:
                 rules.calculate(each)
-            return OTHER
+        elif name != "count":
+            return self._by_catalog(name, arguments, keeps_quotes=has_json_literal(every))
+        return OTHER
+
+    def _by_catalog(self, name: str, arguments: list[Operand], *, keeps_quotes: bool) -> Origin:
         overloads = self._syntax.functions[name]
+        results = {"VARCHAR"} if _RETURNS_TEXT.fullmatch(name) else {o.result for o in overloads}
         for index, each in enumerate(arguments):
             kinds = {(o.parameters[index:] or [o.rest or ""])[0] for o in overloads}
-            takes_text = "VARCHAR" in kinds or _RETURNS_TEXT.fullmatch(name)
-            if not isinstance(each.origin, Scalar):
-                continue
-            if name == "strftime" or kinds.isdisjoint(("VARCHAR", "JSON", "ANY", "T", "K", None)):
-                rules.calculate(each)
-            elif takes_text and not _TAKES_JSON.fullmatch(name) and not has_json_literal(whole):
-                rules.unquote(each)
-        results = {each.result for each in overloads}
-        if _RETURNS_TEXT.fullmatch(name) or "VARCHAR" in results:
-            return TEXT
-        return [TEXT] if results == {"VARCHAR[]"} else OTHER
+            is_any = any(re.search(r"ANY|\b[TKV]\b|None", str(kind)) for kind in kinds)
+            is_text = kinds & {"VARCHAR", "JSON"} and not isinstance(each.origin, list)
+            if kinds & {"DATE", "BIGINT"} and type_of(each.origin):  # as in strftime and hex
+                is_text = False
+            is_written = results <= {"VARCHAR", "JSON"} and is_any
+            if is_text or is_written or _TAKES_TEXT.fullmatch(name):
+                if any(o.is_aggregate for o in overloads):
+                    self._rules.pass_on(each)
+                if not keeps_quotes and not _TAKES_JSON.fullmatch(name):
+                    self._rules.as_text(each)
+            else:
+                (self._rules.natural if is_any else self._rules.calculate)(each)
+        return [TEXT] if results == {"VARCHAR[]"} else TEXT if "VARCHAR" in results else OTHER
 
 
 def name_in(expression: Node) -> str:
@@ -339,3 +340,9 @@ def name_in(expression: Node) -> str:
 
 def _part(arguments: list[Operand]) -> Origin:
     return part_of(arguments[0].origin, min(flat(arguments[-1].origin).literals, default=""))
+
+
+def _exact(origin: Scalar) -> str | None:
+    """Return the declared decimal type of a column of floats."""
+    kinds = [f.evidence.type if f.kind == pa.float64() else None for f in origin.fields]
+    return kinds[0].name if len(kinds) == 1 and kinds[0] and "decimal" in kinds[0].name else None

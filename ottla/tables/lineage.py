@@ -9,7 +9,8 @@ import pyarrow as pa
 from msgspec import Struct
 from pyarrow import types
 
-from ottla.tables.column_types import JSON
+from ottla.tables.column_types import JSON, NULL
+from ottla.tables.evidence import Evidence
 from ottla.tables.leaves import Path
 from ottla.tables.natural_types import TEXTS
 from ottla.tables.topic import Topic
@@ -20,8 +21,17 @@ class Field(NamedTuple):
 
     topic: Topic
     path: Path
-    is_text: bool
-    is_json: bool
+    kind: pa.DataType
+
+    @property
+    def name(self) -> str:
+        """The name for the user."""
+        return ".".join(self.path)
+
+    @property
+    def evidence(self) -> Evidence:
+        """What is known of its natural type. Asking for it costs time in every later batch."""
+        return self.topic.evidence(self.path)
 
     @property
     def alone(self) -> Scalar:
@@ -44,8 +54,13 @@ class Scalar(Struct, frozen=True):
     @property
     def texts(self) -> list[Field]:
         """The fields that SQL takes for text."""
-        found = (each for each in self.fields if each.is_text)
+        found = (each for each in self.fields if each.kind in TEXTS)
         return sorted(found, key=lambda each: (each.topic.name, each.path))
+
+    @property
+    def has_json(self) -> bool:
+        """Whether a field has mixed types, so that its strings are in quotes."""
+        return any(each.kind == JSON for each in self.fields)
 
 
 Origin: TypeAlias = "Scalar | dict[str, Origin] | list[Origin]"
@@ -62,8 +77,7 @@ def origin_of(topic: Topic, path: Path, kind: pa.DataType) -> Origin:
         return {f.name.lower(): origin_of(topic, (*path, f.name), f.type) for f in kind}
     if types.is_map(kind) or types.is_list(kind):
         return [origin_of(topic, path, kind.item_type if types.is_map(kind) else kind.value_type)]
-    field = Field(topic, path, kind in TEXTS, kind == JSON)
-    return Scalar(frozenset([field]), has_other=not field.is_text and not types.is_null(kind))
+    return Scalar(frozenset([Field(topic, path, kind)]), has_other=kind not in (*TEXTS, NULL))
 
 
 def scalars_in(origin: Origin) -> Iterator[Scalar]:
@@ -90,11 +104,12 @@ def flat(origin: Origin) -> Scalar:
 def merged(origins: Iterable[Origin]) -> Origin:
     """Return the origin of a value that is any one of several."""
     origins = list(origins)
-    if structs := [each for each in origins if isinstance(each, dict)]:
+    scalars: list[Origin] = [each for each in origins if isinstance(each, Scalar)]
+    if structs := [each for each in origins if isinstance(each, dict)]:  # or columns(...)
         names = dict.fromkeys(name for each in structs for name in each)
-        return {name: merged(each.get(name, NOTHING) for each in structs) for name in names}
-    if lists := [each[0] for each in origins if isinstance(each, list)]:
-        return [merged(lists)]
+        return {n: merged(scalars + [each.get(n, NOTHING) for each in structs]) for n in names}
+    if items := [each[0] for each in origins if isinstance(each, list)]:
+        return [merged(scalars + items)]
     return flat(origins)
 
 
@@ -104,7 +119,7 @@ def part_of(origin: Origin, name: str = "") -> Origin:
         return origin.get(name.lower(), OTHER)
     if isinstance(origin, list):
         return origin[0]
-    if wholes := origin.parts_of | {each for each in origin.fields if each.is_json}:
+    if wholes := origin.parts_of | {each for each in origin.fields if each.kind == JSON}:
         return Scalar(has_text=True, parts_of=wholes)
     return OTHER if origin.has_other else TEXT
 

@@ -180,6 +180,15 @@ class NaturalTypes:
 
         return with_leaves(values, change)
 
+    def notes(self, path: Path) -> list[str]:
+        """Return what the user must know about a watched field, if it is converted."""
+        name, evidence = ".".join(path), self.watched[path]
+        if not self._is_converted(path) or (evidence.type is None and evidence.sorts_as_text):
+            return []
+        pairs = [evidence.two_spellings] if evidence.is_undeclared else []
+        merges = [note_on_spellings(name, each, are_equal=True) for each in pairs if each]
+        return notes_on_conversion(name, evidence) + merges
+
     def _is_converted(self, path: Path) -> bool:
         is_needed = path in self.converted or path in self._long
         return self.is_typed or is_needed or self._told_type(path) is not None
@@ -217,7 +226,30 @@ class NaturalTypes:
             if not self.is_typed and evidence.are_integers and not evidence.is_beside_numbers:
                 evidence.is_beside_numbers = records.has_numbers
         if leaf.type in TEXTS or evidence.declared or evidence.told:
+            if self._is_converted(path) and evidence.is_undeclared:
+                evidence.watch_spellings()
             evidence.add(_texts(leaf), lambda index: records.place(rows[index]))
+
+
+def notes_on_conversion(name: str, evidence: Evidence) -> list[str]:
+    """Return the notes for a column that is used with its natural type."""
+    remedy = f'specify its type to confirm that, or types={{"{name}": "text"}} if it is text'
+    notes = [f"in column {name}, {each}; {remedy}" for each in evidence.assumptions]
+    notes = [] if evidence.told else notes
+    return [doubt, *notes] if (doubt := doubt_about(name, evidence)) else notes
+
+
+def note_on_spellings(name: str, pair: str, *, are_equal: bool) -> str:
+    """Return the note for two texts that look like one number."""
+    if are_equal:
+        return (
+            f"where column {name} has its natural type, {pair} are equal; "
+            f'specify types={{"{name}": "text"}} to keep them apart, or its type to confirm that'
+        )
+    return (
+        f"column {name} is matched and grouped as text, so {pair} differ; "
+        f'specify typed=True to unite them, or types={{"{name}": "text"}} if it is meant as text'
+    )
 
 
 def doubt_about(name: str, evidence: Evidence) -> str | None:

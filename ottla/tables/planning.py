@@ -10,14 +10,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 
-import duckdb
 import pyarrow as pa
 
 from ottla.tables.column_types import NULL, fields_of
 from ottla.tables.datasets import Dataset
 from ottla.tables.decoding import column_name
 from ottla.tables.lineage import Field
-from ottla.tables.natural_types import doubt_about
+from ottla.tables.natural_types import TEXTS
 from ottla.tables.rewriting import Rewriter
 from ottla.tables.statements import Statement
 from ottla.tables.syntax import Syntax
@@ -38,7 +37,6 @@ class Planner:
     ) -> None:
         self._syntax, self._statement = syntax, statement
         self.topics, self.parameters = topics, parameters
-        self._is_rewritten = True
         self._converted: set[Field] = set()
         self._alternatives = self._alternative_plans()
         self._knowledge: object = None
@@ -88,23 +86,25 @@ class Planner:
                 self._current() != self._planned or self.learn_all() for _ in self._alternatives
             )
 
-    def notes(self, *, has_failed: bool = False) -> list[str]:
-        """Return what the user must know about the result, or about the failure."""
+    def notes(self) -> list[str]:
+        """Return what may make the result wrong."""
         with self._locked():
             self._current()
-            rules = self._rewriter.rules
-            notes = rules.hints | rules.notes if has_failed else dict(rules.notes)
-            for field in rules.edited | rules.whole:
-                name = ".".join(field.path)
-                if not self._is_rewritten:
-                    notes[name] = f"column {name} is text in this query; specify typed=True"
-                elif doubt := doubt_about(name, field.topic.evidence(field.path)):
-                    notes[name] = doubt
-            found = [note for _, note in sorted(notes.items())]
+            found = sorted(self._rewriter.rules.notes())
             for topic, dataset in zip(self.topics, self.datasets, strict=True):
                 is_described = self._statement.needs_all_records
-                found += topic.notes(topic.decoder.columns if is_described else dataset.scanned)
+                found += topic.doubts(topic.decoder.columns if is_described else dataset.scanned)
             return list(dict.fromkeys(found))
+
+    def hints(self) -> list[str]:
+        """Return what may have made the query fail."""
+        with self._locked():
+            notes, hints = self.notes(), self._rewriter.rules.hints
+            for field in self._rewriter.expressions.named:
+                if (evidence := field.topic.natural.watched.get(field.path)) and evidence.type:
+                    kind = evidence.type.name
+                    hints.add(f"column {field.name} has the type {kind}; write ::text for its text")
+            return notes + sorted(hints)
 
     def _alternative_plans(self) -> Iterator[None]:
         """Some SQL takes no map for a struct, or no conversion in the place of a column."""
@@ -113,10 +113,8 @@ class Planner:
             topic.decoder.allows_maps = False
         yield
         for fields in (edited, edited | named):
-            self._converted = {each for each in fields if each.is_text}
+            self._converted = {each for each in fields if each.kind in TEXTS}
             yield
-        self._converted, self._is_rewritten = set(), False
-        yield
 
     def _current(self) -> tuple[str, list[pa.Schema]]:
         """Return the SQL and the columns of the topics."""
@@ -128,7 +126,7 @@ class Planner:
                     topic.evidence(path)
             datasets = self._datasets([])
             text = self._rewrite(datasets)
-            if not self._is_rewritten or self._rewriter.rules.whole <= whole:
+            if self._rewriter.rules.whole <= whole:
                 self._knowledge = self._known()
                 text = f"{self._statement.prefix} {text}".removeprefix(" ")
                 return text, [each.schema for each in datasets]
@@ -138,35 +136,11 @@ class Planner:
         columns = {t.name.lower(): d.columns() for t, d in zip(self.topics, datasets, strict=True)}
         self._rewriter = Rewriter(self._syntax, columns, self.parameters)
         text = self._statement.text
-        if not self._statement.has_tree:
-            self._note_united_spellings()
-        elif self.topics:
-            try:
-                rewritten = self._rewriter.rewrite(text)
-                text = rewritten if self._is_rewritten else text
-            except (RecursionError, duckdb.SerializationException):
-                self._rewriter.expressions.needs_all_fields = True
-                if not self.topics[0].selection.typed:
-                    self._rewriter.rules.notes[""] = (
-                        "the query is nested too deeply to convert numbers and times in text "
-                        "columns; specify typed=True"
-                    )
+        if self._statement.has_tree and self.topics:
+            text = self._rewriter.rewrite(text)
         for topic in self.topics:
             topic.decoder.needs_all_fields = self._rewriter.expressions.needs_all_fields
         return text
-
-    def _note_united_spellings(self) -> None:
-        """A pivot without a tree has natural types, even if the user has not asked for them."""
-        names = {name.lower() for name in self._statement.columns}
-        for path, evidence in (each for t in self.topics for each in t.natural.watched.items()):
-            if path[-1].lower() in names:
-                evidence.watch_spellings()
-            if evidence.two_spellings and evidence.is_guess:
-                name = ".".join(path)
-                self._rewriter.rules.notes[name] = (
-                    f"column {name} has its natural type, so {evidence.two_spellings} are equal; "
-                    f'specify types={{"{name}": "text"}} if it is meant as text'
-                )
 
     def _datasets(self, failures: list[BaseException]) -> list[Dataset]:
         return [Dataset(topic, self._statement.columns, failures) for topic in self.topics]

@@ -44,6 +44,8 @@ _ABOUT_TYPES: Final = re.compile(
 )
 """The errors of DuckDB that other types of columns may prevent."""
 
+_ABOUT_VALUES: Final = re.compile("VARCHAR|STRING|[Cc]onver|No function matches")
+
 
 def sql(
     query: str,
@@ -53,6 +55,7 @@ def sql(
     on_error: OnError = "fail",
     infer_all: bool = False,
     typed: bool = False,
+    strict: bool = False,
     types: Mapping[str, str] | None = None,
     max_bytes: int = TABLE_BYTES_MAX,
     bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
@@ -65,7 +68,12 @@ def sql(
     invalid. A query can read any file that this process can, so do not run untrusted SQL.
     """
     selection = Selection(
-        latest=latest, on_error=on_error, infer_all=infer_all, typed=typed, types=types
+        latest=latest,
+        on_error=on_error,
+        infer_all=infer_all,
+        typed=typed,
+        strict=strict,
+        types=types,
     )
     with Cluster(read_settings(SchemaSettings, bootstrap_servers, options)) as cluster:
         table, skipped = run_query(
@@ -116,7 +124,7 @@ def run_query(
         explain = partial(_explained, existing=existing, topics=topics)
         execution = _Execution(database, thread, planner, explain)
         result = restarting(partial(execution.attempt, consume, selection))
-        for each in planner.notes():
+        for each in selection.tolerated(planner.notes()) + [n for t in topics for n in t.notes()]:
             note(each)
         return result, sum(topic.skipped for topic in topics)
 
@@ -151,12 +159,14 @@ class _Execution:
         schema = pa.schema(map(pa.Field.with_name, map(with_json, reader.schema, kinds), names))
         schema = schema.with_metadata(selection.metadata if planner.topics else {})
         try:
-            return consume(schema, self._batches(reader, schema))
+            return consume(schema, self._batches(reader, schema, selection))
         except RestartError:
             self._thread.submit(reader.close).result()
             raise
 
-    def _batches(self, reader: Any, schema: pa.Schema) -> Iterator[pa.RecordBatch]:
+    def _batches(
+        self, reader: Any, schema: pa.Schema, selection: Selection
+    ) -> Iterator[pa.RecordBatch]:
         while (batch := self._call(next, reader, None)) is not None:
             self._planner.check()
             pairs = zip(batch.columns, schema.types, strict=True)
@@ -166,6 +176,8 @@ class _Execution:
         self._planner.check()
         for topic in self._planner.topics:
             topic.finish()
+        if selection.strict:  # before the result is printed
+            selection.tolerated(self._planner.notes())
 
     def _call(self, function: Callable[..., Any], *arguments: object) -> Any:
         try:
@@ -186,7 +198,8 @@ class _Execution:
             return restart_for(text)
         if not planner.is_as_written:  # the excerpt would only confuse
             text = re.sub(r"\s*\nLINE \d+:.*\n *\^+", "", text)
-        notes = planner.notes(has_failed=True)
+        notes = planner.hints() if _ABOUT_VALUES.search(text) else planner.notes()
+        notes += (each for topic in planner.topics for each in topic.notes())
         first = self._first_failure = self._first_failure or TableError("\n".join([text, *notes]))
         return RestartError(first) if is_about_types and planner.try_another() else first
 

@@ -47,6 +47,7 @@ class ScanOptions(SchemaOptions, total=False):
     on_error: OnError
     infer_all: bool
     typed: bool
+    strict: bool
     types: Mapping[str, str] | None
     bootstrap_servers: str | Iterable[str]
 
@@ -137,6 +138,7 @@ def scan(
     on_error: OnError = "fail",
     infer_all: bool = False,
     typed: bool = False,
+    strict: bool = False,
     types: Mapping[str, str] | None = None,
     bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
     **options: Unpack[SchemaOptions],
@@ -162,6 +164,7 @@ def scan(
             ``_error``, or ``"skip"`` and count it.
         infer_all: infer the columns from all records instead of a sample, by reading them first.
         typed: give numbers and times that JSON holds as text their natural types.
+        strict: fail instead of logging a note about the values of a column.
         types: the SQL types of some fields, such as ``{"total": "decimal(12,2)", "zip": "text"}``.
         bootstrap_servers: ``host:port`` of one broker or several, by their gRPC ports.
         **options: the settings of :class:`~ottla.client.settings.SchemaSettings`.
@@ -169,7 +172,7 @@ def scan(
     Raises:
         DeserializationError: a record is malformed, or does not fit the columns.
         OffsetOutOfRangeError: records were deleted or truncated before they were read.
-        TableError: an argument is invalid, or the position belongs to another topic.
+        TableError: an argument or the position is invalid, or ``strict`` has met a doubt.
         OttlaError: a partition or the schema registry stays unavailable, or access is denied.
     """
     selection = Selection(
@@ -183,6 +186,7 @@ def scan(
         on_error=on_error,
         infer_all=infer_all,
         typed=typed,
+        strict=strict,
         types=types,
     )
     settings = read_settings(SchemaSettings, bootstrap_servers, options)
@@ -279,7 +283,7 @@ def _batches(
     yield from topic.batches(schema, topic.ranges, may_restart=may_restart, limit=limit)
     topic.finish()
     log_skipped(topic.skipped)
-    for note in topic.notes(schema.names):
+    for note in topic.notes() + topic.selection.tolerated(topic.doubts(schema.names)):
         log_note(note)
 
 

@@ -1,7 +1,8 @@
-"""Rewrites a query so that numbers and times in text columns behave as numbers and times.
+"""Follows the columns of topics through a query's subqueries, joins and aliases.
 
-It follows the columns of topics through subqueries, joins and aliases as DuckDB's binder does.
-:mod:`ottla.tables.coercion` has the rules. The result keeps the names of its columns.
+The query is edited on the way, by the rules of :mod:`ottla.tables.coercion`. Its result keeps the
+names of its columns. If a name cannot be followed, it may be any column of a subquery, so all of
+those get their natural types.
 """
 
 from __future__ import annotations
@@ -9,14 +10,16 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping
 from copy import deepcopy
-from itertools import cycle
+from itertools import chain, cycle, repeat, takewhile
 from pathlib import PurePath
+
+from duckdb import SerializationException
 
 from ottla.tables.coercion import Coercion, Operand
 from ottla.tables.expressions import Expressions, name_in
-from ottla.tables.lineage import OTHER, TEXT, Column, Scope, flat, merged
+from ottla.tables.lineage import OTHER, TEXT, Column, Origin, Scope, flat, merged
 from ottla.tables.results import distinct_names
-from ottla.tables.syntax import Node, Syntax, nodes
+from ottla.tables.syntax import Node, Syntax, has_columns, nodes
 
 _Selected = list[tuple[Column, Node | None]]
 """The columns of a result, each with an expression that gives it in ``order by``, if any does."""
@@ -29,14 +32,22 @@ class Rewriter:
         self, syntax: Syntax, topics: Mapping[str, list[Column]], parameters: object
     ) -> None:
         self._syntax, self._topics = syntax, topics
+        self._passed: list[Origin] = []
         self.rules = Coercion(syntax)
         self.expressions = Expressions(syntax, self.rules, parameters, self._query)
 
     def rewrite(self, query: str) -> str:
         """Return a ``select`` with conversions, or as it is if it needs none."""
-        before, node = (self._syntax.parse(query)["statements"][0]["node"] for _ in range(2))
-        self._query(node, Scope())
-        return query if node == before else self._syntax.text(node)
+        try:
+            before, node = self._syntax.query(query), self._syntax.query(query)
+            self._query(node, Scope())
+            query = query if node == before else self._syntax.text(node)
+        except (RecursionError, SerializationException):
+            self.expressions.needs_all_fields = True
+            self.rules.convert_whole([c.origin for some in self._topics.values() for c in some])
+            self.rules.doubts.add("the query is nested too deeply to keep the text of numbers")
+        self.rules.convert_whole(self._passed if self.expressions.has_unknown_name else [])
+        return query
 
     def _query(self, node: Node, outer: Scope) -> list[Column]:
         scope = outer.inner([])
@@ -54,6 +65,10 @@ class Rewriter:
                 self._order(modifier, selected, scope)
             elif modifier["type"] == "DISTINCT_MODIFIER":
                 self._group(modifier["distinct_on_targets"], selected, scope)
+            else:
+                self.expressions.naturals(modifier, scope)
+        if outer.outer:
+            self._passed += (each.origin for each, _ in selected)
         return [Column(each.name, each.origin) for each, _ in selected]
 
     def _combined(self, node: Node, scope: Scope) -> list[Column]:
@@ -70,7 +85,8 @@ class Rewriter:
             node.get("setop_all") and "UNION" in node["setop_type"]
         )
         for each in columns:
-            self.rules.unite(each.origin, is_distinct=not keeps_all)
+            self.rules.unite(each.origin)
+            self.rules.match([] if keeps_all else each.origin)
         return columns
 
     # --- Select ---
@@ -83,14 +99,14 @@ class Rewriter:
             selected += self._item(item, scope)
             if item["alias"] and selected:
                 aliases.columns.append(selected[-1][0])
-        self.expressions.conditions([node["where_clause"], node["qualify"]], scope)
+        self.expressions.naturals([node["where_clause"], node["qualify"]], scope)
         if node["group_expressions"]:
             self._group(node["group_expressions"], selected, scope)
         self._having(node["having"], aliases.columns, scope)
         if node["aggregate_handling"] == "FORCE_AGGREGATES":  # group by all
             for column, source in selected:
                 if source and flat(column.origin).texts and not self._has_aggregate(source):
-                    self.rules.group(column.origin)
+                    self.rules.match(column.origin)
                     self._syntax.wrap(source, "any_value(x)")
         return selected, scope
 
@@ -99,15 +115,15 @@ class Rewriter:
         if condition:
             inner = scope.inner([*aliases, *scope.columns])
             inner.of_aggregates = scope
-            self.expressions.conditions(condition, inner)
+            self.expressions.naturals(condition, inner)
 
     def _item(self, item: Node, scope: Scope) -> _Selected:
         if item["class"] == "STAR":
             return self._star(item, scope)
         before = deepcopy(item)
         origin = self.expressions.operand(item, scope).origin
-        is_several = any(each.get("columns") is True for each in nodes(item))
-        if isinstance(origin, dict) and (is_several or item.get("function_name") == "unnest"):
+        is_several = has_columns(item)
+        if isinstance(origin, dict) and (is_several or _unnests_fields(item)):
             return [(Column(name, each), None) for name, each in origin.items()]
         if item != before and not item["alias"] and not is_several:
             item["alias"] = self._syntax.name_of(before)
@@ -136,7 +152,7 @@ class Rewriter:
         for key in keys:
             found = _selected_by(key, selected)
             origins.append((found[0] if found else self.expressions.operand(key, scope)).origin)
-        self.rules.group(origins)
+        self.rules.match(origins)
 
     def _order(self, modifier: Node, selected: _Selected, scope: Scope) -> None:
         orders = []
@@ -183,7 +199,8 @@ class Rewriter:
                 columns = [Column(f"col{number}", each) for number, each in enumerate(origins)]
             case "SHOW_REF" if node["query"]:
                 shown = [each.origin for each in self._query(node["query"], scope)]
-                self.rules.summarize(shown if node["show_type"] == "SUMMARY" else [])
+                self.rules.convert_whole(shown if node["show_type"] == "SUMMARY" else [])
+                columns = self._described(node | {"query": self._syntax.query("select 1")})
             case "PIVOT":
                 columns = self._pivot(node, scope)
         if aliases := node.get("column_name_alias", []):
@@ -193,7 +210,9 @@ class Rewriter:
     def _table_function(self, name: str, node: Node, scope: Scope) -> list[Column]:
         if name == "unnest":
             return [Column(name, self.expressions.operand(node["function"], scope).origin)]
-        self.expressions.operands(node["function"]["arguments"], scope)
+        for each in self.expressions.operands(node["function"]["arguments"], scope):
+            if not name.startswith("json"):
+                self.rules.calculate(each)
         return self._described(node)
 
     def _described(self, table: Node) -> list[Column]:
@@ -203,7 +222,7 @@ class Rewriter:
     def _join(self, node: Node, scope: Scope) -> list[Column]:
         left = self._table(node["left"], scope)
         right = self._table(node["right"], scope.inner(left))
-        self.expressions.conditions(node["condition"], scope.inner(left + right))
+        self.expressions.naturals(node["condition"], scope.inner(left + right))
         shared = {name.lower() for name in node["using_columns"]}
         if node["ref_type"] == "NATURAL":
             self.expressions.needs_all_fields = True
@@ -212,7 +231,7 @@ class Rewriter:
             sides = [each for each in left + right if each.name == name and not each.is_hidden]
             origin = merged(each.origin for each in sides)
             self.expressions.named |= flat(origin).fields
-            self.rules.match(origin)
+            self.rules.match(origin, is_join=True)
             if node["ref_type"] == "ASOF":
                 self.rules.order_whole(origin)
             for each in sides:
@@ -225,48 +244,43 @@ class Rewriter:
     def _pivot(self, node: Node, scope: Scope) -> list[Column]:
         self.expressions.needs_all_fields = True
         columns = self._table(node["source"], scope)
-        scope = scope.inner(columns)
-        used = {
-            each.name
-            for part in nodes([node["aggregates"], node["pivots"]])
-            for each in self._columns_in(part, scope)
-        }
-        kept = [each for each in columns if each.name not in used]
-        if node["unpivot_names"]:
-            values = merged(each.origin for each in columns if each.name in used)
-            self.rules.unite(values, is_distinct=False)
-            kept += (Column(name.lower(), TEXT) for name in node["pivots"][0]["unpivot_names"])
-            return kept + [Column(name.lower(), values) for name in node["unpivot_names"]]
-        for pivot in node["pivots"]:
-            entries = flat(
-                [each.origin for each in self.expressions.operands(pivot["entries"], scope)]
-            )
-            for key in self.expressions.operands(pivot["pivot_expressions"], scope):
-                self.rules.match(merged([key.origin, entries]))
-        origins = [  # the name of a single aggregate is not part of the columns' names
-            self._item(each, scope)[0][0].origin
-            if node["aggregates"][1:]
-            else self.expressions.operand(each, scope).origin
-            for each in node["aggregates"]
-        ]
-        groups = [name.lower() for name in node["groups"]]
-        kept = [each for name in groups for each in columns if each.name == name] or kept
-        source = self._syntax.table_of([each.name for each in columns])
-        names = list(self._syntax.columns_of(node | {"source": source}))[len(kept) :]
-        if not names:  # the values cannot be followed any further
-            self.rules.order_whole(origins)
-        return kept + list(map(Column, map(str.lower, names), cycle(origins or [OTHER])))
-
-    def _columns_in(self, node: Node, scope: Scope) -> list[Column]:
-        if node.get("class") == "STAR":
-            return self.expressions.star(node, scope)
-        names = [name.lower() for name in node.get("column_names", ())]
-        return [each for each in scope.columns if each.name in names]
+        scope, source = scope.inner(columns), self._syntax.table_of([c.name for c in columns])
+        self._passed += (each.origin for each in columns)
+        names = [each.name for each in self._described(node | {"source": source})]
+        self.expressions.has_unknown_name |= not names
+        labels, values = node["pivots"][0]["unpivot_names"], node["unpivot_names"]
+        own = {each.name: each for each in columns}
+        kept = [own[n] for n in takewhile(own.__contains__, names[: -len(labels + values) or None])]
+        if values:
+            self.rules.unite(origin := merged(c.origin for c in columns if c not in kept))
+            self.rules.nullify_whole(origin)
+            origins = [TEXT] * len(labels) + [origin] * len(values)
+        else:
+            self.rules.match([each.origin for each in kept])
+            for pivot in node["pivots"]:
+                entries = [e.origin for e in self.expressions.operands(pivot["entries"], scope)]
+                for key in self.expressions.operands(pivot["pivot_expressions"], scope):
+                    self.rules.match(merged([key.origin, *entries]))
+            origins = [  # the name of a single aggregate is not part of the columns' names
+                self._item(each, scope)[0][0].origin
+                if node["aggregates"][1:]
+                else self.expressions.operand(each, scope).origin
+                for each in node["aggregates"]
+            ]
+        return kept + list(map(Column, names[len(kept) :], cycle(origins or [OTHER])))
 
 
 def _renamed(columns: list[Column], names: list[str], table: str = "") -> list[Column]:
     every = distinct_names([*map(str.lower, names), *(each.name for each in columns[len(names) :])])
-    return [Column(name, each.origin, table) for name, each in zip(every, columns, strict=False)]
+    origins = chain((each.origin for each in columns), repeat(OTHER))
+    return list(map(Column, every, origins, repeat(table)))
+
+
+def _unnests_fields(item: Node) -> bool:
+    """With an alias and without ``recursive``, ``unnest`` gives the structs in a list."""
+    return item.get("function_name") == "unnest" and (
+        not item["alias"] or len(item["arguments"]) > 1
+    )
 
 
 def _selected_by(key: Node, selected: _Selected) -> tuple[Column, Node | None] | None:

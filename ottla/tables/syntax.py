@@ -39,6 +39,10 @@ class Syntax:
             self._parsed[query] = self._value("json_serialize_sql(?::varchar)", query)
         return dict(json.loads(self._parsed[query]))
 
+    def query(self, text: str) -> Node:
+        """Return a new node of a valid query."""
+        return dict(self.parse(text)["statements"][0]["node"])
+
     def text(self, query: Node) -> str:
         """Return the SQL of a query's node."""
         tree = {"error": False, "statements": [{"node": query}]}
@@ -46,12 +50,12 @@ class Syntax:
 
     def name_of(self, expression: Node) -> str:
         """Return the name of the column that an expression without an alias gives."""
-        query = self._query("select 1") | {"select_list": [expression]}
+        query = self.query("select 1") | {"select_list": [expression]}
         return self.text(query).removeprefix("SELECT ")
 
     def expression(self, text: str) -> Node:
         """Return the tree of an expression."""
-        return dict(self._query(f"select {text}")["select_list"][0])
+        return dict(self.query(f"select {text}")["select_list"][0])
 
     def wrap(self, node: Node, template: str) -> None:
         """Replace an expression in place by ``template``, in which ``x`` stands for it."""
@@ -65,11 +69,15 @@ class Syntax:
 
     def columns_of(self, table: Node) -> dict[str, str]:
         """Return the types of a file's or a table function's columns, if it can stand alone."""
-        return self._describe(self._query("select *") | {"from_table": table})
+        return self._describe(self.query("select *") | {"from_table": table})
+
+    def stands_alone(self, expression: Node) -> bool:
+        """Return whether an expression needs no table, like ``current_date``."""
+        return bool(self._describe(self.query("select 1") | {"select_list": [expression]}))
 
     def table_of(self, names: list[str]) -> Node:
         """Return a table that has nulls in these columns."""
-        table = dict(self._query("from (select 1)")["from_table"])
+        table = dict(self.query("from (select 1)")["from_table"])
         items = [self.expression("null") | {"alias": name} for name in names]
         table["subquery"]["node"]["select_list"] = items
         return table
@@ -80,7 +88,7 @@ class Syntax:
             pattern = pattern | {
                 "literal": {"kind": "STRING", "text": f"(?i){pattern['literal']['text']}"}
             }
-        query = self._query("select columns('')") | {"from_table": self.table_of(names)}
+        query = self.query("select columns('')") | {"from_table": self.table_of(names)}
         query["select_list"][0]["expr"] = pattern
         return list(self._describe(query)) or names
 
@@ -111,9 +119,6 @@ class Syntax:
             found[name].append(Overload(*overload))
         return found
 
-    def _query(self, text: str) -> Node:
-        return dict(self.parse(text)["statements"][0]["node"])
-
     def _value(self, expression: str, argument: str) -> str:
         return str(self._database.execute(f"select {expression}", [argument]).fetchall()[0][0])
 
@@ -127,6 +132,11 @@ def nodes(tree: object) -> Iterator[Node]:
             found += node.values()
         elif isinstance(node, list):
             found += node
+
+
+def has_columns(expression: Node) -> bool:
+    """Return whether an expression stands for several, because of ``columns(...)``."""
+    return any(each.get("columns") is True for each in nodes(expression))
 
 
 def expressions_in(tree: object) -> Iterator[Node]:

@@ -45,7 +45,7 @@ from ottla.tables.errors import ColumnMismatchError, TableError
 from ottla.tables.evidence import Evidence
 from ottla.tables.latest import has_null_text, is_deletion, latest_of
 from ottla.tables.leaves import Path, leaves_of
-from ottla.tables.natural_types import NaturalTypes, doubt_about
+from ottla.tables.natural_types import NaturalTypes
 from ottla.tables.position import Mark, Position, marks_of
 from ottla.tables.text_types import type_name
 
@@ -79,12 +79,21 @@ class Selection(Struct, kw_only=True):
     on_error: OnError = "fail"
     infer_all: bool = False
     typed: bool = False
+    strict: bool = False
     types: Mapping[str, str] | None = None
 
     @property
     def metadata(self) -> dict[bytes, bytes]:
         """For a result's schema: whether its text may be numbers, and must not be declared text."""
         return {} if self.typed or self.schema is not None else {UNTYPED: b"true"}
+
+    def tolerated(self, doubts: list[str]) -> list[str]:
+        """Return the doubts about a result as notes; raises :exc:`TableError` if ``strict``."""
+        if self.strict and doubts:
+            raise TableError(
+                "\n".join(["the result is in doubt, which strict=True forbids:", *doubts])
+            )
+        return doubts
 
     def type_names(self) -> dict[str, str]:
         """Return the specified types by column; raises :exc:`TableError`."""
@@ -275,9 +284,10 @@ class Topic:
             self._observe_sample()
         return evidence
 
-    def notes(self, columns: Collection[str]) -> list[str]:
-        """Return what a reader of these columns must know about the result."""
-        notes = []
+    def notes(self) -> list[str]:
+        """Return what a reader must know that puts no value in doubt."""
+        told = (pair for pair in self.natural.watched.items() if pair[1].told)
+        notes = [f"in column {'.'.join(p)}, {each}" for p, e in told for each in e.assumptions]
         hidden = {
             str(log.partition): self._written[number] - log.end
             for number, log in self._logs.items()
@@ -293,15 +303,18 @@ class Topic:
                 f"topic {self.name!r} has no values yet, so the names and types of its columns "
                 f"are unknown; the query assumes {named(list(self.assumed))}"
             )
+        return notes
+
+    def doubts(self, columns: Collection[str]) -> list[str]:
+        """Return what may make the values of these columns wrong."""
+        notes = []
         if self._null_value and self.decoder.fields.names != [VALUE]:
             notes.append(
                 f"some records, such as that of {self._null_value}, have the value null and count "
                 "as rows; to delete a key, send a tombstone, which has no value"
             )
-        for path, evidence in self.natural.watched.items() if self.natural.is_typed else ():
-            doubt = doubt_about(".".join(path), evidence)
-            if doubt and column_name(path[0]) in columns and not evidence.sorts_as_text:
-                notes.append(doubt)
+        for path in self.natural.watched:
+            notes += self.natural.notes(path) if column_name(path[0]) in columns else ()
         return notes
 
     # --- Planning ---

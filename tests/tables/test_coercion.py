@@ -26,7 +26,7 @@ QUICK = [
     "select max(total), min(seen), sum(total), count(total) from T",
     "select id from T where day = '2026-12-02' or seen >= '2026-12-08 12:00' order by total, id",
     "select day, max(pay.fee) as total from T group by all having total > 99 order by 2, 1",
-    "with c(a, b) as (select id, total from T) from c where b between 9.5 and '120' order by b, a",
+    "with C(a, B) as (select id, total from T) from c where b between 9.5 and '120' order by b, a",
 ]
 QUERIES = [
     "select id, total from T order by total desc, id limit 5",
@@ -209,10 +209,10 @@ def test_number_among_strings_does_not_put_them_in_quotes(topics):
 
 @pytest.mark.slow
 def test_one_record_that_disagrees_is_named_with_a_remedy(topics, caplog):
-    topic = with_middle(topics, [{"a": "n/a"}, {"a": "10"}], {"a": "9"})
-    message = "column a is text, because 'n/a' (partition 0, offset 2000) is not a number"
+    topic = with_middle(topics, [{"a": "soon"}, {"a": "10"}], {"a": "9"})
+    message = "column a is text, because 'soon' (partition 0, offset 2000) is not a number"
 
-    assert answer(topics, "select max(a) from T", topic) == ["n/a"]
+    assert answer(topics, "select max(a) from T", topic) == ["soon"]
     assert f"{message}; convert it in SQL with try_cast(a as double)" in caplog.text
     with pytest.raises(tables.TableError) as raised:
         answer(topics, "select sum(a) from T", topic)
@@ -306,9 +306,9 @@ def test_star_with_exclusions_has_the_rare_fields(topics, excluded):
 
 @pytest.mark.slow
 def test_query_that_is_too_deep_to_rewrite_runs_with_a_note(topics, caplog):
-    query = f"select {' + '.join(['a::int'] * 150)} from T order by a"
+    query = f"select {' + '.join(['a::int'] * 400)} from T order by a"
 
-    assert answer(topics, query, ["1"]) == [150]
+    assert answer(topics, query, ["1"]) == [400]
     assert "nested too deeply" in caplog.text
 
 
@@ -323,7 +323,6 @@ def test_query_that_is_too_deep_to_rewrite_runs_with_a_note(topics, caplog):
         "select version from T a join T b using (version) order by a.id",
         "select count(*) from T a join T b on a.version = b.version",
         "select size from T intersect select size from T where id = 1",
-        "summarize select code, day, flag from T",
         "pivot T on version in ('1.1', '1.10') using first(size) group by id order by id",
     ],
 )
@@ -355,10 +354,11 @@ def test_digits_beside_numbers_sort_as_text_with_a_note(topics, caplog):
 
 
 @pytest.mark.slow
-def test_join_finds_another_spelling_beyond_the_sample(topics):
-    other = with_middle(topics, [{"a": "1.50"}], {"a": "2.5"})
+def test_join_finds_another_spelling_of_a_time_beyond_the_sample(topics):
+    other = with_middle(topics, [{"a": "2026-01-31T12:00:00+02:00"}], {"a": "2026-02-01T10:00:00Z"})
+    query = f"select count(*) from T join {other} using (a)"
 
-    assert answer(topics, f"select count(*) from T join {other} using (a)", ["1.5"]) == [1]
+    assert answer(topics, query, ["2026-01-31T10:00:00Z"]) == [1]
 
 
 @pytest.mark.slow

@@ -255,7 +255,7 @@ def test_types_are_specified_and_shown(topics, sql):
 
 
 def test_sum_of_text_is_explained_in_a_few_lines_with_an_option(topics, sql):
-    message = sql(f"select sum(n) from {topics.new([{'n': '1'}, {'n': '?'}])}", status=1)
+    message = sql(f"select sum(n) from {topics.new([{'n': '1'}, {'n': 'x'}])}", status=1)
 
     assert "--type n=text" in message
     assert "\\t" not in message

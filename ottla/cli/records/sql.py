@@ -61,6 +61,11 @@ _BY_SUFFIX: Final = {".csv": "csv", ".jsonl": "jsonl", ".ndjson": "jsonl", ".par
     help="Give numbers and times that JSON holds as text their natural types, also in the result.",
 )
 @click.option(
+    "--strict",
+    is_flag=True,
+    help="Fail instead of printing a note about the values of a column. Use it in scheduled jobs.",
+)
+@click.option(
     "--type",
     "types",
     metavar="COLUMN=TYPE",
@@ -80,6 +85,7 @@ def sql(
     on_error: Literal["fail", "keep", "skip"],
     infer_all: bool,
     typed: bool,
+    strict: bool,
     types: tuple[str, ...],
     schema_registry: str | None,
     connection: Connection,
@@ -118,6 +124,11 @@ def sql(
 
     told = dict(each.rsplit("=", 1) for each in types)
     selection = Selection(
-        latest=latest, on_error=on_error, infer_all=infer_all, typed=typed, types=told
+        latest=latest,
+        on_error=on_error,
+        infer_all=infer_all,
+        typed=typed,
+        strict=strict,
+        types=told,
     )
     run_sql(query, selection, Output(output, kind, is_exact), connection, schema_registry)

@@ -54,6 +54,7 @@ _OPTIONS: Final = {
     'on_error="keep"': "--on-error keep",
     "infer_all=True": "--infer-all",
     "typed=True": "--typed",
+    "strict=True": "--strict",
     "latest=True": "--latest",
     "latest=False": "--history",
     ", or raise request_timeout_ms": "",

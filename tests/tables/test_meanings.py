@@ -1,0 +1,121 @@
+"""A column has one meaning in a query, and a guess makes no texts equal in silence."""
+
+import pyarrow as pa
+import pytest
+
+from ottla import tables
+from tests.tables.test_coercion import answer
+
+pytestmark = pytest.mark.integration
+
+slow = pytest.mark.slow
+
+COLUMNS = {
+    "id": ["1", "2", "3", "4"],
+    "n": ["9", "10", "", "100"],
+    "delay": ["99", "NA", "375", ""],
+    "rain": ["0.0", "10.9", "0.0", "9.5"],
+    "price": ["9.50", "10.00", "120.50", "9.50"],
+    "day": ["2013/05/31", "2013/06/01", "2013/06/16", "2013/07/01"],
+    "due": ["31.05.2013", "01.06.2013", "16.06.2013", "01.01.2014"],
+    "placed": ["2026-01-31T23:30:00-05:00"] * 4,
+    "version": ["17.1", "17.10", "9.3", "9.3"],
+}
+
+
+@pytest.fixture(scope="module")
+def table(topics):
+    return topics.new(pa.table(COLUMNS).to_pylist())
+
+
+@pytest.mark.parametrize(
+    ("query", "expected"),
+    [
+        ("with Sales as (select price as Paid from T) select max(paid) from Sales", ["120.50"]),
+        ("select list_max(list_resize(list(price), 4)), max(n.abs()) from T", [120.5, 100]),
+        ("select any_value(n order by id desc) filter (id < 4), count(n) from T", ["10", 3]),
+        ("select count(*) from T where day >= '2013-06' and due < '2013-07'", [2]),
+        ("select placed::date::text, month(placed) from T", ["2026-02-01", 2]),
+        ("select max(n_1) from (select 1 as n, (select max(n) from T) as n)", ["100"]),
+        ("select count(*) from T where n <> '9'", [2]),
+        *(
+            pytest.param(*each, marks=slow)
+            for each in [
+                ("select count(*) from T where columns('^(n|id)$') is not null", [3]),
+                ("select count(*) from T where list_contains([price], '9.5')", [2]),
+                ("select year(max(x)) from (select day x from T union select due from T)", [2014]),
+                ("select avg::double from (summarize select id from T)", [2.5]),
+                ("select count(*) from (select distinct delay from T)", [3]),
+                ("select max(price) from T where day < current_date", ["120.50"]),
+            ]
+        ),
+    ],
+)
+def test_column_has_its_natural_type_in_every_use(topics, table, query, expected):
+    assert answer(topics, query, table) == expected
+
+
+def test_name_that_cannot_be_followed_has_its_natural_type(topics, table):
+    query = 'select max("any_value(price)") from (select any_value(price) from T group by id)'
+
+    assert answer(topics, query, table) == [120.5]
+
+
+def test_text_that_is_no_value_of_the_column_fails_a_comparison(topics, table):
+    with pytest.raises(
+        tables.TableError, match=r"(?s)June.*column day has the type date; write ::text"
+    ):
+        answer(topics, "select count(*) from T where day > 'June'", table)
+
+
+def test_word_for_a_missing_number_is_null_with_a_note(topics, table, caplog):
+    query = "select max(delay), avg(delay) from T where delay <> 'NA'"
+
+    assert answer(topics, query, table) == ["375", 237]
+    assert "in column delay, 'NA' (partition 0, offset 1) counts as missing" in caplog.text
+
+
+def test_whole_number_in_quotes_equals_its_fraction_with_a_note(topics, table, caplog):
+    assert answer(topics, "select count(*) from T where rain = '0'", table) == [2]
+    assert "'0.0' and '0' are equal" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("query", "typed", "count"),
+    [
+        ("select count(*) from T x join U y on x.a = y.a", False, 1),
+        ("select count(*) from T join U using (a)", True, 2),
+        pytest.param("select count(*) from T join U using (a)", False, 1, marks=slow),
+        pytest.param(
+            "select count(*) from (select a from T union select a from U)", False, 3, marks=slow
+        ),
+        pytest.param("select count(*) from T where a in (select a from U)", True, 2, marks=slow),
+        pytest.param("select count(*) from T where a = '17.1'", False, 0, marks=slow),
+    ],
+)
+def test_versions_that_meet_are_both_named(topics, caplog, *, query, typed, count):
+    query = query.replace(" U", f" {topics.new([{'a': '17.1'}, {'a': '9.3'}])}")
+
+    assert answer(topics, query, ["17.10", "9.3"], typed=typed) == [count]
+    assert all(each in caplog.text for each in ("'17.1'", "'17.10'"))
+    assert ("are equal" if typed else "differ") in caplog.text
+
+
+def test_typed_read_names_the_texts_that_it_makes_equal(topics, table, caplog):
+    topics.read(table, columns=["version"], typed=True)
+
+    assert "'17.1' and '17.10' (partition 0, offset 1) are equal" in caplog.text
+
+
+def test_strict_turns_a_note_into_a_failure(topics, table):
+    with pytest.raises(tables.TableError, match=r"(?s)strict=True.*'NA'"):
+        answer(topics, "select max(delay) from T", table, strict=True)
+    with pytest.raises(tables.TableError, match=r"(?s)strict=True.*'17\.10'"):
+        topics.read(table, columns=["version"], typed=True, strict=True)
+
+
+def test_strict_accepts_what_the_user_has_decided(topics, table):
+    query = "select max(delay), count(distinct version) from T"
+    types = {"delay": "bigint", "version": "double"}
+
+    assert answer(topics, query, table, strict=True, types=types) == [375, 2]
