@@ -12,15 +12,15 @@ from datetime import date
 
 from msgspec import Struct
 
-from tests.queries.sources import COLUMNS, FROM_CSV, TABLES
+from tests.queries.sources import COLUMNS, FROM_CSV, NESTED, TABLES
 
 _CALLS = """
 select id, {scalar} from {t}
-select id, {scalar} from {t}
+select id, {scalar} from {rows}
 select id, {scalar} as x, {c} from {t} where {condition}
 select id from {t} order by {scalar} {direction}, id
-select id, {macro} from {t}
-select {aggregate}) from {t}
+select id, {macro} from {rows}
+select {aggregate}) from {rows}
 select {aggregate} order by {a} {direction}, id) from {t}
 select {c}, {aggregate}) filter ({condition}) from {t} group by all
 select id, {aggregate}) over ({window}) from {t}
@@ -108,6 +108,15 @@ select max(x) from (select * rename ({a} as x) from {t})
 select id, list_filter([{a}, {b}], lambda x: x {compared} {v}) from {t}
 select id, [x {compared} {b} for x in [{a}, {b}] if x is not null] from {t}
 select list_sort(list({a})) from {t}
+select id, list_max(sizes), list_sort(sizes), list_contains(sizes, 9), 10 in sizes from {t}
+select id, pay from {t} order by pay {direction}, id
+select max(fee), min(due) from (select {fields} from {t})
+select max(x), count(x) from (select unnest(sizes) as x from {t})
+select id, {a} from {t} where {a} = (select {b} from {u} where id = 2)
+select max(x), min(x) from (select {a} as x from {t} union all select {b} from {u})
+select max(x) from (select first({a} order by id) as x from {t} group by id % 5)
+select id, x {compared} {v} from (select id, lag({a}) over (order by id) as x from {t})
+select id, <<{a}>> {matching} from {t} order by {a} {direction}, id
 select id, {a}.greatest({b}) from {t}
 select min::double, max::double, null_percentage from (summarize select {number} from {t})
 select id, <<{a}>>::text, {c} from {t} order by {c}, id
@@ -162,6 +171,13 @@ extract({part} from {moment})
 day + clock
 paid::int
 """
+_ROWS = """
+{t}
+(from {t} where {condition})
+(with "S" as (from {t}) select s.* from s)
+(from {t} where id < 9 union all from {t} where id > 16)
+(select columns(*) from {t} join (select id from {u}) using (id))
+"""
 _WINDOWS = """
 order by {a} {direction}, id
 partition by {c} order by {a} {direction}, id
@@ -171,6 +187,8 @@ order by {a} groups between 1 preceding and current row
 _CHOICES = {
     "compared": ("=", "<>", "<", "<=", ">", ">="),
     "direction": ("", "desc", "nulls first", "desc nulls last"),
+    "fields": ("pay.*", "unnest(pay)", "pay['fee'] as fee, struct_extract(pay, 'due') as due"),
+    "matching": ("ilike '1%'", "similar to '.*0'", "glob '*5*'", "^@ '2'", "[1:2]"),
     "join": ("", "left", "right", "full"),
     "moment_type": ("date", "timestamp", "timestamptz", "time"),
     "negated": ("", "not"),
@@ -182,7 +200,7 @@ _CHOICES = {
     "semi": ("semi", "anti"),
     "united": ("union", "union all", "intersect", "except", "except all"),
 }
-_PARTS = {"condition": _CONDITIONS, "value": _VALUES, "window": _WINDOWS}
+_PARTS = {"condition": _CONDITIONS, "rows": _ROWS, "value": _VALUES, "window": _WINDOWS}
 _NUMBERS = ("bigint", "double")
 _MOMENTS = ("date", "timestamp", "timestamptz")
 _MARK = re.compile(r"<<('[^|]*'|\w+)(?:\|([^>]*))?>>")
@@ -198,14 +216,14 @@ class Query(Struct):
 class Words(dict):
     """The words of one query. Columns, tables and literals are the same wherever they occur."""
 
-    def __init__(self, draw, source, functions):
-        self.draw, self._source, self._functions = draw, source, functions
+    def __init__(self, draw, subject, source, functions):
+        self.draw, self.subject, self._source, self._functions = draw, subject, source, functions
         first = self.column()
         family = next((each for each in (_NUMBERS, _MOMENTS) if first.type in each), (first.type,))
         super().__init__(
             t=draw.choice((*FROM_CSV, *TABLES)),
             u=draw.choice(TABLES),
-            a=first.name,
+            a=NESTED.get(first.name, first.name) if draw.random() < 0.3 else first.name,
             b=draw.choice((first, self.column(*family))).name,
             c=self.column().name,
             v=self.literal(first),
@@ -218,12 +236,9 @@ class Words(dict):
         if name in _CHOICES:
             return self.draw.choice(_CHOICES[name])
         if name in _PARTS:
-            return self.fill(_PARTS[name])
+            return _one_of(_PARTS[name], self.draw).format_map(self)
         call = self._functions.call("window" if name == "windowed" else name, self)
         return f"{call})" if name in {"scalar", "macro"} else call
-
-    def fill(self, templates):
-        return self.draw.choice(templates.strip().splitlines()).format_map(self)
 
     def column(self, *types):
         """Within one table, ``edition`` is indistinguishable from numbers."""
@@ -242,10 +257,14 @@ class Words(dict):
         return self.draw.choice(spellings)
 
 
-def generate(draw, source, functions):
-    """Return a query, which DuckDB may reject."""
-    marked = Words(draw, source, functions).fill(_CALLS if draw.random() < 0.6 else _CLAUSES)
-    marked = " ".join(marked.split())
+def _one_of(templates, draw):
+    return draw.choice(templates.strip().splitlines())
+
+
+def generate(draw, subject, source, functions):
+    """Return a query, which DuckDB may reject. ``subject`` draws its template and its function."""
+    template = _one_of(_CALLS if subject.random() < 0.6 else _CLAUSES, subject)
+    marked = " ".join(template.format_map(Words(draw, subject, source, functions)).split())
     readings = [
         _MARK.sub(lambda mark, macro=macro: mark[2] or f"{macro}_{mark[1]}({mark[1]})", marked)
         for macro in ("sent", "filled")

@@ -33,7 +33,8 @@ _ANY = ("ANY", "T", "K", "V", None)
 _CONSTANTS = {
     "bigint": ("1", "2", "3"),
     "double": ("0.5", "0.25", "2"),
-    "varchar": ("'month'", "'day'", "'%Y-%m-%d'", "'1'", "'-'", "'max'", "'UTC'", "'{}'", "'%s'"),
+    "varchar": ("'1'", "'-'", "'max'", "'{}'", "'%s'", "'%Y-%m-%d'", "'$'"),
+    "a unit, a zone or a format": ("'month'", "'day'", "'hour'", "'Asia/Tokyo'", "'%Y-%m-%d'"),
     "INTERVAL": ("interval 1 day", "interval 1 month"),
     "LAMBDA": ("lambda x: x", "lambda x: x > 9", "lambda x: x + 1", "lambda x, y: greatest(x, y)"),
 }
@@ -58,7 +59,7 @@ class Functions:
 
     def call(self, kind, words):
         """Return a call without its closing parenthesis, so that modifiers can follow."""
-        overloads = words.draw.choice(list(self._kinds[kind].values()))
+        overloads = words.subject.choice(list(self._kinds[kind].values()))
         signature = words.draw.choice(overloads)
         # Macros declare no types.
         makes_text = all(each.result in _TEXT for each in overloads) or bool(
@@ -73,6 +74,8 @@ class Functions:
             )
             if parameter is None and words.draw.random() < (0.1 if position else 0.6):
                 parameter = "ANY[]"  # noqa: PLW2901
+            if takes_only_text and re.search("DATE|TIME", str(signature.parameters)):
+                parameter = "a unit, a zone or a format"  # noqa: PLW2901
             is_text = takes_only_text or (makes_text and parameter in (*_ANY, *_TEXT, "ANY[]"))
             may_be_constant = position > 0 or len(signature.parameters) > 1
             arguments.append(_argument(words, parameter, common, is_text, may_be_constant))

@@ -10,6 +10,7 @@ import re
 from contextlib import suppress
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
+from itertools import count
 
 import pyarrow as pa
 from msgspec import Struct
@@ -25,6 +26,9 @@ VERDICTS = (RIGHT, NOTED, REFUSED, *WRONG)
 
 REFUSED_SHARE_MAX = 0.02
 """Of the answers in one mode, so that refusing everything does not pass."""
+
+_ATTEMPTS_PER_SUBJECT = 10
+"""Otherwise the functions that accept any arguments would crowd out the others."""
 
 _REMEDY = re.compile(r"; (specify|cast|convert|write|use|compare)\b")
 _UNCLEAR = ("version", "part", "edition")
@@ -54,8 +58,12 @@ class Judge:
 
     def case(self, number):
         draw = random.Random(f"{self._seed} {number}")
+        attempts = count()
         while True:
-            query = generate(draw, self.source, self._functions)
+            subject = random.Random(
+                f"{self._seed} {number} {next(attempts) // _ATTEMPTS_PER_SUBJECT}"
+            )
+            query = generate(draw, subject, self.source, self._functions)
             as_written, *others = (self._settled(query, x) for x in (query.text, *query.readings))
             if readings := [each for each in (as_written, *others) if each is not None]:
                 return Case(number, query, as_written, readings)
@@ -81,7 +89,7 @@ class Judge:
         if not all(reasons := differences(same)):
             return RIGHT, ""
         # Beside numbers without quotes, digits in quotes may be meant as text.
-        unclear = [*_UNCLEAR, *["n"] * (FROM_JSON in case.query.text and not is_typed)]
+        unclear = [*_UNCLEAR, *["n", "sizes"] * (FROM_JSON in case.query.text and not is_typed)]
         noted = {name for name in unclear for note in answer.notes if _names(note, name)}
         is_noted = any(_names(case.query.text, name) for name in noted) or (
             noted and not all(differences(self._same_or_converted))  # as by `select *`

@@ -72,6 +72,9 @@ COLUMNS = (
 )
 """``edition`` is 17.1 in the first table, and 17.10 in the others."""
 
+NESTED = {"price": "pay.fee", "dotted": "pay.due", "n": "sizes[2]"}
+"""Where the values of these columns are repeated, in a struct and in a list."""
+
 _FIRST_ROWS = (
     {"version": "17.1", "part": "12E3", "code": "007", "word": "apple", "edition": "17.1"},
     {"version": "17.10", "part": "12000", "dotted": date(2026, 1, 27), "ratio": 0.5},
@@ -110,10 +113,12 @@ class Source:
                 return value
             return column.blank if value is None else column.spell(value)
 
-        return [
-            json.dumps({each.name: cell(each, row[each.name]) for each in COLUMNS}).encode()
-            for row in self.rows[table]
-        ]
+        def record(row):
+            cells = {each.name: cell(each, row[each.name]) for each in COLUMNS}
+            cells["pay"] = {"fee": cells["price"], "due": cells["dotted"]}
+            return json.dumps(cells | {"sizes": [str(row["id"] * 3), cells["n"]]}).encode()
+
+        return list(map(record, self.rows[table]))
 
     def catalogue(self, query):
         return self._databases[0].sql(query).fetchall()
@@ -133,7 +138,9 @@ class Source:
         database.execute("set TimeZone = 'UTC'")
         casts = ", ".join(f"{each.name}::{each.type} as {each.name}" for each in COLUMNS)
         for table, rows in self.rows.items():
-            database.from_arrow(pa.Table.from_pylist(rows[::step])).select(casts).create(table)
+            database.from_arrow(pa.Table.from_pylist(rows[::step])).select(casts).select(
+                "*, {'fee': price, 'due': dotted} as pay, [id * 3, n] as sizes"
+            ).create(table)
         for each in COLUMNS:
             cases = (f"when '{v}' then '{text}'" for v, text in self.spellings[each.name].items())
             database.execute(
