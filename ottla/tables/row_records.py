@@ -6,8 +6,10 @@ Each row becomes a JSON object. Of the columns that a read adds, ``_key`` is the
 
 from __future__ import annotations
 
+import logging
 import re
 from collections.abc import Collection, Iterable, Iterator
+from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
@@ -17,6 +19,7 @@ from ottla.model.wording import named
 from ottla.record import tabular
 from ottla.record.builder import Headers
 from ottla.record.declared_types import TYPES_HEADER
+from ottla.schemas.codec.scalars import EXACT_FLOAT_END
 from ottla.tables.json_rows import UnwritableValueError, json_texts, plain, time_texts
 from ottla.tables.row_types import types_of
 
@@ -24,6 +27,7 @@ ROWS_AT_ONCE: Final = 8_192
 
 _UNNAMED_INDEX: Final = re.compile(r"__index_level_\d+__")
 _NOT_WRITTEN: Final = (tabular.HEADERS, tabular.RAW_VALUE, tabular.ERROR)
+_log = logging.getLogger("ottla.values")
 
 
 class Rows(NamedTuple):
@@ -52,9 +56,13 @@ def rows_in(
     nan_as_null: bool,
     declare_types: bool,
     skipped: Collection[str] = (),
+    integers: Collection[str] = (),
 ) -> Iterator[Rows]:
-    """Yield the rows in order. Raises :exc:`UnwritableValueError`."""
-    done = 0
+    """Yield the rows in order. Raises :exc:`UnwritableValueError`.
+
+    In the columns ``integers``, whole floats are written without a fraction.
+    """
+    done, warned = 0, set[str]()
     for whole in batches:
         for start in range(0, whole.num_rows, ROWS_AT_ONCE):
             batch = _with_index(whole.slice(start, ROWS_AT_ONCE), done)
@@ -66,7 +74,16 @@ def rows_in(
                 )
             left_out = (None, *tabular.RECORD_COLUMNS)
             fields = batch.select([at for at, name in enumerate(names) if name not in left_out])
-            values = json_texts(fields, quotes_nan=has_schema, nan_as_null=nan_as_null)
+            values = json_texts(
+                _with_integers(fields, integers), quotes_nan=has_schema, nan_as_null=nan_as_null
+            )
+            for name in sorted(_rounded_integers(fields) - warned):
+                warned.add(name)
+                _log.warning(
+                    "column %r has whole floats of 2**53 or more beside missing values, so pandas "
+                    "may have rounded its integers; load it with the dtype Int64",
+                    name,
+                )
             if tabular.DELETED in names:
                 values = pc.if_else(_is_deleted(plain(batch[tabular.DELETED])), None, values)
             key_name = key or (tabular.KEY if tabular.KEY in names else None)
@@ -78,6 +95,26 @@ def rows_in(
                 None if timestamp is None else _column(batch, timestamp),
                 types_of(fields) if declare_types and not has_schema else None,
             )
+
+
+def _with_integers(batch: Any, names: Collection[str]) -> Any:
+    for at, field in enumerate(batch.schema):
+        if field.name in names and pa.types.is_floating(field.type):
+            with suppress(pa.ArrowInvalid):  # The schema rejects the row that has a fraction.
+                batch = batch.set_column(at, field.name, batch[at].cast(pa.int64()))
+    return batch
+
+
+def _rounded_integers(batch: Any) -> set[str]:
+    """Return the columns that look like integers which a gap has turned into inexact floats."""
+    return {
+        name
+        for name, column in zip(batch.schema.names, batch.columns, strict=True)
+        if pa.types.is_float64(column.type)
+        and column.null_count
+        and EXACT_FLOAT_END <= (pc.max(pc.abs(column)).as_py() or 0) <= 2**64
+        and pc.all(pc.equal(pc.trunc(column), column)).as_py()
+    }
 
 
 def _is_deleted(column: Any) -> Any:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import time
 import warnings
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import nullcontext, suppress
 from functools import partial
 from tempfile import SpooledTemporaryFile
-from typing import Any, Final, Unpack
+from typing import Any, Final, NamedTuple, Unpack
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -32,7 +32,9 @@ from ottla.model.errors import InvalidConfigError, OttlaError
 from ottla.model.limits import MIB
 from ottla.model.wording import counted, duration
 from ottla.record import tabular
+from ottla.schemas.model import SchemaType
 from ottla.tables.json_rows import UnwritableValueError
+from ottla.tables.json_schemas import DescribedJson
 from ottla.tables.row_records import Rows, headers_of, rows_in
 
 SPOOLED_BYTES_MAX: Final = 64 * MIB
@@ -47,6 +49,13 @@ _RECORDS: Final = pa.schema(
     }
 )
 _OWN_ENCODING: Final = ("key_serializer", "value_serializer", "key_schema", "value_schema")
+
+
+class _Encoders(NamedTuple):
+    keys: JsonEncoder | None = None
+    values: JsonEncoder | None = None
+    integers: Collection[str] = ()
+    """The integer fields of a JSON Schema, whose codec would pass ``5.0`` on as it is written."""
 
 
 class IncompleteWriteError(OttlaError):
@@ -96,9 +105,11 @@ def write(
     if own := [name for name in _OWN_ENCODING if options.get(name) is not None]:
         raise InvalidConfigError(f"write() encodes the rows itself; omit {own[0]}")
     settings = read_settings(ProducerSettings, bootstrap_servers, options)
-    keys = values = None
-    if schema is not False:
-        keys, values = _encoders(settings, topic, message, is_required=bool(schema or message))
+    keys, values, integers = (
+        _Encoders()
+        if schema is False
+        else _encoders(settings, topic, message, is_required=bool(schema or message))
+    )
     rows = rows_in(
         _batches(data),
         key=key,
@@ -106,6 +117,7 @@ def write(
         has_schema=values is not None,
         nan_as_null=nan_as_null,
         declare_types=options.get("declare_types", True),
+        integers=integers,
     )
     count, oldest_ms = 0, time.time_ns() // 1_000_000
     losses = nullcontext() if settings.strict_values else logging_losses(f"topic {topic}")
@@ -130,8 +142,10 @@ def write(
 
 
 def _batches(data: Any) -> Iterator[Any]:
-    is_one = hasattr(data, "__arrow_c_stream__") or not isinstance(data, Iterable)
-    for table in [data] if is_one else data:
+    is_one = hasattr(data, "__arrow_c_stream__") or _is_frame(data)
+    for given in data if isinstance(data, Iterable) and not is_one else [data]:
+        is_old = _is_frame(given) and not hasattr(given, "__arrow_c_stream__")  # before pandas 2.2
+        table = pa.Table.from_pandas(given) if is_old else given
         if not hasattr(table, "__arrow_c_stream__"):
             raise TypeError(
                 f"a {type(table).__name__} is not a table; pass a DataFrame, or make a table with "
@@ -142,17 +156,25 @@ def _batches(data: Any) -> Iterator[Any]:
         yield from table if is_native else pa.RecordBatchReader.from_stream(table)
 
 
+def _is_frame(data: Any) -> bool:
+    return hasattr(type(data), "itertuples")
+
+
 def _encoders(
     settings: ProducerSettings, topic: str, message: str | None, *, is_required: bool
-) -> tuple[JsonEncoder | None, JsonEncoder | None]:
-    async def load() -> tuple[JsonEncoder | None, JsonEncoder | None]:
-        encoder = partial(json_encoder, registry_of(settings), is_strict=settings.strict_values)
+) -> _Encoders:
+    async def load() -> _Encoders:
+        registry = registry_of(settings)
+        encoder = partial(json_encoder, registry, is_strict=settings.strict_values)
         keys = values = None
         with suppress(*[] if is_required else [SchemaNotFoundError, NoSchemaRegistryError]):
             values = await encoder("value", f"{topic}-value", message=message)
         with suppress(SchemaNotFoundError, NoSchemaRegistryError):
             keys = await encoder("key", f"{topic}-key")
-        return keys, values
+        if values is None or values.codec.type is not SchemaType.JSON:
+            return _Encoders(keys, values)
+        fields = DescribedJson([await registry.resolved(values.registered.id)], is_typed=True).kind
+        return _Encoders(keys, values, {each.name for each in fields if each.type == pa.int64()})
 
     thread = LoopThread.acquire()
     try:

@@ -61,10 +61,10 @@ class Topic:
         arguments = [self.name, str(file), *options, "--bootstrap", self.servers]
         return produce.main(arguments, standalone_mode=False)
 
-    def register(self, schema, part="value"):
+    def register(self, schema, part="value", kind=SchemaType.AVRO):
         registry = SchemaRegistry.of_cluster(self.servers)
         text = json.dumps(schema)
-        asyncio.run(registry.register(f"{self.name}-{part}", Schema(SchemaType.AVRO, text)))
+        asyncio.run(registry.register(f"{self.name}-{part}", Schema(kind, text)))
 
     def records(self, **options):
         partition, found = TopicPartition(self.name, 0), []
@@ -405,3 +405,40 @@ def test_table_that_was_read_from_protobuf_is_written_back(servers, topic, messa
     topic.write(tables.read(topic.name, bootstrap_servers=servers), message=type(message).__name__)
 
     assert [each.value for each in topic.records(value_type=type(message))] == [message] * 2
+
+
+@pytest.mark.parametrize(
+    ("kind", "schema"),
+    [
+        (SchemaType.AVRO, ORDER | {"fields": [{"name": "id", "type": ["null", "long"]}]}),
+        (SchemaType.JSON, {"properties": {"id": {"type": ["null", "integer"]}}}),
+    ],
+    ids=["avro", "json"],
+)
+def test_integers_that_pandas_has_beside_a_gap_arrive_as_integers(topic, kind, schema):
+    topic.register(schema, kind=kind)
+
+    topic.write(pd.DataFrame({"id": [5, None]}), strict_values=True)
+
+    read = tables.read(topic.name, bootstrap_servers=topic.servers)["id"]
+    assert (read.type, read.to_pylist()) == (pa.int64(), [5, None])
+
+
+def test_parquet_export_says_which_of_its_columns_are_left_out(topic, tmp_path, capsys):
+    pq.write_table(pa.table({"id": [1], "_key": ["a"], "_offset": [7]}), tmp_path / "a.parquet")
+
+    topic.produce(tmp_path / "a.parquet")
+
+    assert "describe the exported records: _offset;" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [("a.jsonl", '{"_key": "a"}'), ("a.csv", "id,_key\n1,a"), ("a", '{"_key": 1}')],
+)
+def test_text_export_warns_once_that_its_keys_become_fields(topic, tmp_path, capsys, name, text):
+    (tmp_path / name).write_text(f"{text}\n{text}\n")
+
+    topic.produce(tmp_path / name)
+
+    assert capsys.readouterr().err.count("specify --key-field _key") == 1

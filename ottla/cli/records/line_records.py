@@ -46,6 +46,8 @@ class LineRecords:
         """Without ``parse``, each line is the value of a record."""
         self._parse = parse
         self.encode: Encode | None = None
+        self.on_first_value: Callable[[bytes], None] | None = None
+        """Is called once, with a value that is not encoded yet."""
         self.lines_read = 0
         self.size_bytes = Demand(0, 0)
         """Key and value of the largest record."""
@@ -72,6 +74,8 @@ class LineRecords:
 
     def values(self, lines: Sequence[bytes]) -> Sequence[bytes]:
         """Count lines that are sent unchanged."""
+        if lines and self.on_first_value:
+            self._pass_first_value(lines[0])
         self.total_bytes += sum(map(len, lines))
         longest = max(map(len, lines), default=0)
         if longest > self.size_bytes.amount:
@@ -98,8 +102,15 @@ class LineRecords:
         """Return the records that were held back until the end; raises :exc:`BadLineError`."""
         return []
 
+    def _pass_first_value(self, value: bytes) -> None:
+        call, self.on_first_value = self.on_first_value, None
+        assert call is not None
+        call(value)
+
     def _finished(self, record: InputRecord, number: int) -> InputRecord:
         """Return the record as it is sent, and note its demands."""
+        if self.on_first_value and record.value:
+            self._pass_first_value(record.value)
         try:
             record = record if self.encode is None else self.encode(record)
         except ValueError as error:

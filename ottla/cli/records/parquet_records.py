@@ -8,6 +8,7 @@ from typing import Any, BinaryIO
 from ottla.cli.failure import CommandError
 from ottla.cli.records.cell_times import TimeFormat
 from ottla.cli.records.column_types import ColumnTypes
+from ottla.cli.records.exports import left_out_of_parquet
 from ottla.cli.records.line_records import (
     BadLineError,
     LineRecords,
@@ -17,6 +18,7 @@ from ottla.cli.records.line_records import (
 from ottla.cli.records.parquet_folders import folder_texts
 from ottla.cli.records.record_json import InputRecord
 from ottla.model.wording import counted, named
+from ottla.record import tabular
 from ottla.record.builder import Headers
 
 
@@ -49,6 +51,7 @@ class ParquetRecords(LineRecords):
         self._headers: Headers = ()
         self._added: dict[str, object] = {}
         """The columns from folders' names that the file lacks."""
+        self._left_out: str | None = None
         self._key_field = key_field
         self._timestamp_field = timestamp_field
         self._has_schema = has_schema
@@ -68,7 +71,7 @@ class ParquetRecords(LineRecords):
             text += f". Columns from the folders' names: {named(added)}"
         if unknown := self._unknown_columns():
             text += f". Not in the schema, and left out: {named(unknown)}"
-        return text
+        return f"{text}. {self._left_out}" if self._left_out else text
 
     def _unknown_columns(self) -> list[str]:
         return [name for name in self._added if self._types and name not in self._types]
@@ -92,6 +95,8 @@ class ParquetRecords(LineRecords):
             raise CommandError(
                 f"{file} has no column {unknown[0]!r} to skip; its columns are {named(names)}"
             )
+        used = (self._key_field or tabular.KEY, self._timestamp_field, *self._skipped_columns)
+        self._left_out = left_out_of_parquet(names, used)
 
     def chunks(self, file: BinaryIO, name: str) -> Iterator[list[bytes]]:
         """Yield the values of some rows at a time; pass each chunk to :meth:`records`."""

@@ -53,8 +53,8 @@ _PRIMITIVES: Final = {
     for name, cls, store, encoding in (
         ("null", type(None), scalars.NULL.store, ""),
         ("boolean", bool, scalars.boolean, ""),
-        ("int", int, scalars.integer(32), "long"),
-        ("long", int, scalars.integer(64), "long"),
+        ("int", int, scalars.integer(32, convert=scalars.whole), "long"),
+        ("long", int, scalars.integer(64, convert=scalars.whole), "long"),
         ("float", float, scalars.single, ""),
         ("double", float, scalars.double, ""),
         ("string", str, scalars.string, ""),
@@ -154,21 +154,22 @@ def _with_logical_type(underlying: Single, schema: Parsed) -> Single:
         name=schema.props["logicalType"],
         python=logical.python,
         is_native=False,
-        store=_logical_store(logical, underlying.store),
+        store=_logical_store(logical, underlying),
         load=load,
         plain=load if load is unchanged else partial(_load_if_possible, load),
     )
 
 
-def _logical_store(logical: LogicalType, underlying: Convert) -> Convert:
-    to_avro = logical.to_avro
+def _logical_store(logical: LogicalType, underlying: Single) -> Convert:
+    to_avro, store_raw, is_count = logical.to_avro, underlying.store, underlying.python is int
 
     def store(value: object) -> object:
         try:
             stored = to_avro(value)
         except CONVERSION_ERRORS:
-            raise unexpected(logical.expected, value) from None
-        return underlying(stored)
+            if not is_count or (stored := scalars.whole(value)) is value:
+                raise unexpected(logical.expected, value) from None
+        return store_raw(stored)
 
     return store
 

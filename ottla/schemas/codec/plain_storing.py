@@ -11,6 +11,7 @@ import math
 import threading
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from decimal import Decimal
 from functools import cache, lru_cache
 from operator import itemgetter
 from typing import Any, Final, TypeAlias
@@ -27,6 +28,7 @@ from ottla.schemas.codec.base import (
     unexpected,
 )
 from ottla.schemas.codec.losses import lose
+from ottla.schemas.codec.scalars import NOT_FINITE
 from ottla.schemas.codec.schema_types import (
     BRANCH_KEY,
     MAP_BRANCH,
@@ -55,6 +57,7 @@ CLASSES_MAX: Final = 1_000
 """Pairs of a class and a type whose conversions are kept."""
 
 _BRANCH_ORDER: Final = ("boolean", "int", "long", "double", "float", "enum", "string", "uuid")
+_INTEGERS: Final = ("int", "long")
 _MAPPINGS: Final = (dict, Mapping)  # the first is quick to test
 _SEQUENCES: Final = (list, tuple, set, frozenset)
 
@@ -241,7 +244,7 @@ class PlainStores:
             try:
                 return join(inner(value))
             except SchemaMismatchError:
-                if null and isinstance(value, float) and not math.isfinite(value):
+                if null and self._is_not_finite(value):
                     lose(target.nan_field, "the field has no NaN or infinity, so it is left empty")
                     return None
                 if not isinstance(value, Mapping) or value.keys() != wrapper or join is unchanged:
@@ -249,6 +252,11 @@ class PlainStores:
             return join(inner(*value.values()))
 
         return store
+
+    def _is_not_finite(self, value: object) -> bool:
+        if isinstance(value, str):
+            return self._is_json and value in NOT_FINITE
+        return isinstance(value, float) and not math.isfinite(value)
 
 
 class _Branches:
@@ -267,6 +275,10 @@ class _Branches:
         self._other = other
         self._by_name = {_label(each): index for index, each in enumerate(union.branches)}
         self._order = sorted(range(len(stores)), key=lambda index: _rank(union.branches[index]))
+        self._fraction_order = sorted(
+            self._order, key=lambda index: getattr(union.branches[index], "base", "") in _INTEGERS
+        )
+        """``5.0`` becomes an integer only if no other branch takes it."""
 
     def store(self, value: object) -> object:
         errors: list[SchemaMismatchError] = []
@@ -274,7 +286,8 @@ class _Branches:
             groups = self._for_mapping(value)
         elif isinstance(value, _SEQUENCES) or _is_scalar(value):
             own = [index for index in self._order if self._python(index) is type(value)]
-            groups = [[(index, value)] for index in dict.fromkeys(own + self._order)]
+            order = self._fraction_order if isinstance(value, float | Decimal) else self._order
+            groups = [[(index, value)] for index in dict.fromkeys(own + order)]
         else:
             return self._other(value, self._union, self._mismatch(value, errors))
         for group in groups:

@@ -17,8 +17,11 @@ from ottla.schemas.codec.base import json_number, unexpected
 from ottla.schemas.codec.schema_types import Single
 from ottla.schemas.codec.shapes import Convert, unchanged
 
-_NOT_FINITE: Final = ("NaN", "Infinity", "-Infinity")
+NOT_FINITE: Final = ("NaN", "Infinity", "-Infinity")
 _FLOAT: Final = struct.Struct("<f")
+
+EXACT_FLOAT_END: Final = 2**53
+"""From here on, a whole float may be a rounded integer."""
 
 
 class JsonFraction(Decimal):
@@ -57,6 +60,14 @@ def integer(bits: int, *, is_signed: bool = True, convert: Convert = unchanged) 
     return store
 
 
+def whole(value: Any) -> object:
+    """Return ``5`` for ``5.0``, which pandas has beside a gap, and any other value unchanged."""
+    is_number = isinstance(value, float) or (isinstance(value, Decimal) and value.is_finite())
+    if is_number and -EXACT_FLOAT_END < value < EXACT_FLOAT_END and value == int(value):
+        return int(value)
+    return value
+
+
 def double(value: Any) -> float:
     """Check a number of 64 bits."""
     return value if type(value) is float else _number(value, is_single=False)
@@ -75,7 +86,7 @@ def rounded(value: Any, *, is_single: bool) -> float:
 
 
 def _number(value: Any, *, is_single: bool) -> float:
-    if isinstance(value, str) and value in _NOT_FINITE:
+    if isinstance(value, str) and value in NOT_FINITE:
         return float(value)
     if not isinstance(value, int | float | Decimal) or isinstance(value, bool):
         raise unexpected("a number", value)

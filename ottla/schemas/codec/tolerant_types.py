@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from contextlib import suppress
-from datetime import datetime, time, timedelta
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from typing import Any, Final
 
@@ -111,6 +111,8 @@ def _nearest(kind: Single, value: Any) -> tuple[object, str]:
         excess = moment.microsecond % 1000 if kind.name.endswith("millis") else 0
         moment = moment.replace(microsecond=moment.microsecond - excess)
         return moment, f"the time is rounded down to {kind.name}"
+    if cls is date and isinstance(value, str):  # pandas has dates as times at midnight
+        return value.removesuffix("T00:00:00"), ""
     if kind.name in _FREE_FORM:
         return _in_doubles(shapes.to_plain(value)), "a Struct's numbers are finite doubles or null"
     return msgspec.to_builtins(value) if cls is str and type(value) is timedelta else value, ""

@@ -60,6 +60,7 @@ def written(codec, value, **options):
             "the time is rounded down to time-micros",
         ),
         ("string", timedelta(seconds=5), "PT5S", None),
+        (logical("int", "date"), "2026-01-31T00:00:00", "2026-01-31", None),
         (
             ".Struct x",
             {"a": [2**53 + 1, math.inf, "b", True]},
@@ -171,3 +172,12 @@ def test_null_in_json_is_the_default_of_a_protobuf_field():
 
     with tolerating_losses():
         assert codec.tolerant_writer(None)(b'{"x": null}') == codec.encode({"x": 0})
+
+
+def test_nan_in_json_leaves_an_optional_integer_empty():
+    codec = codec_of(["null", "long"])
+
+    with tolerating_losses() as losses:
+        body = codec.tolerant_writer(None)(b'{"x": "NaN"}')
+
+    assert (codec.decode(body), list(losses)) == ({"x": None}, ["R.x"])

@@ -47,6 +47,13 @@ Colour = Enum("Colour", {"RED": "A"})
 @pytest.mark.parametrize(
     ("schema", "value", "stored"),
     [
+        ("int", 5.0, 5),
+        ("long", -(2.0**53) + 1, -(2**53) + 1),
+        ("long", Decimal("5.00"), 5),
+        (["string", "long"], 5.0, 5),
+        (["long", "double"], Decimal("5.0"), 5.0),
+        ([DAY, PRICE], 5.0, Decimal("5.00")),
+        (DAY, 1.0, date(1970, 1, 2)),
         (DAY, 1, date(1970, 1, 2)),
         (DAY, "1970-01-02", date(1970, 1, 2)),
         (MICROS, 1_000_000, AT),
@@ -92,6 +99,14 @@ def test_avro_stores_another_form_of_a_value(schema, value, stored):
     ("schema", "value", "message"),
     [
         ("null", 0, "expected null, but got 0"),
+        ("long", 5.5, "expected an integer of 64 bits, but got 5.5"),
+        ("long", 2.0**53, "expected an integer"),
+        ("long", -(2.0**53), "expected an integer"),
+        ("long", math.nan, "expected an integer"),
+        ("long", Decimal("NaN"), "expected an integer"),
+        ("int", 2.0**31, "expected an integer of 32 bits"),
+        (DAY, 1.5, "expected a date"),
+        (PRICE, 100.0, "at most 2 digits"),
         ("boolean", 1, "expected true or false"),
         ("double", True, "expected a number, but"),
         ("double", "1", "expected a number, but"),

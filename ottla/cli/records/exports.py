@@ -1,0 +1,61 @@
+"""Recognises input that Ottla has exported, and says what sending it again does not restore.
+
+``ottla sql`` and the console write a record's key, timestamp and more as columns. Only Parquet
+input gives those their meaning; in JSON and CSV they are ordinary fields.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final
+
+import msgspec
+
+from ottla.model.wording import named
+from ottla.record import tabular
+
+_PARTS: Final = {
+    tabular.KEY: "keys",
+    f"{tabular.KEY}_base64": "keys",
+    tabular.TIMESTAMP: "timestamps",
+    tabular.HEADERS: "headers",
+    tabular.DELETED: "tombstones",
+}
+_OPTIONS: Final = {tabular.KEY: "--key-field", tabular.TIMESTAMP: "--timestamp-field"}
+_WHOLE_RECORD: Final = {"topic", "partition", "offset", "timestamp_ms", "headers"}
+_EXACT_COPY: Final = "to copy whole records, use --json with both consume and produce"
+
+
+def export_warning(value: bytes, *, has_keys: bool, has_timestamps: bool) -> str | None:
+    """Return a warning about an input with this first value, which continues the input's name."""
+    try:
+        names = msgspec.json.decode(value, type=dict[str, msgspec.Raw]).keys()
+    except (ValueError, RecursionError):
+        return None
+    if names >= _WHOLE_RECORD:
+        return (
+            "looks like the output of 'consume --json', but each line is sent as a value; "
+            "specify --json to send its key, value, headers and timestamp"
+        )
+    is_given = {"keys": has_keys, "timestamps": has_timestamps}
+    lost = [name for name, part in _PARTS.items() if name in names and not is_given.get(part)]
+    if not lost:
+        return None
+    parts = list(dict.fromkeys(_PARTS[name] for name in lost))
+    return (
+        f"has columns of an exported topic, which are sent as fields of the value: {named(lost)}. "
+        f"They do not become the records' {named(parts)}; {_remedy(lost)}"
+    )
+
+
+def left_out_of_parquet(columns: Collection[str], used: Collection[str | None]) -> str | None:
+    """Return a sentence about the columns of an exported topic that nothing is taken from."""
+    read = {*used, tabular.DELETED}
+    if not (lost := [name for name in columns if name in set(tabular.RECORD_COLUMNS) - read]):
+        return None
+    return f"Left out, because they describe the exported records: {named(lost)}; {_remedy(lost)}"
+
+
+def _remedy(lost: Collection[str]) -> str:
+    options = " ".join(f"{option} {name}" for name, option in _OPTIONS.items() if name in lost)
+    return f"specify {options}, or {_EXACT_COPY}" if options else _EXACT_COPY
