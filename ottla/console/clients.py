@@ -23,7 +23,7 @@ from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB, REQUEST_BYTES_MAX
 from ottla.model.load import CONSOLE_CLIENT_ID
 from ottla.runtime.futures import shield
-from ottla.runtime.memory import memory_limit_bytes
+from ottla.runtime.memory import memory_budget
 
 IDLE_S: Final = 60.0
 """An open page refreshes more often than this."""
@@ -109,7 +109,7 @@ class Clients:
         self.downloads = 0
         """How many are being gathered or sent."""
         self.download_bytes_max = min(
-            download_bytes_max, memory_limit_bytes() // DOWNLOAD_MEMORY_SHARE
+            download_bytes_max, memory_budget().limit_bytes // DOWNLOAD_MEMORY_SHARE
         )
         self._other_registry = other_registry
         self._reach = reach

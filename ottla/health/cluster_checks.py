@@ -17,6 +17,7 @@ from ottla.model.ids import NO_BROKER
 from ottla.model.limits import REPLICAS_FOR_FAILOVER
 from ottla.model.replica_health import is_under_replicated, lagging_replicas, required_replicas
 from ottla.model.wording import counted, duration, named, plural
+from ottla.security.identity import INSTALLER_PRINCIPAL
 
 CERTIFICATE_WARNING_MS: Final = 30 * 86_400_000
 """Enough time to renew a certificate during working hours."""
@@ -387,6 +388,14 @@ def check_certificates(facts: Facts) -> Iterator[Finding]:
         left_ms = broker.certificate_ends_at_ms - facts.now_ms
         if not broker.certificate_ends_at_ms or left_ms > CERTIFICATE_WARNING_MS:
             continue
+        remedy = "Renew it on the machine with the CA key; the broker reloads it."
+        command = "ottla certs renew --out DIR"
+        if (plan := _plan_name(facts)) is not None:
+            remedy = (
+                "Repeat the plan on your workstation, and run the commands that it prints; the "
+                "brokers reload their certificates."
+            )
+            command = about(plan, "ottla server plan NAME")
         yield Finding(
             severity=Severity.ERROR if left_ms <= 0 else Severity.WARNING,
             check="certificates",
@@ -394,10 +403,18 @@ def check_certificates(facts: Facts) -> Iterator[Finding]:
             "ago."
             if left_ms <= 0
             else f"The certificate of broker {broker.broker_id} expires in {duration(left_ms)}.",
-            remedy="Renew it on the machine with the CA key; the broker reloads it.",
-            command="ottla certs renew --out DIR",
+            remedy=remedy,
+            command=command,
             broker_id=broker.broker_id,
         )
+
+
+def _plan_name(facts: Facts) -> str | None:
+    """Return the name of the cluster's plan; ``None`` if it was not installed from one."""
+    for settings in facts.broker_settings.values():
+        if INSTALLER_PRINCIPAL in settings.get("super.users", "").split(";"):
+            return settings.get("http.console.cluster.name") or "NAME"
+    return None
 
 
 def check_broker_authentication(facts: Facts) -> Iterator[Finding]:

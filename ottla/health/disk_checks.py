@@ -107,7 +107,8 @@ def _resuming_bytes(facts: Facts, disk: Disk) -> float:
     reserve_bytes = disk.total_bytes // 10  # at most, whatever the setting is
     settings = facts.broker_settings.get(disk.broker.broker_id, {})
     if (configured := number(settings, "log.disk.reserve.bytes")) is not None:
-        reserve_bytes = min(reserve_bytes, configured)
+        brokers = number(settings, "brokers.per.machine") or 1
+        reserve_bytes = min(reserve_bytes, configured * brokers)
     return RESUMING_RESERVES * reserve_bytes
 
 

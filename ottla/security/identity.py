@@ -17,6 +17,12 @@ from ottla.model.ids import BrokerId
 
 BROKER_NAME_PREFIX: Final = "broker-"
 
+INSTALLER: Final = "ottla-server"
+"""The name in the certificate with which a server's installation changes its cluster."""
+
+INSTALLER_PRINCIPAL: Final = f"User:CN={INSTALLER}"
+"""A super user of the brokers that were installed from a join file, and only of those."""
+
 _BROKER_NAME = re.compile(r"broker-(0|[1-9][0-9]{0,9})\Z")
 _BROKER_ID_MAX: Final = 2**31 - 1
 ANONYMOUS: Final = "User:ANONYMOUS"

@@ -151,6 +151,18 @@ def test_interrupted_installation_continues_when_it_is_repeated(user, servers, c
     assert not user.lost(held)
 
 
+def test_doctor_says_how_to_renew_certificates_without_a_restart(user, servers):
+    a, *_ = servers
+    found(user, [a], "--days", 2)
+
+    with user.resolving(
+        "health/cluster_checks.py:check_certificates", "server plan", "certificate of broker 100"
+    ) as advice:
+        a.install(*user.copy("cli/deployment/workstation.py", "server install", advice.follow()))
+
+    assert a.starts == 1
+
+
 def test_lost_workstation_is_regained_with_a_new_ca_and_without_a_restart(user, servers, tmp_path):
     a, b, *_ = servers
     found(user, [a, b])

@@ -273,3 +273,33 @@ asyncio.run(supervisor.run(lambda ready: print(ready["child"]["pid"], flush=True
     with os.fdopen(gone) as handle:
         readable, _, _ = select.select([handle], [], [], 10)
         assert readable, "the child lives on"
+
+
+TERMINABLE = """
+import signal
+def end(*_): time.sleep({delay_s}); tell('terminated'); os._exit(0)
+signal.signal(signal.SIGTERM, end)
+tell('hello'); wait()
+"""
+
+
+async def test_part_of_a_cluster_stops_by_sigterm_and_its_first_child_last() -> None:
+    world = World(TERMINABLE.format(delay_s=0), TERMINABLE.format(delay_s=0.1))
+    running = asyncio.create_task(world.supervisor.run_as_part())
+    await world.until(lambda: len(world.shown) == 2)
+
+    world.supervisor.stop()
+
+    assert await running == 0
+    assert world.shown[2:] == ["child-1: terminated", "child-0: terminated"]
+
+
+async def test_part_of_a_cluster_keeps_running_while_one_child_cannot_start() -> None:
+    world = World(TERMINABLE.format(delay_s=0), "tell('ottla: damaged'); sys.exit(1)")
+    running = asyncio.create_task(world.supervisor.run_as_part())
+    await world.until(lambda: len(world.said) >= 2 and bool(world.shown))
+
+    assert world.said[0].endswith("(damaged); restarting it")
+    assert "child-0" in world.supervisor.pids
+    world.supervisor.stop()
+    await running

@@ -71,7 +71,7 @@ def print_status(status: ClusterStatus) -> None:
     for broker_id, day in _certificates(status):
         print(
             f"The certificate of broker {broker_id} expires on {day}; renew it with 'ottla certs "
-            "renew --out DIR'."
+            "renew --out DIR', or with a new plan if it was installed from one."
         )
     for kind, partitions in _troubles(status):
         if partitions:

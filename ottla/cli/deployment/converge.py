@@ -109,21 +109,21 @@ async def _unregister(admin: Admin, leaving: Sequence[int]) -> None:
 
 
 async def _grow(admin: Admin, replicas: int) -> None:
-    """The default that shows that this is done is raised last: ``min.insync.replicas``."""
+    """``min.insync.replicas`` is raised last, so it shows whether growing has ended before."""
     everyone = ConfigResource.all_brokers()
     entries = (await admin.describe_configs([everyone]))[everyone]
     defaults = {each.key: each.value for each in entries}
     factor, in_sync = (int(defaults.get(k) or 1) for k in (REPLICATION_FACTOR_KEY, MIN_INSYNC_KEY))
-    if factor >= REPLICAS_FOR_FAILOVER and in_sync >= REPLICAS_IN_SYNC_FOR_FAILOVER:
-        return
+    has_grown = factor >= REPLICAS_FOR_FAILOVER and in_sync >= REPLICAS_IN_SYNC_FOR_FAILOVER
     if factor < replicas:
         await admin.alter_configs({everyone: [ConfigChange(REPLICATION_FACTOR_KEY, str(replicas))]})
-    await _reach(admin, MoveGoal(MoveGoalKind.GROW, replication_factor=replicas))
+    if not has_grown:
+        await _reach(admin, MoveGoal(MoveGoalKind.GROW, replication_factor=replicas))
+        say(f"topics now have {replicas} replicas")
     # Replicas that shared a server, as those of internal topics did, are separated.
     await _reach(admin, MoveGoal(MoveGoalKind.REBALANCE))
-    if replicas == REPLICAS_FOR_FAILOVER:
+    if not has_grown and replicas == REPLICAS_FOR_FAILOVER:
         await raise_min_insync(admin, again=_AGAIN)
-    say(f"topics now have {replicas} replicas")
 
 
 async def _reach(admin: Admin, goal: MoveGoal) -> None:

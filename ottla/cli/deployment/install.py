@@ -31,7 +31,6 @@ from ottla.cli.deployment.handshakes import RELOADED_WITHIN_S, presented_certifi
 from ottla.cli.deployment.join_file import (
     ADMINISTRATOR,
     IDS_PER_SERVER,
-    INSTALLER,
     JoinFile,
     credential_names,
     encode,
@@ -56,6 +55,7 @@ from ottla.model.ids import NO_BROKER, BrokerId
 from ottla.model.wording import counted
 from ottla.runtime.posix import PosixFileSystem
 from ottla.security.certificates import checked_credential, expiry_ms
+from ottla.security.identity import INSTALLER
 from ottla.storage.directory.claim import claim_directory
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY, remember_voters
 
@@ -188,8 +188,8 @@ class _Installer:
         checks.check_names(join, machine, with_peers=True)
         if self._founds:
             checks.check_may_found(join, self._installed, machine.now_ms())
-        if not machine.is_running():
-            checks.check_ports(self._installation, self._layout, self._without_data)
+        running = self._installed.broker_ids if self._installed and machine.is_running() else []
+        checks.check_ports(self._installation, self._layout, set(self._without_data) - set(running))
         _make_directory(self._layout.data, _DATA_MODE)
         checks.check_disk(machine)
         say(f"open these TCP ports of {join.server_name}:")

@@ -20,7 +20,7 @@ from ottla.cli.failure import CommandError
 from ottla.model.errors import InvalidConfigError
 from ottla.model.ids import BrokerId
 from ottla.security.certificates import checked_authorities, checked_credential
-from ottla.security.identity import BROKER_NAME_PREFIX
+from ottla.security.identity import BROKER_NAME_PREFIX, INSTALLER
 
 T = TypeVar("T")
 
@@ -34,8 +34,6 @@ SERVERS_MAX: Final = 1_000
 FILE_BYTES_MAX: Final = 1 << 20
 
 ADMINISTRATOR: Final = "admin"
-INSTALLER: Final = "ottla-server"
-"""The name in the certificate with which ``install`` changes the cluster; a super user."""
 
 PLAN_NAME: Final = r"\A[A-Za-z0-9][A-Za-z0-9_-]{0,63}\Z"
 _HOST_NAME: Final = re.compile(r"(?=.{1,200}\Z)[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9-]+)*\Z")

@@ -17,7 +17,6 @@ from msgspec import Meta, Struct
 from ottla.cli.deployment.join_file import (
     ADMINISTRATOR,
     BROKERS_PER_SERVER_MAX,
-    INSTALLER,
     Cluster,
     Server,
     decode,
@@ -30,7 +29,7 @@ from ottla.config.registry_settings import REGISTRY_PORT_DEFAULT
 from ottla.config.sources import Found, settings_in_file
 from ottla.model.ids import BrokerId
 from ottla.model.limits import MIB
-from ottla.security.identity import BROKER_NAME_PREFIX
+from ottla.security.identity import BROKER_NAME_PREFIX, INSTALLER_PRINCIPAL
 
 USER: Final = "ottla"
 UNIT: Final = "ottla-server.service"
@@ -138,7 +137,7 @@ def broker_settings(installation: Installation, layout: Layout) -> list[Mapping[
         "http.console.hosts": ",".join((installation.server_name, *cluster.shared_names)),
     }
     shared = {key: own.get(key, text) for key, text in defaults.items()}
-    users = (f"User:{ADMINISTRATOR}", f"User:CN={INSTALLER}", own.get("super.users"))
+    users = (f"User:{ADMINISTRATOR}", INSTALLER_PRINCIPAL, own.get("super.users"))
     shared["super.users"] = ";".join(filter(None, users))
     brokers = [
         _fixed_settings(installation, layout, index, shared["listen.host"])

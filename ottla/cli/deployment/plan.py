@@ -26,7 +26,6 @@ from msgspec import Struct
 
 from ottla.cli.deployment.join_file import (
     BROKERS_PER_SERVER_MAX,
-    INSTALLER,
     Cluster,
     JoinFile,
     Server,
@@ -37,6 +36,7 @@ from ottla.cli.tools.certs_create import AUTHORITY_DAYS_MIN
 from ottla.model.limits import REPLICAS_FOR_FAILOVER
 from ottla.model.replacing import replace
 from ottla.security.certificates import Authority, Credential
+from ottla.security.identity import INSTALLER
 from ottla.storage.uuid_text import uuid_to_text
 
 Round = Literal[1, 2, 3]

@@ -63,8 +63,9 @@ def restart(installation: Installation, machine: Machine) -> None:
 
     def why_needed() -> str | None:
         serving = (each for each in addresses if why_unhealthy(each, synced=False) is None)
-        return next(filter(None, (why_unhealthy(each, synced=True) for each in serving)), None)
+        for reason in filter(None, (why_unhealthy(each, synced=True) for each in serving)):
+            return f"{reason} To restart anyway, run: sudo systemctl restart ottla-server"
+        return None
 
-    remedy = "bring that broker back, or restart anyway with 'systemctl restart ottla-server'"
-    wait_until(why_needed, SYNCED_WITHIN_S, remedy)
+    wait_until(why_needed, SYNCED_WITHIN_S, "or repeat this command when it is in sync")
     machine.restart()

@@ -137,7 +137,7 @@ def _check_round_is_complete(plan: Plan, directory: Path, now_ms: int, patience_
     """After round 1 every broker accepts the new CA's clients, and after round 2 it is its own."""
     trusted = plan.cluster.authorities if plan.ca_round == TRUSTING else plan.authority_certificate
     deadline_s = time.monotonic() + patience_s
-    with tempfile.TemporaryDirectory(dir=directory) as temporary:
+    with tempfile.TemporaryDirectory() as temporary:
         client = Path(temporary) / "client.pem"
         write_file(client, plan.authority(now_ms).issue("round-check", days=1).combined, PRIVATE)
         for name in plan.cluster.names:
