@@ -73,7 +73,7 @@ select id, m from {t} x, lateral (select max({b}) as m from {u} y where y.{b} < 
 select id from {t} join (values ({v}), ({w})) l(k) on {a} = k
 select {a} from {t} {united} select {b} from {u} where id < 9
 select {a} from {t} {united} select {b} from {u} where id < 9 order by 1 {direction}
-select max(x) from (select {a} as x from {t} union all select {v})
+select max(x) from (select {a} as x from {t} union all select {v}::{type})
 select id, {a} from {t} union all by name select {c}, {a} from {u} order by {a}, id, {c}
 with s as (select id, {a} as x from {t}) select id, x from s where x {compared} {v} order by x, id
 with "My Rows"(k, "X y") as (select id, {a} from {t}) select max("x Y") from "my rows"
@@ -228,6 +228,7 @@ class Words(dict):
             c=self.column().name,
             v=self.literal(first),
             w=self.literal(first),
+            type=first.type,
             number=self.column(*_NUMBERS).name,
             moment=self.column(*_MOMENTS).name,
         )

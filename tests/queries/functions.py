@@ -16,7 +16,7 @@ _SIGNATURES = """
 _LEFT_OUT = re.compile(
     r"__.*|(icu_)?collate_.*|pg_.*|has_.*_privilege|.*_description|current_.*|ago"  # not about data
     r"|typeof|get_type|hash|(create|icu)_sort_key|can_cast_implicitly|alias|index_key"  # storage
-    r"|variant_.*|json_(structure|type|group_structure)|make_type|to_aggregate_state"
+    r"|variant_.*|json_(structure|type|group_structure)|make_type|to_aggregate_state|bitstring_agg"
     r"|approx_.*|list_approx_.*|reservoir_.*|(list_)?mode"  # hashes decide
     r"|(list|array)_(distinct|intersect)"
 )

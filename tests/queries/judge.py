@@ -17,7 +17,7 @@ from msgspec import Struct
 
 from tests.queries.clauses import Query, generate
 from tests.queries.functions import Functions
-from tests.queries.sources import FROM_JSON, Source, rows_of
+from tests.queries.sources import FROM_JSON, UNQUOTED, Source, rows_of
 
 RIGHT, NOTED, REFUSED = "right", "noted", "refused"
 NO_REMEDY, DIFFERENT, CHANGED, CRASHED = "no remedy", "different", "changed", "crashed"
@@ -31,8 +31,11 @@ _ATTEMPTS_PER_SUBJECT = 10
 """Otherwise the functions that accept any arguments would crowd out the others."""
 
 _REMEDY = re.compile(r"; (specify|cast|convert|write|use|compare)\b")
+_OF_RECORD = re.compile(r"\b_(partition|offset|timestamp|key|deleted)")
+"""A star also selects these columns, which the source lacks."""
+
 _UNCLEAR = ("version", "part", "edition")
-"""Nothing shows whether they are numbers, so a note excuses either answer."""
+"""Nothing shows whether they are numbers, so a message that names one excuses any answer."""
 
 
 class Case(Struct):
@@ -77,23 +80,27 @@ class Judge:
         """Return the verdict and its reason."""
         if answer.crash:
             return CRASHED, answer.crash
+        text, remarks = case.query.text, [answer.failure] if answer.failure else answer.notes
+        # Beside numbers without quotes, digits in quotes may be meant as text.
+        unclear = [*_UNCLEAR, *["n", "sizes"] * (FROM_JSON in text and not is_typed)]
+        noted = {name for name in unclear for each in remarks if _names(each, name)}
+        is_noted = any(_names(text, name) for name in noted)
         if answer.failure:
-            if is_typed and case.as_written is None:
-                return RIGHT, ""
-            return REFUSED if _REMEDY.search(answer.failure) else NO_REMEDY, answer.failure
-        rows, same = rows_of(answer.table), _same if is_typed else self._same_or_spelled
+            has_no_text = FROM_JSON in text and any(_names(text, each) for each in UNQUOTED[1:])
+            if case.as_written is None and (is_typed or has_no_text):
+                return RIGHT, ""  # as DuckDB does
+            if not _REMEDY.search(answer.failure):
+                return NO_REMEDY, answer.failure
+            return NOTED if is_noted else REFUSED, answer.failure
+        rows = _rows(answer)
 
         def differences(same):
             return [_difference(each, rows, case.query.is_ordered, same) for each in case.readings]
 
-        if not all(reasons := differences(same)):
+        if not all(reasons := differences(_same if is_typed else self._same_or_spelled)):
             return RIGHT, ""
-        # Beside numbers without quotes, digits in quotes may be meant as text.
-        unclear = [*_UNCLEAR, *["n", "sizes"] * (FROM_JSON in case.query.text and not is_typed)]
-        noted = {name for name in unclear for note in answer.notes if _names(note, name)}
-        is_noted = any(_names(case.query.text, name) for name in noted) or (
-            noted and not all(differences(self._same_or_converted))  # as by `select *`
-        )
+        if noted and not all(differences(self._same_or_converted)):  # as by `select *`
+            is_noted = True
         return NOTED if is_noted else DIFFERENT, "; ".join([reasons[0], *answer.notes])
 
     def _same_or_converted(self, right, found):
@@ -123,6 +130,11 @@ def change(case, before, after):
         if was != now:
             return f"the column {was} is now {now}"
     return _difference(rows_of(before.table), rows_of(after.table), case.query.is_ordered, _same)
+
+
+def _rows(answer):
+    names = enumerate(answer.table.column_names)
+    return rows_of(answer.table.select([n for n, name in names if not _OF_RECORD.search(name)]))
 
 
 def _names(text, column):
