@@ -100,7 +100,7 @@ def _password_of(user: str) -> str:
     There is no option for it: other users of the machine see the arguments of a command. Without
     a terminal the prompt would read standard input, and send a line of the data as the password.
     """
-    if not _has_terminal():
+    if not has_terminal():
         raise InvalidConfigError(
             f"user {user!r} has no password, and there is no terminal to ask for it; set "
             "OTTLA_PASSWORD, or use a profile of that user"
@@ -108,7 +108,8 @@ def _password_of(user: str) -> str:
     return str(click.prompt(f"Password for {user}", hide_input=True, err=True))
 
 
-def _has_terminal() -> bool:
+def has_terminal() -> bool:
+    """Return whether a person can be asked for a password."""
     try:
         with Path("/dev/tty").open("rb"):
             return True

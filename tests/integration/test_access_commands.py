@@ -7,8 +7,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from ottla.client.blocking import Producer
+from ottla.client.blocking import Admin, Producer
 from ottla.testing.broker_process import BrokerProcess
+from tests.commands import run_ottla
 from tests.integration.test_command_line import Shell as RawShell
 
 pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
@@ -106,3 +107,15 @@ def test_changes_are_recorded_without_secrets(
     assert "User:bob may read topic orders" in written
     assert "producer_byte_rate 5" in written
     assert "nobody-may-read-this" not in written
+
+
+def test_password_is_read_from_a_pipe_without_a_terminal(shell: Shell) -> None:
+    address = shell.broker.grpc_address
+
+    done = run_ottla(
+        "--bootstrap", address, "user", "add", "eve", input="a secret \n", start_new_session=True
+    )
+
+    assert "Warning" not in done.stderr
+    with Admin(address, username="eve", password="a secret ") as admin:
+        assert admin.describe_cluster()

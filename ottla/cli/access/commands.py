@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import functools
 import os
+import sys
 from collections.abc import Callable
 from typing import Any, Final, TypeVar
 
 import click
 
-from ottla.cli.connection import Connection, connection_options
+from ottla.cli.connection import Connection, connection_options, has_terminal
 from ottla.cli.options import json_option
 from ottla.model.acls import CLUSTER_NAME, EVERY, Operation, ResourceType, word
 from ottla.model.unmatchable import operation_problem, principal_named, question_problem
@@ -202,16 +203,24 @@ def user() -> None:
 
 @user.command(name="add")
 @click.argument("name", metavar="NAME")
+@click.option("--password-stdin", is_flag=True, help="Read the password from standard input.")
 @connection_options
-def add_user(name: str, *, connection: Connection) -> None:
+def add_user(name: str, *, password_stdin: bool, connection: Connection) -> None:
     """Add a user, or change its password.
 
-    The password comes from $OTTLA_NEW_PASSWORD, or from a prompt.
+    The password comes from $OTTLA_NEW_PASSWORD, or from a prompt. Without a terminal, it is the
+    first line of standard input.
     """
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
     password = os.environ.get(NEW_PASSWORD)
-    if password is None:
+    if password_stdin or (password is None and not has_terminal()):
+        password = sys.stdin.readline().rstrip("\r\n")
+        if not password:
+            raise click.UsageError(
+                f"standard input has no password; pipe one, or set ${NEW_PASSWORD}"
+            )
+    elif password is None:
         password = click.prompt(
             f"New password for {name}", hide_input=True, confirmation_prompt=True, err=True
         )
