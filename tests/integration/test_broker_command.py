@@ -35,6 +35,7 @@ def test_environment_makes_a_broker(tmp_path: Path) -> None:
     ) as broker:
         assert broker.ready_line["node_id"] == 7
         assert broker.ready_line["data"] == str(tmp_path / "broker-7")
+        assert broker.ready_line["bootstrap"] == broker.ready_line["grpc"]
         assert "broker.open_to_all" not in broker.stderr()
         assert broker.stop() == 0
 

@@ -260,6 +260,7 @@ class _Serving:
     def _announce(self, addresses: BrokerAddresses, defect: str | None) -> None:
         grpc, http = addresses.grpc, addresses.http
         directory = self._config.storage.log_dir
+        kafka = next(iter(addresses.kafka.values()), None)
         if self._as_json:
             print_json(
                 {
@@ -268,8 +269,10 @@ class _Serving:
                     "node_id": self._config.node.node_id,
                     "pid": os.getpid(),
                     "grpc": str(grpc),
-                    "kafka": str(next(iter(addresses.kafka.values()))) if addresses.kafka else None,
+                    "kafka": None if kafka is None else str(kafka),
                     "http": str(http),
+                    "bootstrap": str(_reached(grpc)),
+                    "kafka_bootstrap": "" if kafka is None else str(_reached(kafka)),
                     "schema_registry": addresses.schema_registry,
                     "data": str(directory),
                     "ephemeral": self._config.storage.ephemeral,
