@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from ottla.config.broker_config import BrokerConfig
@@ -134,8 +135,19 @@ class CertificateWatch:
             again_ms = self._clock.now_ms() + self.look()
             while (left_ms := again_ms - self._clock.now_ms()) > 0:
                 await asyncio.sleep(min(left_ms, FILES_INTERVAL_MS) / 1000)
-                if await self.reload():
+                is_renewed = await self.reload()
+                await self.review_connections()
+                if is_renewed:
                     break
+
+    async def review_connections(self) -> None:
+        """Close the connections that the current files no longer vouch for."""
+        files = self._files
+        if files is None or files.connections is None:
+            return
+        with suppress(OSError):  # no descriptor is free; the next look does it
+            if await asyncio.to_thread(files.connections.review, self._clock.wall_ms()):
+                await asyncio.gather(*(drop() for drop in files.after_withdrawal))
 
     async def reload(self) -> bool:
         """Take new files if there are any; return whether there were."""

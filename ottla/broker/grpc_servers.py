@@ -9,6 +9,7 @@ from ottla.cluster.api.services import Services
 from ottla.config.broker_config import BrokerConfig
 from ottla.config.listeners import REPLICATION, GrpcListener
 from ottla.grpc_api.calls import Calls
+from ottla.grpc_api.certified_calls import CertifiedCalls
 from ottla.grpc_api.listeners import GrpcListeners
 from ottla.grpc_api.server import GrpcServer
 from ottla.grpc_api.tls_relay import TlsRelay
@@ -25,11 +26,14 @@ def grpc_servers(
         is_replication = listener.name == REPLICATION
         serves_brokers = is_replication or listener in config.broker_listeners
         tls = relayed if listener.is_encrypted and not is_replication else None
+        is_native = listener.is_encrypted and not tls
+        vouched = files.connections if is_native and files.tls.client_certificate_required else None
         return GrpcServer(
             served,
             clock,
             calls,
-            credentials=files.of_grpc_server() if listener.is_encrypted and not tls else None,
+            credentials=files.of_grpc_server() if is_native else None,
+            certified=None if vouched is None else CertifiedCalls(vouched),
             relay=TlsRelay(tls) if tls else None,
             between_brokers=between_brokers(parts) if serves_brokers else (),
             listener=listener.name,

@@ -141,6 +141,8 @@ class TlsConfig(Struct, frozen=True, kw_only=True):
     """A gRPC client may log in instead of showing the required certificate."""
     checks_hosts: bool = True
     """The certificate must name the hosts that are advertised to clients."""
+    closes_expired_connections: bool = False
+    """A connection ends with its client's certificate."""
 
     @property
     def enabled(self) -> bool:
@@ -514,6 +516,7 @@ def _tls(reader: _Reader) -> TlsConfig:
         client_certificate_required=client_auth in ("required", "unless-login"),
         login_suffices=client_auth == "unless-login",
         checks_hosts=reader.flag("ssl.certificate.hosts.check.enable"),
+        closes_expired_connections=reader.flag("ssl.expired.connections.close.enable"),
     )
 
 

@@ -49,6 +49,11 @@ def host_of(peer: str) -> str:
     return host.replace("%5B", "").replace("%5D", "").strip("[]")
 
 
+def address_of(peer: str) -> tuple[str, int]:
+    """Return the IP address and the port of a peer."""
+    return host_of(peer), int(peer.rpartition(":")[2])
+
+
 class Identified(NamedTuple):
     """Who makes a call."""
 

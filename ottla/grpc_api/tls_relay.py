@@ -22,6 +22,7 @@ import ssl
 import sys
 import tempfile
 from collections.abc import Awaitable, Callable, Collection, Mapping
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, cast
 
@@ -29,6 +30,7 @@ import grpc
 from msgspec import Struct
 
 from ottla.grpc_common.errors import Context, abort
+from ottla.grpc_common.handlers import wrapped
 from ottla.model.errors import AuthenticationError, ClusterAuthorizationError, OttlaError
 from ottla.model.limits import KAFKA_TLS_HANDSHAKE_TIME_MAX_S, KAFKA_TLS_SHUTDOWN_TIME_MAX_S
 from ottla.runtime.accepting import Acceptor, first_byte
@@ -51,13 +53,6 @@ FLUSH_S: Final = 0.2
 
 _NAME_BYTES: Final = 12
 _HAS_ABSTRACT_SOCKETS: Final = sys.platform == "linux"
-
-_HANDLER_KINDS: Final[Mapping[str, Callable[..., Handler]]] = {
-    "unary_unary": grpc.unary_unary_rpc_method_handler,
-    "unary_stream": grpc.unary_stream_rpc_method_handler,
-    "stream_unary": grpc.stream_unary_rpc_method_handler,
-    "stream_stream": grpc.stream_stream_rpc_method_handler,
-}
 
 
 def peer_name(host: str, port: int) -> str:
@@ -240,23 +235,8 @@ class RelayedCalls(ServerInterceptor):
         handler_call_details: grpc.HandlerCallDetails,
     ) -> Handler:
         """See :class:`grpc.aio.ServerInterceptor`."""
-        handler, method = await continuation(handler_call_details), handler_call_details.method
-        if handler is None:
-            return handler  # type: ignore[unreachable]  # as for an unknown method
-        kind = next(kind for kind in _HANDLER_KINDS if getattr(handler, kind) is not None)
-        serve = getattr(handler, kind)
-
-        async def relayed(request: object, context: Context) -> object:
-            try:
-                return await serve(request, await self._admitted(method, context))
-            finally:
-                del request, context  # gRPC keeps the traceback of an aborted call with the call
-
-        return _HANDLER_KINDS[kind](
-            relayed,
-            request_deserializer=handler.request_deserializer,
-            response_serializer=handler.response_serializer,
-        )
+        handler = await continuation(handler_call_details)
+        return wrapped(handler, partial(self._admitted, handler_call_details.method))
 
     async def _admitted(self, method: str, context: Context) -> _RelayedContext:
         client = self._relay.client_of(context.peer())

@@ -9,12 +9,18 @@ from __future__ import annotations
 
 import ssl
 import time
-from collections.abc import Callable
-from typing import Any, Final, Generic, TypeVar
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 import grpc
 
 from ottla.config.broker_config import TlsConfig
+from ottla.security.tls import peer_credentials, server_configuration, server_context, stamps_of
+
+if TYPE_CHECKING:
+    from ottla.security.chains import Authorities
+    from ottla.security.vouched_connections import VouchedConnections
 
 T = TypeVar("T")
 
@@ -61,6 +67,16 @@ class CertificateFiles:
         self.tls = tls
         self._uses: list[_Use[Any]] = []
         self._seen = self._stamps()
+        self.connections: VouchedConnections | None = None
+        """Those that other parties have opened; ``None`` without a file of CAs."""
+        self.after_withdrawal: list[Callable[[], Awaitable[None]]] = []
+        """They close the connections that this broker has opened."""
+        if tls.enabled and tls.ca is not None:
+            from ottla.security.vouched_connections import VouchedConnections  # noqa: PLC0415
+
+            self.connections = VouchedConnections(
+                self.use(self._read_authorities), closes_expired=tls.closes_expired_connections
+            )
 
     def use(self, make: Callable[[], T]) -> Current[T]:
         """Make something of the files, and return what gives the newest.
@@ -82,6 +98,8 @@ class CertificateFiles:
             return False
         uses = list(self._uses)
         made = [use.make() for use in uses]
+        if self._stamps() != stamps:
+            return False  # some were made of other files than the rest
         for use, new in zip(uses, made, strict=True):
             use.made = new
         self._seen = stamps
@@ -92,8 +110,6 @@ class CertificateFiles:
         tls = self.tls
         if tls.certificate is None or tls.key is None:
             return None
-        from ottla.security.tls import peer_credentials  # noqa: PLC0415 -- few brokers do
-
         certificate, key = tls.certificate, tls.key
         return self.use(lambda: peer_credentials(certificate=certificate, key=key, ca=tls.ca))
 
@@ -105,8 +121,6 @@ class CertificateFiles:
         tls = self.tls
         if tls.certificate is None or tls.key is None:
             return None
-        from ottla.security.tls import server_configuration  # noqa: PLC0415 -- few brokers do
-
         certificate, key = tls.certificate, tls.key
         newest = self.use(
             lambda: server_configuration(
@@ -132,33 +146,38 @@ class CertificateFiles:
 
         ``protocol`` is its name in ALPN. ``None``: no TLS.
         """
+        return self.of_port(is_optional=True, protocols=[protocol])
+
+    def of_port(
+        self, *, asks_clients: bool = True, is_optional: bool = False, protocols: Sequence[str] = ()
+    ) -> Current[ssl.SSLContext] | None:
+        """Return TLS for a port that OpenSSL serves; ``None``: no TLS."""
         tls = self.tls
         if tls.certificate is None or tls.key is None:
             return None
-        from ottla.security.tls import server_context  # noqa: PLC0415 -- few brokers do
-
-        certificate, key = tls.certificate, tls.key
+        certificate, key, connections = tls.certificate, tls.key, self.connections
 
         def make() -> ssl.SSLContext:
             context = server_context(
                 certificate=certificate,
                 key=key,
                 ca=tls.ca,
-                client_certificate_required=tls.client_certificate_required,
-                is_optional=True,
+                client_certificate_required=tls.client_certificate_required and asks_clients,
+                is_optional=is_optional,
             )
-            context.set_alpn_protocols([protocol])
+            if protocols:
+                context.set_alpn_protocols(protocols)
+            if connections is not None:
+                context.accepted = partial(connections.accepted, self._read_authorities())
             return context
 
         return self.use(make)
 
-    def _stamps(self) -> list[tuple[int, int, int] | None]:
-        """Return what changes with each file."""
-        found: list[tuple[int, int, int] | None] = []
-        for file in (self.tls.certificate, self.tls.key, self.tls.ca):
-            try:
-                status = None if file is None else file.stat()
-            except OSError:
-                status = None
-            found.append(status and (status.st_mtime_ns, status.st_ino, status.st_size))
-        return found
+    def _read_authorities(self) -> Authorities:
+        from ottla.security.chains import authorities_in  # noqa: PLC0415 -- large
+
+        assert self.tls.ca is not None
+        return authorities_in(self.tls.ca)
+
+    def _stamps(self) -> object:
+        return stamps_of((self.tls.certificate, self.tls.key, self.tls.ca))

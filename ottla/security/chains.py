@@ -8,7 +8,7 @@ cannot be read counts as empty: :mod:`ottla.security.tls` reports what is wrong 
 from __future__ import annotations
 
 import warnings
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from ipaddress import ip_address
 from pathlib import Path
 from typing import Final
@@ -27,9 +27,28 @@ _CURVES: Final = {"secp256r1": "P-256", "secp384r1": "P-384", "secp521r1": "P-52
 _PSS_DIGESTS: Final = ("sha256", "sha384", "sha512")
 
 
+Authorities = frozenset[x509.Certificate]
+
+
+def authorities_in(ca: Path) -> Authorities:
+    """Return the CAs in a file."""
+    return frozenset(_certificates_in(ca))
+
+
+def is_vouched_for(certificates: Sequence[x509.Certificate], trusted: Authorities) -> bool:
+    """Return whether signatures lead from the first certificate, through the others, to a CA."""
+    chain = _chain([*certificates[:1], *filter(_may_sign, certificates[1:])], trusted)
+    return not trusted.isdisjoint(chain)
+
+
 def chain_of(certificate: Path, ca: Path | None) -> list[x509.Certificate]:
     """Return the first certificate in a file, and its issuers up to one that is in ``ca``."""
-    own, trusted = _certificates_in(certificate), [] if ca is None else _certificates_in(ca)
+    return _chain(_certificates_in(certificate), [] if ca is None else _certificates_in(ca))
+
+
+def _chain(
+    own: list[x509.Certificate], trusted: Collection[x509.Certificate]
+) -> list[x509.Certificate]:
     chain = own[:1]
     while chain and chain[-1] not in trusted:
         issuers = (one for one in (*trusted, *own) if one.subject == chain[-1].issuer)
@@ -95,10 +114,25 @@ def _is_address(host: str) -> bool:
 
 def _certificates_in(file: Path) -> list[x509.Certificate]:
     try:
-        with warnings.catch_warnings(action="ignore"):  # about old authorities in a system's bundle
-            return x509.load_pem_x509_certificates(file.read_bytes())
-    except (OSError, ValueError):
+        return certificates_of(file.read_bytes())
+    except OSError:
         return []
+
+
+def certificates_of(pem: bytes) -> list[x509.Certificate]:
+    """Return the certificates in a text; none if one cannot be read."""
+    try:
+        with warnings.catch_warnings(action="ignore"):  # about old authorities in a system's bundle
+            return x509.load_pem_x509_certificates(pem)
+    except (ValueError, x509.InvalidVersion):
+        return []
+
+
+def _may_sign(certificate: x509.Certificate) -> bool:
+    try:
+        return certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
+    except (ValueError, x509.ExtensionNotFound, x509.DuplicateExtension):
+        return False
 
 
 def _signed(issuer: x509.Certificate, certificate: x509.Certificate) -> bool:

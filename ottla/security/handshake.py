@@ -11,6 +11,7 @@ from ottla.model.limits import KAFKA_TLS_HANDSHAKE_TIME_MAX_S, KAFKA_TLS_SHUTDOW
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.scheduler import Work, running_scheduler, turn, work_for
 from ottla.security.identity import ANONYMOUS
+from ottla.security.tls import report_handshake
 
 HANDSHAKE_FAILED: Final = Event("tls.handshake_failed", Severity.WARNING)
 
@@ -62,6 +63,7 @@ async def accept_tls(
         reason = why_no_handshake(error)
         emit(HANDSHAKE_FAILED, about=(port, host, reason), port=port, client=host, reason=reason)
         raise
+    report_handshake(context, transport)
     return transport
 
 

@@ -13,13 +13,15 @@ from __future__ import annotations
 
 import codecs
 import ssl
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from ottla.model.errors import InvalidConfigError
 
 if TYPE_CHECKING:
+    import asyncio
+
     import grpc
 
 PEM_BYTES_MAX: Final = 4 << 20
@@ -42,6 +44,19 @@ def server_configuration(
     )
 
 
+class ServerContext(ssl.SSLContext):
+    """TLS for a port."""
+
+    accepted: Callable[[asyncio.BaseTransport], None] | None = None
+    """Gets each connection after its handshake, from :func:`report_handshake`."""
+
+
+def report_handshake(context: ssl.SSLContext, transport: asyncio.BaseTransport) -> None:
+    """Call it for each connection that a port has accepted, before it is served."""
+    if isinstance(context, ServerContext) and context.accepted is not None:
+        context.accepted(transport)
+
+
 def server_context(
     *,
     certificate: Path,
@@ -49,7 +64,7 @@ def server_context(
     ca: Path | None,
     client_certificate_required: bool,
     is_optional: bool = False,
-) -> ssl.SSLContext:
+) -> ServerContext:
     """Return what a port needs to serve TLS by OpenSSL; the files mean what they mean for gRPC.
 
     With ``is_optional`` a client may omit the required certificate; one that it shows is verified.
@@ -57,7 +72,7 @@ def server_context(
     Raises :exc:`InvalidConfigError`. Reads files: may wait for the disk.
     """
     assert ca is not None or not client_certificate_required, "nothing to check clients against"
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context = ServerContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     _checked_pair(certificate, key, context)
     if ca is not None and client_certificate_required:

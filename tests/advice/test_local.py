@@ -218,7 +218,7 @@ def test_expired_authority_is_renewed(user, tmp_path):
         user.copy(
             "security/certificates.py", "certs renew --out", str(unsigned.value), DIR=tmp_path
         ),
-        user.copy("client/metadata.py", "certs renew --out", unconnected, DIR=tmp_path),
+        user.copy("client/tls_files.py", "certs renew --out", unconnected, DIR=tmp_path),
     )
     assert others == (command, command)
     user.run(*command)

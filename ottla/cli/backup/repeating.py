@@ -58,7 +58,7 @@ def repeat(
 
     async def create() -> Manifest:
         nonlocal full
-        # A new client each time reads renewed certificates, and has no stale connection.
+        # A new client each time has no stale connection.
         async with Admin(connection.servers, **connection.options()) as admin:
             with Progress("copied") as progress:
                 created = await create_backup(admin, store, full=full, advance=progress.advance)

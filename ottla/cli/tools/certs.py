@@ -108,8 +108,8 @@ def create(
 def renew(*, out: Path, days: int) -> None:
     """Extend the validity of all certificates in a directory.
 
-    Keys, names and hosts do not change. A running broker reloads its certificate within seconds;
-    clients read theirs when they start. The CA is renewed too if it would expire earlier.
+    Keys, names and hosts do not change. Running brokers and Ottla's clients reload their files;
+    restart Kafka clients. The CA is renewed too if it would expire earlier.
     """
     from ottla.cli.tools.certs_create import renew_certificates  # noqa: PLC0415 -- brings OpenSSL along
 

@@ -24,6 +24,7 @@ from ottla.cluster.rpc.signing import Headers, Sign, SigningChannel
 from ottla.config.addresses import Address
 from ottla.model.cluster_identity import CLUSTER_ID_HEADER
 from ottla.model.limits import REQUEST_BYTES_MAX
+from ottla.runtime.dropping import Ends, drop_where
 from ottla.security.broker_secret import PROOF_HEADER
 
 RECONNECT_BACKOFF_MIN_MS: Final = 50
@@ -41,6 +42,9 @@ that measure a busy link, so it is longer."""
 
 CONNECT_TIMEOUT_MS: Final = 1_000
 """A TLS handshake on a busy machine takes tenths of it."""
+
+READY_TIMEOUT_MS: Final = 3 * CONNECT_TIMEOUT_MS
+"""Time for more than one attempt to connect."""
 
 LEFT_CHANNELS_MAX: Final = 16
 """Those whose names stand for another machine by now, or that were made with an older certificate:
@@ -80,6 +84,16 @@ async def _of_system(address: Address) -> frozenset[str]:
     return frozenset(str(entry[4][0]) for entry in found)
 
 
+async def connects(channel: grpc.aio.Channel, timeout_ms: int) -> bool:
+    """Return whether a channel is connected within some time."""
+    try:
+        async with asyncio.timeout(timeout_ms / 1000):
+            await channel.channel_ready()
+    except TimeoutError:
+        return False
+    return True
+
+
 class BrokerChannels:
     """The channels of one broker. Used on one event loop."""
 
@@ -89,6 +103,7 @@ class BrokerChannels:
         sign: Sign | None = None,
         *,
         look_up: LookUp | None = None,
+        ready_timeout_ms: int = READY_TIMEOUT_MS,
     ) -> None:
         """Make no connection yet; ``credentials`` turn TLS on, and return the newest.
 
@@ -97,6 +112,7 @@ class BrokerChannels:
         """
         self._credentials = credentials
         self._sign = sign
+        self._ready_timeout_ms = ready_timeout_ms
         self._look_up = look_up or _of_system
         self._channels: dict[Address, grpc.aio.Channel] = {}
         self._made_with: dict[Address, grpc.ChannelCredentials] = {}
@@ -154,6 +170,29 @@ class BrokerChannels:
                 self._left.remove(channel)
                 await channel.close(None)
         return newest
+
+    async def ready(self, address: Address) -> grpc.aio.Channel:
+        """Return a connected channel, however long that takes; certificates may change by then."""
+        while not await connects(channel := await self.current(address), self._ready_timeout_ms):
+            pass
+        return channel
+
+    async def drop_untrusted(self) -> None:
+        """After a CA was withdrawn, disconnect from each peer that fails a new handshake.
+
+        gRPC does not reveal a server's certificate, so old connections cannot be judged themselves.
+        """
+
+        async def untrusted_peers(address: Address) -> list[Ends]:
+            machines = self._machines.get(address, frozenset())
+            if await connects(await self.current(address), self._ready_timeout_ms):
+                return []
+            machines |= self._machines.get(address, frozenset())
+            return [Ends.of(0, (machine, address.port)) for machine in machines]
+
+        found = await asyncio.gather(*map(untrusted_peers, list(self._channels)))
+        if peers := {peer for some in found for peer in some}:
+            await asyncio.to_thread(drop_where, lambda ends: ends._replace(local_port=0) in peers)
 
     async def close(self) -> None:
         """Close all; calls on them end."""

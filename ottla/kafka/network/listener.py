@@ -27,6 +27,7 @@ from ottla.runtime.listening import bind, places_of
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.security.handshake import wait_to_shake_hands, why_no_handshake
 from ottla.security.identity import ANONYMOUS
+from ottla.security.tls import report_handshake
 
 KAFKA_BACKLOG: Final = 1_024
 """The listen backlog of a Kafka listener: enough for all clients of a restarted broker."""
@@ -171,10 +172,12 @@ class Listener:
                     "ssl_shutdown_timeout": KAFKA_TLS_SHUTDOWN_TIME_MAX_S,
                 }
             )
-            await asyncio.get_running_loop().connect_accepted_socket(
-                lambda: protocol, accepted, ssl=self._tls and self._tls(), **timeouts
+            context = None if self._tls is None else self._tls()
+            transport, made = await asyncio.get_running_loop().connect_accepted_socket(
+                lambda: protocol, accepted, ssl=context, **timeouts
             )
-            made = protocol
+            if context is not None:
+                report_handshake(context, transport)
         except OSError as error:  # including TLS errors and timeouts
             if self._tls is not None:
                 reason = why_no_handshake(error)

@@ -13,7 +13,6 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Sequence
-from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from ottla.cluster.api.services import QuotasService
@@ -37,7 +36,6 @@ from ottla.runtime.request_memory import UnsentResponses
 from ottla.runtime.scheduler import paced
 from ottla.security.certificate_files import CertificateFiles, Current
 from ottla.security.session import Sasl, SaslSession
-from ottla.security.tls import server_context
 
 if TYPE_CHECKING:
     import ssl
@@ -282,17 +280,5 @@ class KafkaServer:
 
 def _context(files: CertificateFiles, listener: KafkaListener) -> Current[ssl.SSLContext] | None:
     """Return a listener's TLS context, or ``None`` if it is plaintext."""
-    if not listener.is_encrypted:
-        return None
-    tls = files.tls
-    assert tls.certificate is not None, "the configuration was checked"
-    assert tls.key is not None
-    make = partial(
-        server_context,
-        certificate=tls.certificate,
-        key=tls.key,
-        ca=tls.ca,
-        # With SASL a client needs no certificate, as in Kafka.
-        client_certificate_required=tls.client_certificate_required and not listener.has_sasl,
-    )
-    return files.use(make)
+    # With SASL a client needs no certificate, as in Kafka.
+    return files.of_port(asks_clients=not listener.has_sasl) if listener.is_encrypted else None
