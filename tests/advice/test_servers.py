@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import signal
 import threading
@@ -161,6 +162,26 @@ def test_doctor_says_how_to_renew_certificates_without_a_restart(user, servers):
         a.install(*user.copy("cli/deployment/workstation.py", "server install", advice.follow()))
 
     assert a.starts == 1
+
+
+def test_backup_is_restored_on_emptied_servers(user, servers, tmp_path):
+    three, backup = servers[:3], tmp_path / "backup"
+    found(user, three)
+    held = user.holdings()
+    user.run("backup", "create", backup)
+    for each in three:
+        each.wipe()
+    with pytest.raises(CommandError, match="If most servers are lost, restore a backup"):
+        three[0].install("--replace")
+
+    for broker_id, each in zip((100, 200, 300), three, strict=True):
+        directory = each.layout.directory(broker_id)
+        printed = user.run("restore", backup, "--node-id", broker_id, "--log-dir", directory)
+    plan(user, f"--restored={re.search(r'has the id (.{22})', printed)[1]}")
+    install_all(three)
+
+    assert describe() == (names(*three), {tuple(names(*three))})
+    assert not user.lost(held)
 
 
 def test_lost_workstation_is_regained_with_a_new_ca_and_without_a_restart(user, servers, tmp_path):

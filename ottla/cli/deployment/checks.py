@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
-from ottla.cli.deployment.handshakes import presented_certificate
+from ottla.cli.deployment.handshakes import why_not_serving
 from ottla.cli.deployment.join_file import JoinFile, server_number
 from ottla.cli.deployment.layout import (
     GRPC_PORT,
@@ -138,8 +138,9 @@ def check_ports(installation: Installation, layout: Layout, new_brokers: Collect
                 if broker_id in new_brokers:
                     check_port(Endpoint("server", address))
             except CommandError as error:
+                reason = getattr(error.__cause__, "strerror", "")
                 raise CommandError(
-                    f"cannot listen on {address} ({error.__cause__}); stop the program that uses "
+                    f"cannot listen on {address} ({reason}); stop the program that uses "
                     f"the port, which 'ss -ltnp' shows, or check listen.host in {layout.settings}"
                 ) from error
 
@@ -164,14 +165,11 @@ def check_may_found(join: JoinFile, installed: Installation | None, now_ms: int)
         )
     if now_ms - cluster.created_ms > FOUNDING_DAYS * DAY_MS:
         raise CommandError(
-            f"{cluster.name} was planned on {day(cluster.created_ms)}, and --new is accepted only "
-            f"for {FOUNDING_DAYS} days; {_REPLACE}. For a new cluster, make a plan with a new name"
+            f"--new is accepted only for {FOUNDING_DAYS} days after a cluster's first plan; "
+            f"{_REPLACE}. For a new cluster, make a plan with a new name"
         )
     for peer in cluster.names:
-        try:
-            presented_certificate(Address(peer, GRPC_PORT), cluster.authorities)
-        except OSError:
-            continue
-        raise CommandError(
-            f"{cluster.name} is already running on {peer}; omit --new to join it or, {_REPLACE}"
-        )
+        if why_not_serving(Address(peer, GRPC_PORT), cluster.authorities) is None:
+            raise CommandError(
+                f"{cluster.name} is already running on {peer}; omit --new to join it or, {_REPLACE}"
+            )

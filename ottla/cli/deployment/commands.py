@@ -13,6 +13,7 @@ import click
 from ottla.cli.deployment import workstation
 from ottla.cli.deployment.join_file import (
     BROKERS_PER_SERVER_MAX,
+    CLUSTER_ID,
     FILE_BYTES_MAX,
     PLAN_NAME,
     JoinFile,
@@ -45,6 +46,13 @@ def _plan_name(context: click.Context, parameter: click.Parameter, name: str) ->
             f"{name!r} is not a name for a cluster; put one such as prod before the servers"
         )
     return name
+
+
+def _cluster_id(context: click.Context, parameter: click.Parameter, text: str | None) -> str | None:
+    del context, parameter
+    if text is not None and not re.match(CLUSTER_ID, text):
+        raise click.BadParameter(f"{text!r} is not a cluster id; copy it from the restore's output")
+    return text
 
 
 def _standard_input(what: str) -> bytes:
@@ -111,6 +119,13 @@ def server() -> None:
     help="Rebuild a lost plan from a server's /etc/ottla/server.json on standard input, with a new "
     "password and round 1 of a new CA.",
 )
+@click.option(
+    "--restored",
+    "restored_id",
+    metavar="ID",
+    callback=_cluster_id,
+    help="The cluster's new id, after you have restored all its brokers from a backup.",
+)
 def plan(
     *,
     name: str,
@@ -122,6 +137,7 @@ def plan(
     ca_round: int | None,
     new_password: bool,
     recover: bool,
+    restored_id: str | None,
 ) -> None:
     """Create or change the plan of the cluster NAME, on your workstation.
 
@@ -138,6 +154,7 @@ def plan(
             days=days,
             ca_round=cast("Round | None", ca_round),
             new_password=new_password,
+            restored_id=restored_id,
             recover_from=_standard_input("a server's server.json") if recover else None,
         )
     )

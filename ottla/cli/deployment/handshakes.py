@@ -36,6 +36,17 @@ def presented_certificate(
         return connection.getpeercert(binary_form=True) or b""
 
 
+def why_not_serving(address: Address, authorities: str) -> str | None:
+    """Return why no broker with a certificate of these CAs responds there; ``None`` if one does."""
+    try:
+        presented_certificate(address, authorities)
+    except ssl.SSLCertVerificationError as error:
+        return f"its certificate is not accepted, {error.verify_message}"
+    except OSError as error:
+        return error.strerror or "no response"
+    return None
+
+
 def is_listening(address: Address) -> bool:
     """Return whether anything accepts connections there."""
     try:

@@ -27,7 +27,11 @@ from ottla.cli.connection import CLIENT_ID
 from ottla.cli.deployment import checks
 from ottla.cli.deployment.converge import converge, readmit
 from ottla.cli.deployment.files import FOR_GROUP, PRIVATE, PUBLIC, write_file
-from ottla.cli.deployment.handshakes import RELOADED_WITHIN_S, presented_certificate
+from ottla.cli.deployment.handshakes import (
+    RELOADED_WITHIN_S,
+    presented_certificate,
+    why_not_serving,
+)
 from ottla.cli.deployment.join_file import (
     ADMINISTRATOR,
     IDS_PER_SERVER,
@@ -45,7 +49,7 @@ from ottla.cli.deployment.layout import (
 )
 from ottla.cli.deployment.machine import Account, Machine, acting_as
 from ottla.cli.deployment.unit import unit_text
-from ottla.cli.deployment.waiting import restart, wait_ready, wait_synced, wait_until
+from ottla.cli.deployment.waiting import is_ready_soon, restart, wait_ready, wait_synced, wait_until
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
 from ottla.client.admin.admin import Admin
@@ -64,6 +68,8 @@ T = TypeVar("T")
 LOCK_PATIENCE_S: Final = 600.0
 """Ctrl-C ends ssh, but not the command on the server, which notices at its next output."""
 
+_ALL_LOST: Final = "If most servers are lost, restore a backup, or make a plan with a new name"
+
 _CONFIGURATION_MODE: Final = 0o755
 _DATA_MODE: Final = 0o750
 
@@ -79,7 +85,8 @@ class Mode(Enum):
 def print_files(join: JoinFile, machine: Machine) -> None:
     """Show what would be installed, without the secrets."""
     layout = machine.layout
-    installation = _installation(join, machine, layout.installed(), ())
+    installed = layout.installed()
+    installation = _installation(join, machine, installed.broker_ids if installed else ())
     print(f"# {layout.unit}\n{unit_text()}")
     print(f"# {layout.installation}\n{encode(installation).decode()}")
     names = credential_names(join.server, installation.brokers)
@@ -131,15 +138,12 @@ def _make_directory(directory: Path, mode: int) -> None:
         directory.chmod(mode)  # whatever the umask
 
 
-def _installation(
-    join: JoinFile, machine: Machine, installed: Installation | None, known: Collection[int]
-) -> Installation:
+def _installation(join: JoinFile, machine: Machine, known: Collection[int]) -> Installation:
     """The number of brokers changes only on request, and never leaves out a ``known`` one."""
     least = max((each % IDS_PER_SERVER + 1 for each in known), default=1)
     if (wanted := join.server.brokers) is not None and wanted < least:
         say(f"{join.server_name} keeps its {least} brokers; to have fewer, replace the server")
-    present = installed.brokers if installed is not None and known else None
-    brokers = max(wanted or present or machine.fitting_brokers(), least)
+    brokers = max(wanted or 1, least) if known else wanted or machine.fitting_brokers()
     return Installation(cluster=join.cluster, server_name=join.server_name, brokers=brokers)
 
 
@@ -152,8 +156,10 @@ class _Installer:
         self._installed = self._layout.installed()
         checks.check_revision(join, self._installed)
         self._with_data = checks.brokers_with_data(join, self._layout)
-        self._installation = _installation(join, machine, self._installed, self._with_data)
-        self._founds = mode is Mode.NEW and not self._with_data
+        self._installation = _installation(join, machine, self._with_data)
+        self._is_empty = self._installation.broker_ids[0] not in self._with_data
+        """The first broker's directory is created last, so this holds until all exist."""
+        self._founds = mode is Mode.NEW and self._is_empty
         self._was_member = False
 
     @property
@@ -164,16 +170,23 @@ class _Installer:
         join, layout = self._join, self._layout
         self._check()
         account = self._machine.account()
-        os.chown(layout.data, *account)
+        self._machine.give_data_to(account)
         self._write_credentials(account)
         if self._without_data and not self._founds:
             self._ask_cluster()
             self._write_credentials(account)  # there may be more brokers now
+        if self._without_data:
+            say(f"open these TCP ports of {join.server_name}:")
+            say(ports_to_open(self._installation.brokers))
         with acting_as(account):
             self._create_directories()
         write_file(layout.installation, encode(self._installation), PUBLIC)
         write_file(layout.unit, unit_text().encode(), PUBLIC)
         self._start()
+        if self._awaits_other_servers():
+            print(f"{join.server_name} is installed, and waits for the other servers")
+            return
+        self._wait_for_brokers()
         is_joining = layout.joining.exists()
         if self._with_admin(lambda admin: self._adapt_cluster(admin, is_joining=is_joining)):
             layout.joining.unlink(missing_ok=True)
@@ -192,8 +205,6 @@ class _Installer:
         checks.check_ports(self._installation, self._layout, set(self._without_data) - set(running))
         _make_directory(self._layout.data, _DATA_MODE)
         checks.check_disk(machine)
-        say(f"open these TCP ports of {join.server_name}:")
-        say(ports_to_open(self._installation.brokers))
 
     def _write_credentials(self, account: Account) -> None:
         """The CAs come first: a broker that has loaded a new certificate has loaded them, too."""
@@ -214,21 +225,30 @@ class _Installer:
             return False
         return expiry_ms(present) > self._machine.now_ms()
 
+    def _check_reaches_a_peer(self) -> None:
+        problems = self._problems_of_peers()
+        if None in problems.values() or (not self._is_empty and self._machine.is_running()):
+            return
+        tried = "; ".join(f"{address}: {problem}" for address, problem in problems.items())
+        otherwise = (
+            _ALL_LOST
+            if self._mode is Mode.REPLACE
+            else "If this is the first server of a new cluster, add --new"
+        )
+        raise CommandError(
+            f"{self._join.server_name} reaches no other server of {self._join.cluster.name} "
+            f"({tried or 'there is none'}); start one, and open its ports. {otherwise}"
+        )
+
     def _ask_cluster(self) -> None:
         """Check with the running cluster that brokers may start with empty directories."""
         join, name = self._join, self._join.server_name
-        try:
-            cluster = self._with_admin(lambda admin: admin.describe_cluster())
-        except CommandError as error:
-            raise CommandError(
-                f"{name} cannot reach {join.cluster.name} ({error.message}); check that another "
-                f"server runs, and that its port {GRPC_PORT} is open. Only if the cluster does not "
-                "exist yet, create it with --new"
-            ) from error
+        self._check_reaches_a_peer()
+        cluster = self._with_admin(lambda admin: admin.describe_cluster())
         if cluster.controller_id == NO_BROKER:
             raise CommandError(
                 f"{join.cluster.name} has no controller, so {name} cannot join; start the other "
-                "servers, or restore a backup if they are lost"
+                f"servers. {_ALL_LOST}"
             )
         own = [b for b in cluster.brokers if server_number(b.broker_id) == join.server.number]
         lost = [each for each in own if each.broker_id not in self._with_data]
@@ -245,7 +265,7 @@ class _Installer:
             )
         self._was_member = bool(lost)
         known = [*self._with_data, *(each.broker_id for each in lost)]
-        self._installation = _installation(join, self._machine, self._installed, known)
+        self._installation = _installation(join, self._machine, known)
         peer = self._with_admin(
             lambda admin: admin.describe_broker(cluster.controller_id, with_partitions=False)
         )
@@ -255,9 +275,9 @@ class _Installer:
 
     def _create_directories(self) -> None:
         file_system, first = PosixFileSystem(), self._installation.broker_ids[0]
-        if not self._with_data and not self._was_member:
+        if self._is_empty and not self._was_member:
             file_system.replace(self._layout.joining, b"")
-        for broker_id in self._without_data:
+        for broker_id in reversed(self._without_data):
             directory = self._layout.directory(broker_id)
             if self._founds and broker_id == first:
                 file_system.make_directory(directory)
@@ -280,6 +300,22 @@ class _Installer:
         self._machine.start()
         if was_running and not have_run:
             restart(installation, self._machine)
+
+    def _awaits_other_servers(self) -> bool:
+        """After a restore, or once certificates have expired, the first server lacks a majority."""
+        if self._without_data or is_ready_soon(self._installation, self._layout):
+            return False
+        serving = 1 + [*self._problems_of_peers().values()].count(None)
+        return 2 * serving <= len(self._join.cluster.servers)
+
+    def _problems_of_peers(self) -> dict[Address, str | None]:
+        cluster = self._join.cluster
+        names = (each.name for each in cluster.servers + cluster.removed)
+        peers = (Address(name, GRPC_PORT) for name in names if name != self._join.server_name)
+        return {each: why_not_serving(each, cluster.authorities) for each in peers}
+
+    def _wait_for_brokers(self) -> None:
+        installation, layout = self._installation, self._layout
         if self._mode is Mode.REPLACE:
             self._with_admin(lambda admin: readmit(admin, installation.broker_ids[0]))
         wait_ready(installation, layout)

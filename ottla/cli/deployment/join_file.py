@@ -36,6 +36,7 @@ FILE_BYTES_MAX: Final = 1 << 20
 ADMINISTRATOR: Final = "admin"
 
 PLAN_NAME: Final = r"\A[A-Za-z0-9][A-Za-z0-9_-]{0,63}\Z"
+CLUSTER_ID: Final = r"\A[A-Za-z0-9_-]{22}\Z"
 _HOST_NAME: Final = re.compile(r"(?=.{1,200}\Z)[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9-]+)*\Z")
 
 _Time = Annotated[int, Meta(ge=0, lt=2**47)]
@@ -79,7 +80,7 @@ class Cluster(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The part of a plan that is not secret. Every server keeps it."""
 
     name: Annotated[str, Meta(pattern=PLAN_NAME)]
-    cluster_id: Annotated[str, Meta(pattern=r"\A[A-Za-z0-9_-]{22}\Z")]
+    cluster_id: Annotated[str, Meta(pattern=CLUSTER_ID)]
     created_ms: _Time
     revision: _Time
     """Increases with each plan. It is a time, so that a recovered plan overtakes the lost one."""

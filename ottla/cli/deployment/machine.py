@@ -19,6 +19,7 @@ from ottla.cli.deployment.layout import UNIT, USER, Layout, brokers_that_fit
 from ottla.cli.failure import CommandError
 from ottla.cli.server.broker_count import usable_cores
 from ottla.runtime.memory import memory_limit_bytes
+from ottla.security.identity import BROKER_NAME_PREFIX
 
 PROGRAM_TIMEOUT_S: Final = 180.0
 """Twice as long as the unit may take to stop."""
@@ -102,6 +103,13 @@ class Machine:
             _run("useradd", "--system", "--user-group", *home, USER)
             entry = pwd.getpwnam(USER)
         return Account(entry.pw_uid, entry.pw_gid)
+
+    def give_data_to(self, account: Account) -> None:
+        """Let the brokers own their disk, and directories that root has restored there."""
+        os.chown(self.layout.data, *account)
+        for directory in self.layout.data.glob(f"{BROKER_NAME_PREFIX}*"):
+            if directory.lstat().st_uid != account.user:
+                _run("chown", "-RP", f"{account.user}:{account.group}", str(directory))
 
     def is_running(self) -> bool:
         """Return whether the service is active."""

@@ -133,6 +133,11 @@ def with_brokers(plan: Plan, brokers: int, hosts: Sequence[str]) -> Plan:
     return replace(plan, brokers=brokers, cluster=replace(plan.cluster, servers=servers))
 
 
+def restored_as(plan: Plan, cluster_id: str) -> Plan:
+    """Return the plan for a restore of its cluster, which has a new id and is never founded."""
+    return replace(plan, cluster=replace(plan.cluster, cluster_id=cluster_id, created_ms=0))
+
+
 def in_round(plan: Plan, wanted: Round, *, now_ms: int) -> Plan:
     """Return the plan in a round of replacing its CA. A round that has begun is not repeated.
 

@@ -49,9 +49,8 @@ def restart_server(machine: Machine) -> None:
     print(f"{installation.server_name} was restarted, and is in sync")
 
 
-def server_health(layout: Layout | None = None, *, synced: bool) -> str:
+def server_health(layout: Layout, *, synced: bool) -> str:
     """Return a sentence if all brokers of this server pass; raises :exc:`CommandError`."""
-    layout = layout or Layout()
     installation = _installed(layout)
     if (problem := waiting.server_problem(installation, layout, synced=synced)) is not None:
         raise CommandError(problem)

@@ -15,6 +15,7 @@ from ottla.cli.server.probes import why_unhealthy
 POLL_S: Final = 0.2
 REMINDER_S: Final = 10.0
 
+USUALLY_READY_S: Final = 15.0
 READY_WITHIN_S: Final = 180.0
 SYNCED_WITHIN_S: Final = 3_600.0
 """A server that was replaced copies all its data."""
@@ -44,9 +45,20 @@ def server_problem(installation: Installation, layout: Layout, *, synced: bool) 
     return None
 
 
-def wait_ready(installation: Installation, layout: Layout) -> None:
+def is_ready_soon(installation: Installation, layout: Layout) -> bool:
+    """Return whether all brokers serve clients within the usual time for a start."""
+    try:
+        wait_ready(installation, layout, USUALLY_READY_S)
+    except CommandError:
+        return False
+    return True
+
+
+def wait_ready(
+    installation: Installation, layout: Layout, within_s: float = READY_WITHIN_S
+) -> None:
     """Wait until all brokers serve clients."""
-    wait_until(lambda: server_problem(installation, layout, synced=False), READY_WITHIN_S, _LOG)
+    wait_until(lambda: server_problem(installation, layout, synced=False), within_s, _LOG)
 
 
 def wait_synced(installation: Installation, layout: Layout) -> None:

@@ -57,6 +57,7 @@ class Wanted:
     shared_names: Sequence[str] = ()
     ca_round: Round | None = None
     new_password: bool = False
+    restored_id: str | None = None
     recover_from: bytes | None = None
     """The content of a server's ``server.json``."""
 
@@ -66,7 +67,9 @@ def make_plan(wanted: Wanted, *, patience_s: float = RELOADED_WITHIN_S) -> None:
     profile, now_ms = profile_file(wanted.name, os.environ), time.time_ns() // 1_000_000
     directory = profile.with_suffix("")
     try:
-        is_new = wanted.recover_from is None and not (directory / "plan.json").exists()
+        is_new = not (
+            wanted.recover_from or wanted.restored_id or (directory / "plan.json").exists()
+        )
         before = _present_plan(wanted, directory, profile, now_ms)
         plan = _changed(before, wanted, now_ms)
         if plan.ca_round > before.ca_round:
@@ -126,6 +129,8 @@ def _changed(plan: Plan, wanted: Wanted, now_ms: int) -> Plan:
     if wanted.shared_names:
         names = tuple(dict.fromkeys(wanted.shared_names))
         plan = replace(plan, cluster=replace(plan.cluster, shared_names=names))
+    if wanted.restored_id is not None:
+        plan = plans.restored_as(plan, wanted.restored_id)
     if wanted.new_password:
         plan = replace(plan, password=plans.new_password())
     if wanted.ca_round is not None:

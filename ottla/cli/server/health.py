@@ -69,9 +69,10 @@ def health(
 
 
 def _check_server(*, synced: bool) -> None:
-    from ottla.cli.deployment.running import server_health  # noqa: PLC0415 -- slow for one probe
+    from ottla.cli.deployment.layout import Layout  # noqa: PLC0415 -- slow for one probe
+    from ottla.cli.deployment.running import server_health  # noqa: PLC0415
 
-    print(server_health(synced=synced))
+    print(server_health(Layout(), synced=synced))
 
 
 def _sources_of(process: int) -> Sources:

@@ -83,6 +83,23 @@ def test_repeated_installation_keeps_the_data_and_renews_the_certificates(server
     assert server.layout.installed().brokers == 2
 
 
+def test_founding_continues_after_some_directories_were_created(server):
+    server.prepare("--new")
+    server.layout.installation.unlink()
+    shutil.rmtree(server.layout.directory(100))
+
+    server.prepare("--new")
+
+    assert read_voters(server.layout.directory(100), file_system=PosixFileSystem()) == {100}
+    assert server.layout.installed().brokers == 2
+
+
+def test_first_server_without_new_is_told_to_add_it(server, names):
+    with pytest.raises(CommandError, match=f"{names[1]}:7092: Connection refused.* add --new"):
+        server.install()
+    assert not list(server.layout.data.iterdir())
+
+
 def test_first_round_of_a_new_ca_replaces_only_expired_certificates(server):
     plan("--days", "1")
     server.prepare("--new")
