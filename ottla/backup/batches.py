@@ -211,10 +211,11 @@ def committed(batches: Iterable[RecordBatch], outcomes: Iterable[int]) -> Iterat
                 open_outcomes[header.producer_id] = next(next_outcomes)
             if not open_outcomes[header.producer_id]:
                 continue
-        yield _without_producer(batch) if header.has_producer else batch
+        yield without_producer(batch) if header.has_producer else batch
 
 
-def _without_producer(batch: RecordBatch) -> RecordBatch:
+def without_producer(batch: RecordBatch) -> RecordBatch:
+    """Return a batch that belongs to no producer or transaction."""
     header = replace(
         batch.header,
         attributes=batch.header.attributes & ~TRANSACTIONAL_BIT,

@@ -11,8 +11,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterator
-from concurrent.futures import Executor
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from itertools import compress
@@ -20,16 +19,21 @@ from typing import Final, TypeVar
 
 from msgspec import Struct
 
-from ottla.backup.batches import Cut, committed, outcomes_of, records_in, runs
+from ottla.backup.batches import records_in, runs
 from ottla.backup.errors import BackupError
 from ottla.backup.leaders import PARTITIONS_AT_ONCE, Leaders
 from ottla.backup.maintenance import Advance
-from ottla.backup.manifest import PartitionBackup
+from ottla.backup.restore_groups import GroupOffsets, restore_offsets
 from ottla.backup.selection import Selection
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.session import session_of
 from ottla.client.admin.values import CreatedTopic, NewTopic
-from ottla.config.topic_settings import RESTORE_INCOMPLETE, TopicSettings, resolve_topic_settings
+from ottla.config.topic_settings import (
+    RESTORE_INCOMPLETE,
+    RESTORE_REPLACES,
+    TopicSettings,
+    resolve_topic_settings,
+)
 from ottla.grpc_common.fields import field_start
 from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource
 from ottla.model.errors import (
@@ -94,65 +98,99 @@ class Throttling:
                 return
 
 
+class Appender:
+    """Appends batches at their own offsets to a topic whose restore is incomplete."""
+
+    def __init__(self, admin: Admin, topic: CreatedTopic) -> None:
+        self._topic = topic
+        self._leaders = Leaders(admin)
+        self._throttling = Throttling(self._leaders.session.connections.now_ms)
+
+    async def append(self, partition: int, run: list[RecordBatch]) -> None:
+        """Append one run of batches, and wait until it is committed."""
+        await self.send(partition, _request_for(self._topic, partition, run))
+
+    async def send(self, partition: int, request: _Request) -> None:
+        """Do the same for a request that a thread has prepared."""
+        leaders, name = self._leaders, TopicPartition(self._topic.name, partition)
+        send = partial(
+            leaders.session.call_at, method=lambda b: b.restore_serialized, request=request.body
+        )
+        await self._throttling.retry(partial(leaders.call, name, send))
+
+
 async def restore_topic(
-    admin: Admin, selection: Selection, name: str, *, advance: Advance
+    admin: Admin,
+    selection: Selection,
+    name: str,
+    *,
+    advance: Advance,
+    offsets: GroupOffsets | None = None,
 ) -> dict[str, str]:
-    """Create the topic ``name`` from the one topic of ``selection``.
+    """Create the topic ``name`` from the one topic of ``selection``, with the groups' ``offsets``.
 
     Returns the settings that it was given because this cluster's defaults would remove records that
     the source kept.
     """
-    (topic,) = selection.topics
-    if internal := INTERNAL_TOPICS & {name, topic.name}:
-        raise BackupError(f"{min(internal)} is an internal topic; restore the whole cluster")
     created = await _create(admin, selection, name)
-    leaders = Leaders(admin)
-    throttling = Throttling(leaders.session.connections.now_ms)
+    try:
+        kept, ends = await write_records(admin, selection, created, advance=advance)
+        await restore_offsets(admin, created, offsets or {}, ends)
+    except BaseException:
+        with suppress(OttlaError, TimeoutError):
+            async with asyncio.timeout(CLEAN_UP_TIMEOUT_S):
+                await check_is_ours(admin, created)
+                await admin.delete_topics([name])
+        raise
+    await complete(admin, created)  # If its response is lost, the topic may already be in use.
+    return kept
+
+
+async def write_records(
+    admin: Admin, selection: Selection, created: CreatedTopic, *, advance: Advance
+) -> tuple[dict[str, str], list[int]]:
+    """Fill a new topic; return what :func:`restore_topic` does, and each partition's end offset."""
+    (topic,), appender = selection.topics, Appender(admin, created)
+    ends = [0] * len(topic.partitions)
 
     async def restore(number: int) -> None:
         partition = topic.partitions[number]
         cut = await asyncio.wrap_future(threads.submit(selection.cut, partition))
-        runs = _runs_of(selection, partition, cut, reader)
-        requests = (_request_for(created, number, run) for run in runs)
+        ends[number] = cut.end_offset
+        batches = contiguous(selection.committed(partition, cut, reader), range(cut.end_offset))
+        requests = (_request_for(created, number, run) for run in runs(batches))
         await send_in_order(
             lambda: asyncio.wrap_future(threads.submit(next, requests, None)),
-            partial(append, TopicPartition(name, number)),
+            partial(append, number),
         )
 
-    async def append(partition: TopicPartition, request: _Request) -> None:
-        send = partial(
-            leaders.session.call_at, method=lambda b: b.restore_serialized, request=request.body
-        )
-        await throttling.retry(partial(leaders.call, partition, send))
+    async def append(number: int, request: _Request) -> None:
+        await appender.send(number, request)
         advance(request.records, request.size_bytes)
 
-    is_complete = False
-    try:
-        kept = await _keep_retention(admin, name, selection.settings_of(topic))
-        with (
-            selection.store.threads(1, "ottla-restore-reader") as reader,
-            selection.store.threads(PARTITIONS_AT_ONCE, "ottla-restore") as threads,
-            selection.store.interruptible(),
-        ):
-            await for_each(range(len(topic.partitions)), restore, at_once=PARTITIONS_AT_ONCE)
-        await _check_is_ours(admin, created)
-        starts = {
-            TopicPartition(name, number): partition.start_offset
-            for number, partition in enumerate(topic.partitions)
-            if partition.start_offset
-        }
-        if starts:
-            await admin.delete_records(starts)
-        is_complete = True  # if the next response is lost, the topic may already be in use
-        unmark = ConfigChange(RESTORE_INCOMPLETE.key, operation=ConfigOperation.DELETE)
-        await admin.alter_configs({ConfigResource.topic(name): [unmark]})
-    finally:
-        if not is_complete:
-            with suppress(OttlaError, TimeoutError):
-                async with asyncio.timeout(CLEAN_UP_TIMEOUT_S):
-                    await _check_is_ours(admin, created)
-                    await admin.delete_topics([name])
-    return kept
+    kept = await _keep_retention(admin, created.name, selection.settings_of(topic))
+    with (
+        selection.store.threads(1, "ottla-restore-reader") as reader,
+        selection.store.threads(PARTITIONS_AT_ONCE, "ottla-restore") as threads,
+        selection.store.interruptible(),
+    ):
+        await for_each(range(len(topic.partitions)), restore, at_once=PARTITIONS_AT_ONCE)
+    await check_is_ours(admin, created)
+    starts = {
+        TopicPartition(created.name, number): partition.start_offset
+        for number, partition in enumerate(topic.partitions)
+        if partition.start_offset
+    }
+    if starts:
+        await admin.delete_records(starts)
+    return kept, ends
+
+
+async def complete(admin: Admin, topic: CreatedTopic) -> None:
+    """Open a restored topic to clients."""
+    marks = (RESTORE_INCOMPLETE.key, RESTORE_REPLACES.key)
+    changes = [ConfigChange(key, operation=ConfigOperation.DELETE) for key in marks]
+    await admin.alter_configs({ConfigResource.topic(topic.name): changes})
 
 
 async def _keep_retention(admin: Admin, name: str, source: TopicSettings) -> dict[str, str]:
@@ -180,40 +218,38 @@ def _is_lower(limit: int, other: int) -> bool:
     return limit >= 0 and not 0 <= other <= limit
 
 
-async def _create(admin: Admin, selection: Selection, name: str) -> CreatedTopic:
+def new_topic(admin: Admin, selection: Selection, name: str, more: Mapping[str, str]) -> NewTopic:
+    """Return the incomplete topic to restore into, with ``more`` settings."""
     (topic,) = selection.topics
+    if internal := INTERNAL_TOPICS & {name, topic.name}:
+        raise BackupError(f"{min(internal)} is an internal topic; restore the whole cluster")
     source = selection.metadata.image.topics[topic.name].partitions[0]
     replicas = len(source.replicas) - len(source.adding_replicas)
-    configs = {**selection.configs_of(topic), RESTORE_INCOMPLETE.key: "true"}
+    configs = {**selection.configs_of(topic), RESTORE_INCOMPLETE.key: "true", **more}
     brokers = session_of(admin).metadata.snapshot.brokers
-    wanted = NewTopic(name, len(topic.partitions), min(replicas, len(brokers)), configs)
+    return NewTopic(name, len(topic.partitions), min(replicas, len(brokers)), configs)
+
+
+async def _create(admin: Admin, selection: Selection, name: str) -> CreatedTopic:
     try:
-        (created,) = await admin.create_topics([wanted])
+        (created,) = await admin.create_topics([new_topic(admin, selection, name, {})])
     except TopicAlreadyExistsError:
         raise BackupError(
             f"topic {name!r} already exists, and a restore never overwrites data; specify another "
-            "name with --as, or delete the topic first"
+            "name with --as, or delete the topic first. If a producer has recreated it after a "
+            "deletion, add --replace-recreated --with-offsets"
         ) from None
     return created
 
 
-async def _check_is_ours(admin: Admin, created: CreatedTopic) -> None:
+async def check_is_ours(admin: Admin, created: CreatedTopic) -> None:
+    """Raise :exc:`BackupError` if another topic has taken the name."""
     (found,) = await admin.describe_topics([created.name])
     if found.topic_id != created.topic_id:
         raise BackupError(
             f"topic {created.name!r} was deleted and created again during its restore; restore it "
             "under another name"
         )
-
-
-def _runs_of(
-    selection: Selection, partition: PartitionBackup, cut: Cut, reader: Executor
-) -> Iterator[list[RecordBatch]]:
-    """Yield the batches for a new log, from offset 0. Chunks with transactions are read twice."""
-    transactional = [chunk for chunk in partition.chunks if chunk.has_transactions]
-    outcomes = outcomes_of(selection.batches(transactional, cut, reader))
-    batches = committed(selection.batches(partition.chunks, cut, reader), outcomes)
-    yield from runs(contiguous(batches, range(cut.end_offset)))
 
 
 def _request_for(topic: CreatedTopic, partition: int, run: list[RecordBatch]) -> _Request:

@@ -7,7 +7,7 @@ from concurrent.futures import Executor, Future
 from contextlib import contextmanager
 from itertools import dropwhile
 
-from ottla.backup.batches import Cut, find_cut, up_to, without_repeats
+from ottla.backup.batches import Cut, committed, find_cut, outcomes_of, up_to, without_repeats
 from ottla.backup.errors import BackupError, DamagedBackupError, MissingBackupError
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
@@ -16,6 +16,7 @@ from ottla.backup.store import BackupStore
 from ottla.config.key_index_rules import ExistingTopic, check_key_index, missing_defaults
 from ottla.config.settings import SETTINGS
 from ottla.config.topic_settings import (
+    RESTORE_REPLACES,
     TopicSettings,
     canonical_values,
     key_ttl_ms,
@@ -90,6 +91,7 @@ class Selection:
     def configs_of(self, topic: TopicBackup) -> dict[str, str]:
         """Return the settings that a topic is restored with."""
         configs = dict(self.metadata.image.topics[topic.name].configs)
+        configs.pop(RESTORE_REPLACES.key, None)
         if topic.is_compacted and "compact" not in self._resolved(configs).cleanup_policy:
             configs["cleanup.policy"] = "compact"  # it was in the files of the source's brokers
         if topic.name in INTERNAL_TOPICS:
@@ -138,6 +140,14 @@ class Selection:
         """Yield the batches of a partition's chunks; ``reader`` reads one chunk ahead."""
         return up_to(without_repeats(self._stored(chunks, cut, reader)), cut)
 
+    def committed(
+        self, partition: PartitionBackup, cut: Cut, reader: Executor
+    ) -> Iterator[RecordBatch]:
+        """Yield the committed batches of a partition. Chunks with transactions are read twice."""
+        transactional = [chunk for chunk in partition.chunks if chunk.has_transactions]
+        outcomes = outcomes_of(self.batches(transactional, cut, reader))
+        yield from committed(self.batches(partition.chunks, cut, reader), outcomes)
+
     def _stored(self, chunks: Iterable[Chunk], cut: Cut, reader: Executor) -> Iterator[RecordBatch]:
         ahead: Future[memoryview] | None = None
         for chunk in chunks:
@@ -160,7 +170,7 @@ class Selection:
         yield from self._expiry_warnings(now_ms)
         if self.until_ms is not None:
             yield from self._until_warnings(self.until_ms)
-        elif self._is_newest and (before := self._before_recreation()) is not None:
+        elif self._is_newest and (before := self.before_recreation()) is not None:
             yield (
                 f"topic {self._topic} was deleted and created again after backup {before}; "
                 f"--backup {before} has its earlier records"
@@ -211,7 +221,7 @@ class Selection:
                 f"--backup {self._earlier.number} has them"
             )
 
-    def _before_recreation(self) -> int | None:
+    def before_recreation(self) -> int | None:
         """Return the newest backup with another topic of the selected topic's name."""
         if self._topic is not None:
             for manifest in self.store.newest_first():

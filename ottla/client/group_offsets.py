@@ -74,11 +74,13 @@ async def commit_offsets(
     *,
     transaction: groups_pb2.CommitOffsetsRequest.Transaction | None = None,
     topic_ids: Mapping[TopicPartition, bytes] = MappingProxyType({}),
+    forces: bool = False,
 ) -> None:
     """Commit; raises the first error. What was committed before it stays.
 
     Within a ``transaction``, they count once that is committed. With its id in ``topic_ids``, an
-    offset is rejected if its topic has been recreated.
+    offset is rejected if its topic has been recreated. With ``forces``, the group's members are
+    removed if they read these topics.
     """
     for piece in _pieces(offsets.items()):
         request = groups_pb2.CommitOffsetsRequest(
@@ -86,6 +88,7 @@ async def commit_offsets(
             member_id=committer.member_id,
             member_epoch=committer.member_epoch,
             transaction=transaction,
+            force=forces,
         )
         for partition, committed in piece:
             request.partitions.add(

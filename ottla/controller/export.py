@@ -16,6 +16,7 @@ from ottla.config.topic_settings import (
     KEY_INDEX,
     KEY_TTL,
     MAX_TOPIC_BYTES,
+    RESTORE_REPLACES,
     TOPIC_SETTINGS,
 )
 from ottla.controller.recent_responses import RecentResponses
@@ -34,6 +35,7 @@ from ottla.model.metadata_levels import (
     KEY_INDEXES,
     METADATA_FEATURE,
     PROTECTED_TOPICS,
+    REPLACED_TOPICS,
     SIZE_LIMITS,
     VERSIONS,
 )
@@ -87,6 +89,7 @@ def _features_of(image: ClusterImage) -> Iterator[tuple[int, str]]:
         (KEY_INDEX.key, KEY_INDEXES),
         (KEY_TTL.key, KEY_EXPIRY),
         (DELETION_PROTECTION.key, PROTECTED_TOPICS),
+        (RESTORE_REPLACES.key, REPLACED_TOPICS),
     ):
         if any(key in topic.configs for topic in image.topics.values()):
             yield level, f"the topic setting {key}"

@@ -260,6 +260,8 @@ class CommitOffsets(GroupRequest["Sequence[OttlaError | None]"], frozen=True, kw
     ``ILLEGAL_GENERATION`` (OffsetCommit before 9)."""
     transaction: CommittingTransaction | None = None
     """The offsets count once it is committed. Who writes in a transaction need not be a member."""
+    is_forced: bool = False
+    """Commit despite members. If they read one of these topics, they are all removed first."""
 
     @property
     def is_of_no_member(self) -> bool:

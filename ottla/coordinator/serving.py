@@ -218,7 +218,11 @@ class GroupServing:
                 raise _no_group_to_commit_for(request)
             self._groups.check_room(request.group_id, 0)
             group = self._groups.make_classic(request.group_id, now_ms)
-        if isinstance(group, ConsumerGroup):
+        if request.is_forced:
+            topics = {each.topic_partition.topic for each in request.offsets}
+            if any(map(group.is_subscribed_to, topics)):
+                group.remove_all(now_ms, effects)
+        elif isinstance(group, ConsumerGroup):
             refused = group.check_commit(request)
         else:
             classic_requests.check_commit(group, request, now_ms)

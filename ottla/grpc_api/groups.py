@@ -102,6 +102,7 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
                         for one in request.partitions
                     ],
                     transaction=_transaction_in(request),
+                    is_forced=request.force,
                 )
             )
             response = groups_pb2.CommitOffsetsResponse()

@@ -34,6 +34,7 @@ from ottla.simulation.applications import CoroutineClient
 from ottla.simulation.changers import Changer, Changes, Eraser, Mover, Relay, changed_topics
 from ottla.simulation.checker import committed_values
 from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.mistakes import Mistake, Writer
 from ottla.simulation.queue_workload import QueueWorkload
 from ottla.simulation.restored import (
     KEEP_RECORDS,
@@ -45,6 +46,7 @@ from ottla.simulation.restored import (
 from ottla.simulation.schedules import ScheduleWorkload
 from ottla.simulation.service_workload import Plan
 from ottla.simulation.store import SimulatedStore, StoreFaults
+from ottla.simulation.watcher import REUSED_NAME
 from ottla.simulation.workload import Site
 from ottla.simulation.world import Violation
 
@@ -86,7 +88,9 @@ class BackupOperator(CoroutineClient):
     pauses_max_ms: Sequence[int] = (200, 700, 2_000)
     """Between two backups."""
 
-    def __init__(self, site: Site, source: Source, capture: type[Capture]) -> None:
+    def __init__(
+        self, site: Site, source: Source, capture: type[Capture], writer: Writer | None = None
+    ) -> None:
         super().__init__(site.world, site.network, next(site.numbers), site.brokers)
         self._admin = SimulatedAdmin(site.network, self, site.brokers)
         self._source = source
@@ -102,6 +106,7 @@ class BackupOperator(CoroutineClient):
         self._stall_max_ms = self.world.random.choice(STALL_MAX_MS)
         site.network.slow_ms[self.number] = self.world.random.choice(DELAY_MAX_MS)
         self._restores_topic = self.world.chance(1 / 3)
+        self._mistake = None if writer is None else Mistake(self, self._admin, source.plan, writer)
         self.restored_topic: str | None = None
         self.last_error: OttlaError | None = None
 
@@ -145,6 +150,10 @@ class BackupOperator(CoroutineClient):
             if self._restores_topic and self.world.chance(1 / 2):
                 self._restores_topic = False
                 await self._restore_topic(restored.values)
+            if self._mistake is not None and created.manifest.topic(REUSED_NAME) is not None:
+                mistake, self._mistake = self._mistake, None
+                selection = Selection(self._store, topic=REUSED_NAME, configs=KEEP_RECORDS)
+                await mistake.make_and_repair(selection, self._failed)
 
     def _prune(self, newest: Manifest) -> None:
         complete = self._store.last_complete()
@@ -224,6 +233,7 @@ class BackupWorkload:
         world = plan.world
         self._capture = capture
         self._kinds = [only] if only else [k for k in (Mover, Relay, Eraser) if world.chance(2 / 3)]
+        self._has_mistake = not only and world.chance(1 / 2)
         self._plan = plan
         self._queue = QueueWorkload(plan) if not only and world.chance(1 / 2) else None
         self._schedule = ScheduleWorkload(plan) if only or world.chance(1 / 2) else None
@@ -238,8 +248,10 @@ class BackupWorkload:
     def start(self, site: Site) -> None:
         plan, changes = self._plan, Changes()
         source = Source(plan, site.history, changes, self._queue, self._schedule)
-        self._operator = BackupOperator(site, source, self._capture)
+        writer = Writer(site, plan) if self._has_mistake else None
+        self._operator = BackupOperator(site, source, self._capture, writer)
         self._clients = [*(kind(site, plan, changes) for kind in self._kinds), self._operator]
+        self._clients += [writer] if writer is not None else []
         for service in self._services:
             service.start(site)
         for client in self._clients:

@@ -20,6 +20,7 @@ from ottla.simulation.demotions import Demotions
 from ottla.simulation.ledger import Ledger
 from ottla.simulation.lifetimes import Lifetimes
 from ottla.simulation.values import values_of
+from ottla.simulation.watcher import REUSED_NAME
 from ottla.simulation.world import Violation
 from ottla.storage.journal.entries import Part
 from ottla.storage.log.log import PartitionLog
@@ -73,7 +74,7 @@ class Invariants:
             raise Violation("MetadataLogMatching", f"broker {broker} has another entry at {index}")
         if index > self.image.metadata_offset:
             for name, topic in image.topics.items():
-                if self.image.topics.get(name) is not topic:
+                if self.image.topics.get(name) is not topic and name != REUSED_NAME:
                     for number, partition in enumerate(topic.partitions):
                         self._partition_changed(topic, number, partition)
             self.demotions.image_changed(self.image, image)

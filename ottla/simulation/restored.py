@@ -50,6 +50,7 @@ from ottla.simulation.service_workload import Plan, partitions_of
 from ottla.simulation.share_workers import ShareWorker
 from ottla.simulation.table import Table
 from ottla.simulation.transactions import Fate, Transaction
+from ottla.simulation.watcher import REUSED_NAME
 from ottla.simulation.world import Violation, World
 from ottla.storage.log.log import PartitionLog
 
@@ -180,7 +181,9 @@ class RestoredCluster:
         with closing(self):
             self._start()
             for topic in self._selection.manifest.topics:
-                for number, backup in enumerate(topic.partitions):
+                for number, backup in enumerate(
+                    topic.partitions if topic.name != REUSED_NAME else ()
+                ):
                     self._check_log(self._ledgers[TopicPartition(topic.name, number)], backup)
             self._check_acknowledged()
             self._check_transactions()

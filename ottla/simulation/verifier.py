@@ -10,6 +10,7 @@ from ottla.model.ids import Offset
 from ottla.simulation.broker import SimulatedBroker
 from ottla.simulation.checker import READ_BYTES, read_whole_log
 from ottla.simulation.process import Process
+from ottla.simulation.watcher import REUSED_NAME
 from ottla.simulation.world import Violation
 from ottla.storage.segment.damage import DamagedLogError
 
@@ -55,5 +56,6 @@ class Verifier:
             partition.damage_found(error)
             return False
         machine = self._broker.machine
-        machine.watcher.verified(machine.id, partition.topic_partition, log, batches)
+        if partition.topic_partition.topic != REUSED_NAME:
+            machine.watcher.verified(machine.id, partition.topic_partition, log, batches)
         return True

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, ClassVar, Final
 
+from ottla.backup.interim import INTERIM_PREFIX
 from ottla.cluster.partitions.data_directory import Use
 from ottla.cluster.partitions.follower import Following
 from ottla.cluster.partitions.partition import Partition
@@ -21,6 +22,7 @@ from ottla.replication import leader as leading
 from ottla.replication.leader import IsrMember
 from ottla.simulation.disk import SimulatedCrash
 from ottla.simulation.machine import Machine
+from ottla.simulation.watcher import REUSED_NAME
 from ottla.simulation.world import Violation
 from ottla.storage.directory.log_creation import NewLog
 from ottla.storage.directory.log_manager import LogManager
@@ -100,6 +102,10 @@ class WatchedPartition(Partition):
 
     machine: ClassVar[Machine]
 
+    def __new__(cls, **arguments: Any) -> Any:  # noqa: ANN401 -- passed through
+        is_watched = arguments["topic_partition"].topic != REUSED_NAME
+        return super().__new__(cls) if is_watched else Partition(**arguments)
+
     def __init__(self, **arguments: Any) -> None:  # noqa: ANN401 -- passed through
         super().__init__(**arguments)
         self._appending: tuple[Offset, Sequence[RecordBatch]] | None = None
@@ -113,7 +119,9 @@ class WatchedPartition(Partition):
 
     def _roll_early(self) -> None:
         """Have segments smaller than a topic may set, so that there are several."""
-        if BULK in self.topic_partition.topic:
+        if BULK in self.topic_partition.topic or self.topic_partition.topic.startswith(
+            INTERIM_PREFIX
+        ):
             return
         settings = self.machine.settings
         config = replace(
@@ -251,6 +259,8 @@ class WatchedRetention(LogRetention):
     machine: Machine
 
     def retain(self, plan: RetentionPlan, *, wall_ms: int) -> RemovedSegments | None:
+        if plan.log.topic_partition.topic == REUSED_NAME:
+            return super().retain(plan, wall_ms=wall_ms)
         start_offset = plan.log.log_start_offset
         end_offset = min(plan.log_start_offset, plan.log.log_end_offset)
         is_lost = self.machine.watcher.expiring(plan.log, end_offset)

@@ -7,7 +7,7 @@ acknowledgement is reported when the leader decides to send it.
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from typing import Protocol
+from typing import Final, Protocol
 
 from ottla.controller.raft.consensus import RoleChanged
 from ottla.model.ids import BrokerId, LeaderEpoch, MetadataOffset, Offset, TopicPartition
@@ -16,6 +16,9 @@ from ottla.record.batch import RecordBatch
 from ottla.replication.leader import PartitionLeader
 from ottla.storage.journal.entries import Part
 from ottla.storage.log.log import PartitionLog
+
+REUSED_NAME: Final = "recreated"
+"""The watcher knows logs by name, so it does not watch this topic, which is created repeatedly."""
 
 
 class Watcher(Protocol):

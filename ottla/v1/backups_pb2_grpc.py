@@ -62,6 +62,9 @@ class BackupsServicer:
         until they are committed. Batches that the log already has are skipped, so a request can be
         retried. Send it to the leader. Needs write and alter configs on the topic.
 
+        Without batches, for a topic that has "restore.replaces": wait until its whole log is
+        committed. CONCURRENT_TRANSACTIONS if a transaction is open there.
+
         Errors: those of Log.Produce; OFFSET_OUT_OF_RANGE if the batches do not continue the log;
         POLICY_VIOLATION if the topic lacks the setting.
         """

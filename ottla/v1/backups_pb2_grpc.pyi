@@ -50,6 +50,9 @@ class BackupsStub:
     until they are committed. Batches that the log already has are skipped, so a request can be
     retried. Send it to the leader. Needs write and alter configs on the topic.
 
+    Without batches, for a topic that has "restore.replaces": wait until its whole log is
+    committed. CONCURRENT_TRANSACTIONS if a transaction is open there.
+
     Errors: those of Log.Produce; OFFSET_OUT_OF_RANGE if the batches do not continue the log;
     POLICY_VIOLATION if the topic lacks the setting.
     """
@@ -75,6 +78,9 @@ class BackupsAsyncStub(BackupsStub):
     """Append batches at their own offsets to a topic that has "restore.incomplete=true", and wait
     until they are committed. Batches that the log already has are skipped, so a request can be
     retried. Send it to the leader. Needs write and alter configs on the topic.
+
+    Without batches, for a topic that has "restore.replaces": wait until its whole log is
+    committed. CONCURRENT_TRANSACTIONS if a transaction is open there.
 
     Errors: those of Log.Produce; OFFSET_OUT_OF_RANGE if the batches do not continue the log;
     POLICY_VIOLATION if the topic lacks the setting.
@@ -116,6 +122,9 @@ class BackupsServicer(metaclass=_abc_1.ABCMeta):
         """Append batches at their own offsets to a topic that has "restore.incomplete=true", and wait
         until they are committed. Batches that the log already has are skipped, so a request can be
         retried. Send it to the leader. Needs write and alter configs on the topic.
+
+        Without batches, for a topic that has "restore.replaces": wait until its whole log is
+        committed. CONCURRENT_TRANSACTIONS if a transaction is open there.
 
         Errors: those of Log.Produce; OFFSET_OUT_OF_RANGE if the batches do not continue the log;
         POLICY_VIOLATION if the topic lacks the setting.

@@ -282,6 +282,9 @@ GRPC_ROWS = [
         group_id=SHARE_GROUP, topics=[MISSING_TOPIC]),
 
     row("Topics.CreateTopics", CREATE, topics=[{"name": MISSING_TOPIC}], validate_only=True),
+    row("Topics.CreateTopics", "create topic and delete topic or create cluster and delete topic",
+        "replacing", topics=[{"name": MISSING_TOPIC, "configs": {"restore.replaces": "an-id"}}],
+        validate_only=True),
     row("Topics.DeleteTopics", "delete topic", names=[DOOMED_TOPIC],
         before=SecuredBroker.create_doomed_topic),
     row("Topics.CreatePartitions", "alter topic",

@@ -1,7 +1,10 @@
 """Advice on backups and restores works."""
 
+import re
+
 import pytest
 
+from ottla.client.blocking import Producer
 from ottla.testing.broker_process import BrokerProcess
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(120)]
@@ -27,3 +30,24 @@ def test_damaged_backup_is_replaced_and_the_restored_cluster_starts(user, tmp_pa
     with BrokerProcess(subcommand=up, data_directory=tmp_path / "restored") as broker:
         user.connect_to(broker.grpc_address)
         assert "web" in user.run("topic", "list")
+
+
+def test_rejected_restore_recommends_replacing_the_recreated_topic(user, tmp_path):
+    backups = tmp_path / "my backups"
+    with BrokerProcess() as broker, Producer(broker.grpc_address) as producer:
+        user.connect_to(broker.grpc_address)
+        user.run("topic", "create", "web", "--partitions", 3)
+        for value in (b"read", b"unread"):
+            producer.send_and_wait("web", value, partition=0)
+        user.run("consume", "web", "--group", "billing", "--from-beginning", "--max", 1)
+        user.run("backup", "create", backups)
+        user.run("topic", "delete", "web")
+        producer.send_and_wait("web", b"later", partition=0)
+        user.run("backup", "create", backups)
+        command = ["restore", backups, "--topic", "web", "--yes"]
+
+        for advice in (r"add (--.*)", r"specify (--backup \d+)"):
+            command += re.search(advice, user.run(*command, status=1))[1].split()
+        user.run(*command)
+
+        assert "unread\nlater\n" in user.run("consume", "web", "--group", "billing", "--max", 2)

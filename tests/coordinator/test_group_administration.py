@@ -212,3 +212,14 @@ def test_coordinator_takes_no_more_text_about_offsets_than_it_can_hold() -> None
     assert [one is None for one in outcomes] == [True] * count + [False]
     assert outcomes[-1].code == 28
     shell.commit("g", "t", 2)
+
+
+@pytest.mark.parametrize(("topic", "state"), [("t", "Empty"), ("unread", "Stable")])
+def test_forced_commit_removes_the_members_only_if_they_read_the_topic(topic, state) -> None:
+    shell = Shell()
+    stable(Member(shell))
+
+    shell.commit("g", topic, 7, is_forced=True)
+
+    assert shell.committed("g")[topic, 0] == 7
+    assert listed(shell) == {("g", "consumer", state)}

@@ -13,6 +13,7 @@ def test_restored_backups_keep_their_promises():
 
     assert [outcome.violation for outcome in outcomes] == [None] * 4
     assert sum(outcome.counts["backups"] for outcome in outcomes) > len(outcomes)
+    assert any(outcome.counts["restored deleted topics"] for outcome in outcomes)
 
 
 def test_seed_with_backups_has_one_history():

@@ -204,6 +204,17 @@ def prune(directory: str, *, keep: int | None, keep_since: AtTime | None, dry_ru
 @click.option("--topic", metavar="NAME", help="Restore only this topic, into a running cluster.")
 @click.option("--as", "new_name", metavar="NAME", help="With --topic: the name of the new topic.")
 @click.option(
+    "--replace-recreated",
+    is_flag=True,
+    help="With --topic: restore beside running producers, which retry meanwhile. If they have "
+    "recreated the deleted topic, replace it, and append its records to the restored ones.",
+)
+@click.option(
+    "--with-offsets",
+    is_flag=True,
+    help="With --topic: also restore the groups' offsets. Running members rejoin their groups.",
+)
+@click.option(
     "--data",
     type=_DIRECTORY,
     metavar="DATA",
@@ -253,6 +264,8 @@ def restore(
     configs: Mapping[str, str],
     topic: str | None,
     new_name: str | None,
+    replace_recreated: bool,
+    with_offsets: bool,
     skip_damaged: bool,
     cluster: str | None,
     names: Mapping[str, str],
@@ -264,7 +277,7 @@ def restore(
 
     With --data or --log-dir, this writes the data directories of a new cluster, which you then
     start. With --topic, it creates a new topic in a running cluster. Records keep their offsets.
-    Existing data is never overwritten.
+    Existing records are never overwritten.
 
     If there is no backup, DIR may be the archive of the lost cluster. That restores its archived
     records, their topics' settings and the schemas, and does not change the archive.
@@ -272,8 +285,15 @@ def restore(
     of_cluster = [f"--{key.replace('_', '-')}" for key in target if target[key] not in (None, ())]
     if topic is not None and of_cluster:
         raise click.UsageError(f"--topic restores into a running cluster; remove {of_cluster[0]}")
-    if topic is None and new_name is not None:
-        raise click.UsageError("--as needs --topic")
+    of_topic = {
+        "--as": new_name is not None,
+        "--replace-recreated": replace_recreated,
+        "--with-offsets": with_offsets,
+    }
+    if topic is None and any(of_topic.values()):
+        raise click.UsageError(f"{next(key for key in of_topic if of_topic[key])} needs --topic")
+    if replace_recreated and new_name is not None:
+        raise click.UsageError("--replace-recreated restores under the same name; remove --as")
     if topic is None and (target["data"] is None) == (target["log_dir"] is None):
         raise click.UsageError("specify exactly one of --data, --log-dir and --topic")
     if target["log_dir"] is not None and target["node_id"] is None:
@@ -289,4 +309,12 @@ def restore(
     if topic is None:
         restoring.cluster(selection, restoring.Target(**target), yes=yes)
     else:
-        restoring.topic(connection, selection, topic if new_name is None else new_name, yes=yes)
+        name = topic if new_name is None else new_name
+        restoring.topic(
+            connection,
+            selection,
+            name,
+            replaces=replace_recreated,
+            with_offsets=with_offsets,
+            yes=yes,
+        )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
 
 from msgspec import Struct
@@ -13,6 +14,8 @@ from ottla.backup.archive_source import archive_directories, find_archive
 from ottla.backup.metadata import Layout, lowered_settings
 from ottla.backup.restore_archive import ArchiveWriter, archived_topics
 from ottla.backup.restore_cluster import restore_cluster
+from ottla.backup.restore_deleted import Replaced, restore_deleted
+from ottla.backup.restore_groups import offsets_in
 from ottla.backup.restore_topic import restore_topic
 from ottla.backup.selection import Selection
 from ottla.backup.store import open_backups
@@ -25,10 +28,11 @@ from ottla.cli.output import say
 from ottla.cli.server.archive import checked_location, store_location
 from ottla.cli.server.local_voters import voters_of
 from ottla.cli.status_line import Progress
+from ottla.client.admin.admin import Admin
 from ottla.controller.registration import BROKER_ID_MAX
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage
-from ottla.model.wording import as_size, as_time, named
+from ottla.model.wording import as_size, as_time, counted, named
 from ottla.runtime.memory import keep_freed_memory
 from ottla.runtime.open_files import OpenFiles
 from ottla.runtime.posix import PosixFileSystem, open_files_limit
@@ -85,17 +89,48 @@ def handle_damage(selection: Selection, *, skip: bool) -> None:
         selection.check_complete()
 
 
-def topic(connection: Connection, selection: Selection, name: str, *, yes: bool) -> None:
+def topic(
+    connection: Connection,
+    selection: Selection,
+    name: str,
+    *,
+    replaces: bool,
+    with_offsets: bool,
+    yes: bool,
+) -> None:
     """Restore one topic as ``name``."""
-    warn(list(selection.warnings(now_ms=SystemClock().wall_ms())), yes=yes)
-    with Progress("restored") as progress:
-        kept = with_admin(
-            connection,
-            lambda admin: restore_topic(admin, selection, name, advance=progress.advance),
+    if (replaces or with_offsets) and isinstance(selection, ArchiveSelection):
+        raise CommandError(
+            f"{selection.store.location} is an archive, which has neither deleted topics nor "
+            "groups; restore from a backup, or omit --replace-recreated and --with-offsets"
         )
+    offsets = offsets_in(selection) if with_offsets else {}
+    warn(list(selection.warnings(now_ms=SystemClock().wall_ms())), yes=yes)
+
+    async def restore(admin: Admin) -> Replaced:
+        advance = progress.advance
+        if replaces:
+            warning = f"Producers of {name} wait for this restore; repeat it if it fails."
+            return await restore_deleted(
+                admin, selection, advance=advance, offsets=offsets, on_pause=partial(say, warning)
+            )
+        kept = await restore_topic(admin, selection, name, advance=advance, offsets=offsets)
+        return Replaced(kept=kept)
+
+    with Progress("restored") as progress:
+        result = with_admin(connection, restore)
     print(f"Restored topic {name} from {_described(selection)}: {progress.summary()}.")
-    for key, value in kept.items():
+    for key, value in result.kept.items():
         print(f"It has {key}={value} as in the source, instead of this cluster's default.")
+    if result.appended:
+        print(f"Appended {counted(result.appended, 'record')} written since the deletion.")
+    if result.left_out:
+        count = counted(result.left_out, "record")
+        print(f"Did not append {count} without a key, because the topic needs keys.")
+    if result.remaining_topic is not None:
+        print(f"Topic {result.remaining_topic} keeps all records written since the deletion.")
+    if with_offsets:
+        print(f"Groups with restored offsets: {named(list(offsets)) if offsets else 'none'}.")
     _print_omissions(selection)
 
 

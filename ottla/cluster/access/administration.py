@@ -33,6 +33,7 @@ from ottla.cluster.api.services import (
     TopicsService,
 )
 from ottla.cluster.services.topics import why_unknown
+from ottla.config.topic_settings import replaced_ids
 from ottla.controller.requests import (
     CreatedTopic,
     NewPartitions,
@@ -80,7 +81,7 @@ class AuthorizedTopicsService:
     async def create_topics(
         self, topics: Sequence[NewTopic], *, validate_only: bool, timeout_ms: int
     ) -> list[Result[CreatedTopic]]:
-        refusals = [creation_refusal(self._authorizer, topic.name) for topic in topics]
+        refusals = [self._creation_refusal(topic) for topic in topics]
         created = await self._inner.create_topics(
             allowed(refusals, topics), validate_only=validate_only, timeout_ms=timeout_ms
         )
@@ -116,6 +117,12 @@ class AuthorizedTopicsService:
             names,
             self._inner.describe_topics(names, include_internal=include_internal),
         )
+
+    def _creation_refusal(self, topic: NewTopic) -> OttlaError | None:
+        refusal = creation_refusal(self._authorizer, topic.name)
+        if refusal is None and replaced_ids(topic.configs):
+            return self._authorizer.refusal_of_topic(Operation.DELETE, topic.name)
+        return refusal
 
     def _deletion_refusal(self, topic: str | TopicId) -> OttlaError | None:
         """Reject an unknown topic here: the controller may know one that the rules protect."""

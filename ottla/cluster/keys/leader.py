@@ -53,7 +53,7 @@ from ottla.cluster.keys.requests import no_history
 from ottla.cluster.keys.tail import KeyTail, TailLookup
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
-from ottla.cluster.partitions.settings import incomplete_restore
+from ottla.cluster.partitions.settings import rejected_write
 from ottla.cluster.partitions.shared import Waiters
 from ottla.cluster.replication.confirmations import Confirmations
 from ottla.cluster.services.produce import BrokerProduceService
@@ -62,7 +62,6 @@ from ottla.model.errors import (
     OffsetNotAvailableError,
     OttlaError,
     OutOfOrderSequenceError,
-    PolicyViolationError,
     RequestTimedOutError,
     StorageError,
     ThrottlingQuotaExceededError,
@@ -452,7 +451,7 @@ class LocalKeys:
             self._partitions, at.topic_partition, at.topic_id, at.leader_epoch
         )
         if partition.settings.is_being_restored:
-            raise PolicyViolationError(incomplete_restore(at.topic_partition.topic))
+            raise rejected_write(at.topic_partition.topic, partition.settings)
         if (led := self._led.get(partition.leader)) is None:
             led = LedKeys(partition, self._indexes.of(partition), self._context)
             self._led[led.leader] = led

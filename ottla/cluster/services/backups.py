@@ -3,6 +3,9 @@
 A topic that is being restored has ``restore.incomplete=true``. Its leaders then serve no producer
 and no consumer, and accept batches at given offsets instead. These batches have no producer id, so
 they cannot disturb the state of a producer or a transaction in this cluster.
+
+Before a restore replaces a paused topic, it sends a request without batches. The response proves
+that the log has its final, committed end (:mod:`ottla.backup.restore_deleted`).
 """
 
 from __future__ import annotations
@@ -30,6 +33,7 @@ from ottla.controller.export import exported_snapshot
 from ottla.controller.state import MetadataState
 from ottla.model.acls import CLUSTER, Operation, Resource, ResourceType
 from ottla.model.errors import (
+    ConcurrentTransactionsError,
     CorruptMessageError,
     InvalidRecordError,
     InvalidRequestError,
@@ -136,6 +140,9 @@ class BrokerBackupsService:
     ) -> None:
         for operation in (Operation.WRITE, Operation.ALTER_CONFIGS):
             self._access.check(operation, Resource(ResourceType.TOPIC, topic_partition.topic))
+        if not batches and (partition := self._led(topic_partition, topic_id)).settings.is_paused:
+            await self._settle(partition)
+            return
         self._being_restored(topic_partition, topic_id)
         _check_batches(batches)
         await self._access.check_batches(topic_partition.topic, batches)
@@ -154,7 +161,15 @@ class BrokerBackupsService:
             partition.append(new, acks=ACKS_ALL)
         await self._committed(partition, batches[-1].header.next_offset)
 
-    def _being_restored(self, topic_partition: TopicPartition, topic_id: bytes) -> Partition:
+    async def _settle(self, partition: Partition) -> None:
+        if partition.log.producer_states.oldest_open_transaction() is not None:
+            raise ConcurrentTransactionsError(
+                f"{partition.topic_partition} has an open transaction; retry when it has ended"
+            )
+        self._commits.check_capacity(1)
+        await self._committed(partition, partition.log.log_end_offset)
+
+    def _led(self, topic_partition: TopicPartition, topic_id: bytes) -> Partition:
         name = topic_partition.topic
         if self._metadata.image.metadata_level < RESTORED_TOPICS:
             raise UnsupportedVersionError(
@@ -169,10 +184,14 @@ class BrokerBackupsService:
                 f"topic {name!r} was deleted and created again during its restore; restore it "
                 "under another name"
             )
+        return partition
+
+    def _being_restored(self, topic_partition: TopicPartition, topic_id: bytes) -> Partition:
+        partition = self._led(topic_partition, topic_id)
         if not partition.settings.is_being_restored:
             raise PolicyViolationError(
-                f"topic {name!r} does not have {RESTORE_INCOMPLETE.key}=true; restore into a new "
-                "topic"
+                f"topic {topic_partition.topic!r} does not have {RESTORE_INCOMPLETE.key}=true; "
+                "restore into a new topic"
             )
         return partition
 

@@ -270,7 +270,8 @@ class ConsumerReader:
         if requested.topic_id is not None and partition.topic_id.int != requested.topic_id.int:
             raise _created_again(requested, partition)
         if partition.settings.is_being_restored:
-            raise OffsetNotAvailableError(incomplete_restore(partition.topic_partition.topic))
+            topic = partition.topic_partition.topic
+            raise OffsetNotAvailableError(incomplete_restore(topic, partition.settings))
         preferred: BrokerId | None = None
         if is_leader:
             leader = partition.leader

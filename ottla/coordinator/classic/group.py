@@ -176,6 +176,12 @@ class ClassicGroup:
         self._silent_at.cancel(member.member_id)
         self._not_synced.discard(member.member_id)
 
+    def remove_all(self, now_ms: int, effects: Effects) -> None:
+        """Remove every member; each must rejoin."""
+        for member in list(self.members):
+            self.drop(member, self.unknown(member.member_id), effects)
+        self.members_left(now_ms, effects)
+
     def members_left(self, now_ms: int, effects: Effects) -> None:
         """Rebalance without those that were taken out."""
         if not self.is_empty:

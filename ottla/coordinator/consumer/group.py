@@ -191,6 +191,10 @@ class ConsumerGroup:
         self._state.take_out(leaving.values(), now_ms, effects)
         return outcomes
 
+    def remove_all(self, now_ms: int, effects: Effects) -> None:
+        """Remove every member; each must rejoin."""
+        self._state.take_out(list(self._members), now_ms, effects)
+
     def has_updates(self, member_id: str) -> bool:
         """Return whether an unchanged heartbeat would get another answer than the last.
 

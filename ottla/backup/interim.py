@@ -1,0 +1,230 @@
+"""Keeps the records of a recreated topic while a restore replaces it, and then appends them.
+
+They wait in an *interim topic*, at their own offsets. It is only ever appended to, so a repeated
+restore continues it. :mod:`ottla.backup.restore_deleted` has the procedure.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
+from concurrent.futures import Executor
+from functools import partial
+from itertools import islice
+from typing import Final
+
+from ottla.backup.batches import runs, without_producer
+from ottla.backup.errors import BackupError
+from ottla.backup.leaders import Leaders
+from ottla.backup.restore_topic import Appender, complete
+from ottla.backup.selection import Selection
+from ottla.client.addresses import Address
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.raw_fetch import fetch_raw
+from ottla.client.admin.values import CreatedTopic, NewTopic, TopicDescription
+from ottla.client.backoff import Retries
+from ottla.client.offset_lookup import LATEST
+from ottla.client.partitioners import crc32_partitioner, partition_for_key, partitioner_of
+from ottla.config.topic_settings import RESTORE_INCOMPLETE, has_key_index
+from ottla.model.administration import ConfigChange, ConfigResource
+from ottla.model.errors import (
+    ConcurrentTransactionsError,
+    OffsetNotAvailableError,
+    PolicyViolationError,
+    TopicAlreadyExistsError,
+)
+from ottla.model.ids import TopicPartition
+from ottla.model.limits import MIB
+from ottla.model.replacing import replace
+from ottla.record.batch import RecordBatch, split_batches, with_header
+from ottla.record.builder import BatchBuilder
+from ottla.record.records import iterate_records
+from ottla.storage.chunks.batches import contiguous
+from ottla.v1.backups_pb2 import RestoreBatchesRequest
+from ottla.v1.log_pb2 import FetchPartition
+
+INTERIM_PREFIX: Final = "restore-"
+"""An interim topic does not begin with its topic's name, which patterns of consumers may match."""
+
+SETTLE_WAIT_MS: Final = 90_000
+"""For open transactions, which by default time out after a minute."""
+
+FETCH_BYTES: Final = 4 * MIB
+FETCH_WAIT_MS: Final = 1_000
+"""For records that a broker has to download from the archive."""
+
+PARTITIONS_SAMPLED_MAX: Final = 8
+KEYS_SAMPLED: Final = 20
+"""Per partition, to recognize the producers' partitioner."""
+
+_POLL_MS: Final = 100
+
+_KEEPS_ALL: Final = {"cleanup.policy": "delete", "retention.bytes": "-1", "retention.ms": "-1"}
+
+
+def interim_name(recreated_id: str) -> str:
+    """Return the name of the interim topic for the records of a recreated one."""
+    return INTERIM_PREFIX + recreated_id
+
+
+async def keep(admin: Admin, paused: TopicDescription) -> None:
+    """Copy to the interim topic every record that a paused topic may have acknowledged."""
+    leaders, copy = Leaders(admin), await _open(admin, paused)
+    appender = Appender(admin, copy)
+    for number in range(len(paused.partitions)):
+        partition = TopicPartition(paused.name, number)
+        await _settle(leaders, paused, partition)
+        offsets = await bounds(leaders, partition)
+        copied = (await bounds(leaders, TopicPartition(copy.name, number))).stop
+        remaining = range(max(copied, offsets.start), offsets.stop)
+        async for batches, end_offset in read(leaders, partition, remaining):
+            for run in runs(contiguous(map(without_producer, batches), range(copied, end_offset))):
+                await appender.append(number, run)
+            copied = end_offset
+    await complete(admin, copy)
+
+
+async def _open(admin: Admin, paused: TopicDescription) -> CreatedTopic:
+    name, first = interim_name(str(paused.topic_id)), paused.partitions[0]
+    counts = len(paused.partitions), len(first.replicas) - len(first.adding_replicas)
+    configs = {**_KEEPS_ALL, RESTORE_INCOMPLETE.key: "true"}
+    try:
+        (created,) = await admin.create_topics([NewTopic(name, *counts, configs)])
+    except TopicAlreadyExistsError:
+        reopen = ConfigChange(RESTORE_INCOMPLETE.key, "true")
+        await admin.alter_configs({ConfigResource.topic(name): [reopen]})
+        (found,) = await admin.describe_topics([name])
+        return CreatedTopic(name, found.topic_id, *counts)
+    return created
+
+
+async def _settle(leaders: Leaders, paused: TopicDescription, partition: TopicPartition) -> None:
+    """Wait until the leader has paused, and all that it has appended is committed or aborted."""
+    session = leaders.session
+    request = RestoreBatchesRequest(topic_id=paused.topic_id.bytes, **partition._asdict())
+    send = partial(
+        session.call_at, method=lambda b: b.restore_serialized, request=request.SerializeToString()
+    )
+    retries = Retries.polling(session.connections, SETTLE_WAIT_MS, interval_ms=_POLL_MS)
+    while True:
+        try:
+            await leaders.call(partition, send)
+        except (ConcurrentTransactionsError, PolicyViolationError) as error:
+            if not await retries.wait():
+                raise BackupError(str(error)) from error
+        else:
+            return
+
+
+async def bounds(leaders: Leaders, partition: TopicPartition) -> range:
+    """Return the committed offsets of a partition."""
+    ends = await leaders.call(partition, lambda _: leaders.offsets([partition], LATEST))
+    return range(await leaders.log_start(partition), ends[partition])
+
+
+async def read(
+    leaders: Leaders, partition: TopicPartition, offsets: range, *, read_committed: bool = True
+) -> AsyncGenerator[tuple[list[RecordBatch], int]]:
+    """Yield the batches of each response, without markers, and the offset after them."""
+
+    async def fetch(offset: int, address: Address) -> tuple[memoryview, int]:
+        requested = FetchPartition(offset=offset, max_bytes=FETCH_BYTES, **partition._asdict())
+        content, found = await fetch_raw(
+            leaders.session,
+            address,
+            requested,
+            max_wait_ms=FETCH_WAIT_MS,
+            read_committed=read_committed,
+        )
+        if found.next_offset <= offset:
+            raise OffsetNotAvailableError(f"offset {offset} of {partition} is not readable yet")
+        return content, found.next_offset
+
+    offset = offsets.start
+    while offset < offsets.stop:
+        content, offset = await leaders.call(partition, partial(fetch, offset))
+        yield [each for each in split_batches(content) if not each.header.is_control], offset
+
+
+class Placement:
+    """Chooses the restored partitions of the interim records, as their producers would have."""
+
+    def __init__(self, selection: Selection) -> None:
+        """Recognize the partitioner by the backup's keys; it is murmur2 unless they show CRC-32."""
+        (topic,) = selection.topics
+        self._count = len(topic.partitions)
+        self._is_indexed = has_key_index(selection.configs_of(topic))
+        self._needs_keys = self._is_indexed or (
+            "compact" in selection.settings_of(topic).cleanup_policy
+        )
+        with selection.store.threads(1, "ottla-restore-reader") as reader:
+            sample = dict(_sample(selection, reader))
+        self._uses_crc32 = partitioner_of(sample, self._count) == "crc32"
+
+    def partition_of(self, key: bytes | None, source: int, source_count: int) -> int | None:
+        """Return the partition of a record; ``None`` if the topic accepts none without a key."""
+        if key is None and self._needs_keys:
+            return None
+        is_placed = source_count == self._count and not self._is_indexed
+        if is_placed or key is None or (self._uses_crc32 and not key):
+            return source % self._count
+        if self._uses_crc32:
+            return crc32_partitioner(key, range(self._count), ())
+        return partition_for_key(key, self._count)
+
+
+def _sample(selection: Selection, reader: Executor) -> Iterator[tuple[bytes, int]]:
+    """Yield recent keys with their partitions."""
+    (topic,) = selection.topics
+    written = [(number, each) for number, each in enumerate(topic.partitions) if each.chunks]
+    for number, partition in written[:PARTITIONS_SAMPLED_MAX]:
+        batches = selection.batches(partition.chunks[-1:], selection.cut(partition), reader)
+        records = (
+            r for each in batches if not each.header.is_control for r in iterate_records(each)
+        )
+        yield from ((each.key, number) for each in islice(records, KEYS_SAMPLED) if each.key)
+
+
+async def append(
+    admin: Admin,
+    interim: TopicDescription,
+    topic: CreatedTopic,
+    ends: Sequence[int],
+    placement: Placement,
+) -> tuple[int, int]:
+    """Append the interim records at ``ends``; return how many were appended and were left out."""
+    leaders, appender, next_offsets = Leaders(admin), Appender(admin, topic), list(ends)
+    count, total = len(interim.partitions), 0
+    for source in range(count):
+        partition = TopicPartition(interim.name, source)
+        choose = partial(placement.partition_of, source=source, source_count=count)
+        async for batches, _ in read(leaders, partition, await bounds(leaders, partition)):
+            total += sum(each.header.record_count for each in batches)
+            for number, parts in _divided(batches, choose, next_offsets).items():
+                for run in runs(parts):
+                    await appender.append(number, run)
+    appended = sum(next_offsets) - sum(ends)
+    return appended, total - appended
+
+
+def _divided(
+    batches: Sequence[RecordBatch],
+    choose: Callable[[bytes | None], int | None],
+    next_offsets: list[int],
+) -> dict[int, list[RecordBatch]]:
+    """Return the records as new batches by partition, and advance ``next_offsets`` past them."""
+    parts: dict[int, list[RecordBatch]] = {}
+    for batch in batches:
+        builders: dict[int, BatchBuilder] = {}
+        for _, timestamp_ms, key, value, headers in iterate_records(batch):
+            if (number := choose(key)) is not None:
+                if number not in builders:
+                    builders[number] = BatchBuilder(batch.header.codec)
+                builders[number].append(
+                    key=key, value=value, headers=headers, timestamp_ms=timestamp_ms
+                )
+        for number, builder in builders.items():
+            built = RecordBatch.at(memoryview(builder.build()))
+            header = replace(built.header, base_offset=next_offsets[number])
+            parts.setdefault(number, []).append(with_header(header, built.records))
+            next_offsets[number] += builder.record_count
+    return parts
