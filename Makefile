@@ -148,8 +148,12 @@ values: $(READY)     ## generated classes, schemas and values, judged by other l
 workflows:           ## check .github/workflows with actionlint
 	@scripts/check-workflows
 
-package: $(READY)    ## install it as users do, with each extra, and use it; ON=3.14 takes that Python from conda-forge
+package: $(READY) $(if $(ON),,versions) ## install it as users do, with each extra, and use it; ON=3.14 takes that Python from conda-forge
 	@scripts/try_package $(ON)
+
+.PHONY: versions
+versions: $(READY)   ## use each extra with its oldest versions, and resolve beside common libraries; ONLY='core tables beside'
+	@scripts/try_versions $(ONLY)
 
 # mypy and the tidiness tests take longest and use one core each, so they start first.
 check: $(READY)      ## what a change must pass besides the tests

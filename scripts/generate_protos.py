@@ -8,7 +8,7 @@ so that users can generate clients from an installed package.
 Both compilers put a check on top of their modules that refuses every library older than
 themselves, whether or not the code would run with it. People have other packages beside Ottla that
 keep them at older ones, so the checks are cut out; that the code runs with the oldest versions
-in ``pyproject.toml`` is tried instead (``scripts/try_package``).
+in ``pyproject.toml`` is tried instead (``scripts/try_versions``).
 """
 
 from __future__ import annotations

@@ -31,7 +31,6 @@ NEED_NO_CHECK = {
     *("_fail_chain", "_success_was_stored"),  # used only in the versions of Celery that have them
     "_typeshed",  # for mypy
     *("_loop", "_of_kind", "_wait"),  # Ottla's own, which this search mistakes for a library's
-    "_async",
 }
 KNOWN = NEED_NO_CHECK | set(re.findall(r"\w+", str(PRIVATE_NAMES)))
 
