@@ -266,9 +266,11 @@ def generate(draw, subject, source, functions):
     """Return a query, which DuckDB may reject. ``subject`` draws its template and its function."""
     template = _one_of(_CALLS if subject.random() < 0.6 else _CLAUSES, subject)
     marked = " ".join(template.format_map(Words(draw, subject, source, functions)).split())
+    # To an aggregate, a missing value must be null.
+    macros = ["sent"] if "{aggregate}" in template else ["sent", "filled"]
     readings = [
         _MARK.sub(lambda mark, macro=macro: mark[2] or f"{macro}_{mark[1]}({mark[1]})", marked)
-        for macro in ("sent", "filled")
+        for macro in macros
         if _MARK.search(marked)
     ]
     outermost = text = _MARK.sub(r"\1", marked)

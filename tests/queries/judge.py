@@ -128,7 +128,8 @@ def change(case, before, after):
     old, new = ([f"{x.name} {x.type}" for x in each.table.schema] for each in (before, after))
     for was, now in zip(old, new, strict=False):
         if was != now:
-            return f"the column {was} is now {now}"
+            was_text_for_na = any("counts as missing" in each for each in after.notes)  # in 0.5.0
+            return None if was_text_for_na else f"the column {was} is now {now}"
     return _difference(rows_of(before.table), rows_of(after.table), case.query.is_ordered, _same)
 
 
