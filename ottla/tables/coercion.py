@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -21,7 +22,7 @@ from ottla.record.shapes import MISSING
 from ottla.tables.column_types import JSON
 from ottla.tables.engine import evaluate
 from ottla.tables.evidence import Evidence
-from ottla.tables.lineage import OTHER, Field, Origin, Scalar, flat, merged, scalars_in
+from ottla.tables.lineage import OTHER, Field, Origin, Scalar, flat, merged, part_of, scalars_in
 from ottla.tables.natural_types import doubt_about, note_on_spellings, notes_on_conversion
 from ottla.tables.syntax import Node, Syntax, has_columns
 from ottla.tables.text_types import UNQUOTED, TextType
@@ -61,7 +62,10 @@ class Coercion:
 
     def calculate(self, operand: Operand) -> None:
         """Like :meth:`natural`, for a use that cannot depend on which values are equal."""
-        if not isinstance(operand.origin, Scalar):
+        if isinstance(operand.origin, list) and (kind := _item_type(operand)):
+            item = re.sub(r"\bx\b", "item", kind.sql)
+            self._wrap(operand, f"list_transform(x, lambda item: {item})")
+        elif not isinstance(operand.origin, Scalar):
             self.convert_whole(operand.origin)
         elif kind := type_of(operand.origin):
             self._wrap(operand, kind.sql)
@@ -138,7 +142,7 @@ class Coercion:
 
     def _compare_values(self, operands: Sequence[Operand], whole: Scalar, kind: TextType) -> None:
         """Other text gets the type of the columns, or else the query fails."""
-        other = _literal_type(whole, kind) if not whole.has_text else None
+        other = _literal_type(whole.literals, kind) if not whole.has_text else None
         is_start = all(map(_START_OF_DATE.fullmatch, whole.literals))
         is_start &= not whole.has_text or sorts_as_text(Scalar(whole.fields))
         for each in operands:
@@ -159,8 +163,9 @@ class Coercion:
         """Give all fields of an origin their natural types, in the whole query."""
         for scalar in scalars_in(origin):
             self._equate(scalar)
-            for field in scalar.texts:
-                self.whole.add(field) if type_of(field.alone) else self._doubt(field.alone)
+            if scalar.has_other or compared_type(scalar):
+                self.whole.update(each for each in scalar.texts if type_of(each.alone))
+            self._doubt(Scalar(frozenset(scalar.texts) - self.whole, parts_of=scalar.parts_of))
 
     def nullify_whole(self, origin: Origin) -> None:
         """Make missing values null where no expression names them."""
@@ -187,7 +192,7 @@ class Coercion:
         for each in scalars_in(origin):
             is_by_value = each.has_other or _equals_by_value(each)
             self._equate(each, is_by_value=is_by_value)
-            if not _compared_type(each):
+            if "" in each.literals or not compared_type(each):
                 if is_join or each.texts[1:]:
                     self._doubt_match(each)
             elif _text_would_mismatch(each, is_by_value=is_by_value, is_join=is_join):
@@ -208,9 +213,10 @@ class Coercion:
     def _equate(self, origin: Origin, *, is_by_value: bool = True) -> None:
         for each in scalars_in(origin):
             self._equated.add((each, is_by_value))
-            if any(field.evidence.is_undeclared for field in _spelled(each)):
-                for field in _spelled(each):
-                    field.evidence.watch_spellings()
+            sides = [field.evidence for field in _spelled(each)]
+            is_uneven = each.literals or sides[1:] or not all(e.are_integers for e in sides)
+            for side in sides if is_uneven and any(e.is_undeclared for e in sides) else ():
+                side.watch_spellings()
 
     def _doubt(self, origin: Scalar) -> None:
         """Explain why values that should have a natural type stay text."""
@@ -269,7 +275,7 @@ def type_of(origin: Origin) -> TextType | None:
     if not isinstance(origin, Scalar) or not origin.texts or origin.has_text:
         return None
     kind = evidence_of(origin).type
-    return _literal_type(origin, kind) if kind and kind.family in _FAMILIES else None
+    return _literal_type(origin.literals, kind) if kind and kind.family in _FAMILIES else None
 
 
 def sorts_as_text(origin: Origin) -> bool:
@@ -282,6 +288,14 @@ def has_json_literal(origin: Origin) -> bool:
     return any('"' in each for each in flat(origin).literals)
 
 
+def _item_type(operand: Operand) -> TextType | None:
+    """Return the natural type of the items, if an expression builds a list of plain text."""
+    is_built = operand.node.get("function_name") in ("list_value", "list")
+    return (
+        type_of(part_of(operand.origin)) if is_built and not flat(operand.origin).has_json else None
+    )
+
+
 def _is_plain_text(origin: Scalar) -> bool:
     return bool(origin.texts) and not origin.has_other and not origin.has_json
 
@@ -292,9 +306,10 @@ def _common_type(origins: Sequence[Origin]) -> TextType | None:
     return kinds[0] if len({each and each.family for each in kinds}) == 1 else None
 
 
-def _literal_type(origin: Scalar, column: TextType) -> TextType | None:
-    """Return the type that holds both a column and an origin's literals, if there is one."""
-    texts = [each for each in origin.literals if each]
+@lru_cache(maxsize=1_000)
+def _literal_type(literals: frozenset[str], column: TextType) -> TextType | None:
+    """Return the type that holds both a column and some literals, if there is one."""
+    texts = [each for each in literals if each]
     values = pa.array(texts, pa.string())
     if not texts:
         return column
@@ -312,11 +327,10 @@ def _with_literals(origin: Scalar) -> Evidence:
     return evidence
 
 
-def _compared_type(origin: Scalar) -> TextType | None:
+def compared_type(origin: Scalar) -> TextType | None:
     """Return the type of the first field, unless it meets what can only be compared as text."""
     kind = _common_type([each.alone for each in origin.texts])
-    is_text = origin.has_text or "" in origin.literals
-    return kind if kind and not is_text and _literal_type(origin, kind) else None
+    return kind if kind and not origin.has_text and _literal_type(origin.literals, kind) else None
 
 
 def _equals_by_value(origin: Scalar) -> bool:
@@ -324,7 +338,7 @@ def _equals_by_value(origin: Scalar) -> bool:
 
     That does not hold for guessed numbers, unless whole numbers meet fractions: 0 is 0.0.
     """
-    if not (kind := _compared_type(origin)):
+    if "" in origin.literals or not (kind := compared_type(origin)):
         return False
     sides = [each.evidence for each in origin.texts]
     if kind.family != "number" or origin.has_json or not any(each.is_guess for each in sides):
@@ -363,5 +377,5 @@ def _text_would_mismatch(origin: Scalar, *, is_by_value: bool, is_join: bool) ->
         return is_missing and not _two_spellings(origin)
     if is_missing or evidence.has_one_spelling:
         return is_missing
-    is_unknown = is_join and not all(each.has_all_spellings for each in sides)
+    is_unknown = not evidence.type or (is_join and not all(e.has_all_spellings for e in sides))
     return is_unknown or _two_spellings(origin) is not None

@@ -155,7 +155,7 @@ class Evidence:
     def _compare_spellings(self, texts: pa.Array, example: Callable[[pa.Scalar], str]) -> None:
         if self._spellings is None or self.two_spellings or not self.layouts:
             return
-        if self.has_all_spellings or not self.has_one_spelling:
+        if self.has_all_spellings or not (self.has_one_spelling or self.is_undeclared):
             known = self._spellings[:SPELLINGS_MAX]
             self._spellings = pa.concat_arrays([known, texts]).unique()
             kind = len(self._spellings) > len(known) and not self.has_one_spelling and self.type
@@ -359,6 +359,8 @@ class Evidence:
 def _of_one_value(texts: pa.Array, kind: TextType) -> pa.Array:
     """Return those of some distinct texts that have the first value that is repeated."""
     values = kind.convert(texts)
+    if len(values.unique()) == len(texts):  # which is faster than counting
+        return texts[:0]
     found = values.drop_null().value_counts()
     return texts.filter(pc.is_in(values, found.field(0).filter(pc.greater(found.field(1), 1))[:1]))
 

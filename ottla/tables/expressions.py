@@ -18,6 +18,7 @@ import pyarrow as pa
 from ottla.tables.coercion import (
     Coercion,
     Operand,
+    compared_type,
     evidence_of,
     has_json_literal,
     sorts_as_text,
@@ -56,7 +57,9 @@ _SELECTS_BY_ORDER: Final = re.compile("median|quantile(_disc)?|greatest|least")
 _SEARCHES: Final = re.compile("contains|(list|array)_(contains|has.*|position|indexof|distinct)")
 # The functions of text, or of a list's size, for which DuckDB's catalog does not show that.
 _RETURNS_TEXT: Final = re.compile(r"\|\||concat|split_part|array_to_string.*|list_string_agg")
-_TAKES_TEXT: Final = re.compile("len|(array_)?length|cardinality|map_keys|md5.*|hash|json.*")
+_TAKES_TEXT: Final = re.compile(
+    "len|(array_)?length|cardinality|map_keys|md5.*|hash|json.*|regexp.*"
+)
 _TAKES_JSON: Final = re.compile(".*json.*|->>|typeof|hash|md5.*|sha.*")
 
 
@@ -171,7 +174,7 @@ class Expressions:
                 self._rules.pass_on(child)
         elif kind or not isinstance(child.origin, Scalar):
             self._rules.calculate(child)
-            if kind and kind.family not in ("number", "boolean"):  # text has more casts
+            if kind and targets & {"time", "timetz", "interval"}:  # text has more casts
                 self._syntax.wrap(child.node, "x::varchar")
         elif evidence_of(child.origin).usual_shape == "date":  # a cast of text would drop its zone
             zoned = r"regexp_matches(x, ':\d\d(\.\d+)?[+-]\d')"
@@ -192,13 +195,19 @@ class Expressions:
             case "ARRAY_CONSTRUCTOR":
                 return [self._rules.choose(inner)]
             case "ARRAY_EXTRACT" | "STRUCT_EXTRACT":
-                return _part(inner)
+                return self._part(inner)
             case "ARRAY_SLICE":
                 return inner[0].origin if isinstance(inner[0].origin, list) else TEXT
             case _ if name != "GROUPING_FUNCTION":  # which only names keys
                 for each in inner:
                     self._rules.natural(each)
         return OTHER
+
+    def _part(self, arguments: list[Operand]) -> Origin:
+        whole, name = arguments[0].origin, min(flat(arguments[-1].origin).literals, default="")
+        if isinstance(whole, dict) and name.lower() not in whole:  # it may be any field
+            self._rules.convert_whole(whole)
+        return part_of(whole, name)
 
     def _subquery(self, node: Node, scope: Scope) -> Origin:
         origins = [each.origin for each in self._query(node["subquery"]["node"], scope)]
@@ -273,17 +282,21 @@ class Expressions:
         if _SELECTS_BY_ORDER.fullmatch(name):
             values = merged(a.origin for a in (arguments if name.endswith("st") else [first]))
             is_mean = name == "median" and evidence_of(values).usual_shape == "number"
+            if isinstance(values, Scalar) and not values.has_other and not compared_type(values):
+                rules.order_whole(values)  # among other text, it stays text
+                return values
             return values if sorts_as_text(values) and not is_mean else None
         return None
 
     def _passing(self, name: str, arguments: list[Operand]) -> Origin | None:
         """Return the origin of the result, if the function takes values apart or together."""
         rules, first, result = self._rules, arguments[0], None
+        is_list = isinstance(first.origin, list)
         if _RETURNS_PART.fullmatch(name):
-            result = _part(arguments)
+            result = self._part(arguments) if name != "unnest" or is_list else first.origin
         elif _RETURNS_LIST.fullmatch(name):
             result = [rules.choose(arguments)]
-        elif _RETURNS_ONE.fullmatch(name) or (name == "||" and isinstance(first.origin, list)):
+        elif _RETURNS_ONE.fullmatch(name) or (is_list and name in ("||", "concat")):
             place = {"if": 0, "lag": 1, "lead": 1}.get(name, len(arguments))  # of what is no value
             for each in arguments[place : place + 1]:
                 rules.natural(each)
@@ -291,7 +304,7 @@ class Expressions:
         elif name == "nullif" and not (both := flat([a.origin for a in arguments])).has_other:
             rules.match(both)
             result = first.origin
-        elif name.endswith(("apply", "_transform")) and isinstance(first.origin, list):
+        elif name.endswith(("apply", "_transform")) and is_list:
             result = [arguments[-1].origin]
         elif name in ("struct_pack", "row"):
             names = (str(n) if name == "row" else name_in(a.node) for n, a in enumerate(arguments))
@@ -301,7 +314,8 @@ class Expressions:
     def _computing(self, name: str, node: Node, arguments: list[Operand]) -> Origin:
         rules, first, every = self._rules, arguments[0], flat([a.origin for a in arguments])
         if _SEARCHES.fullmatch(name) and isinstance(first.origin, list):
-            rules.match(every, is_join=True)
+            rules.pass_on(arguments[-1])
+            rules.match(every, is_join=not every.literals)
             return first.origin if name.endswith("distinct") else OTHER
         if name == "sum" and first.node["class"] == "COLUMN_REF" and (exact := _exact(every)):
             self._syntax.wrap(first.node, f"try_cast(x::varchar as {exact})")
@@ -336,10 +350,6 @@ class Expressions:
 def name_in(expression: Node) -> str:
     """Return the alias of an expression, or the name of the column that it is, in lower case."""
     return str(expression["alias"] or expression.get("column_names", [""])[-1]).lower()
-
-
-def _part(arguments: list[Operand]) -> Origin:
-    return part_of(arguments[0].origin, min(flat(arguments[-1].origin).literals, default=""))
 
 
 def _exact(origin: Scalar) -> str | None:

@@ -226,7 +226,7 @@ class NaturalTypes:
             if not self.is_typed and evidence.are_integers and not evidence.is_beside_numbers:
                 evidence.is_beside_numbers = records.has_numbers
         if leaf.type in TEXTS or evidence.declared or evidence.told:
-            if self._is_converted(path) and evidence.is_undeclared:
+            if self._is_converted(path) and evidence.is_undeclared and not evidence.are_integers:
                 evidence.watch_spellings()
             evidence.add(_texts(leaf), lambda index: records.place(rows[index]))
 

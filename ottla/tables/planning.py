@@ -96,14 +96,14 @@ class Planner:
                 found += topic.doubts(topic.decoder.columns if is_described else dataset.scanned)
             return list(dict.fromkeys(found))
 
-    def hints(self) -> list[str]:
-        """Return what may have made the query fail."""
+    def hints(self, error: str) -> list[str]:
+        """Return what may have caused an error of DuckDB."""
         with self._locked():
             notes, hints = self.notes(), self._rewriter.rules.hints
             for field in self._rewriter.expressions.named:
-                if (evidence := field.topic.natural.watched.get(field.path)) and evidence.type:
-                    kind = evidence.type.name
-                    hints.add(f"column {field.name} has the type {kind}; write ::text for its text")
+                evidence = field.topic.natural.watched.get(field.path)
+                if evidence and (kind := evidence.type) and kind.name[:4].upper() in error.upper():
+                    hints.add(f"column {field.name} is a {kind.name}; write ::text for its text")
             return notes + sorted(hints)
 
     def _alternative_plans(self) -> Iterator[None]:
@@ -124,10 +124,10 @@ class Planner:
                 topic.natural.converted = {each.path for each in whole if each.topic is topic}
                 for path in topic.natural.converted:
                     topic.evidence(path)
+            self._knowledge = self._known()  # rewriting may add to it, too late for this plan
             datasets = self._datasets([])
             text = self._rewrite(datasets)
             if self._rewriter.rules.whole <= whole:
-                self._knowledge = self._known()
                 text = f"{self._statement.prefix} {text}".removeprefix(" ")
                 return text, [each.schema for each in datasets]
             whole |= self._rewriter.rules.whole

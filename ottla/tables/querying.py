@@ -44,8 +44,6 @@ _ABOUT_TYPES: Final = re.compile(
 )
 """The errors of DuckDB that other types of columns may prevent."""
 
-_ABOUT_VALUES: Final = re.compile("VARCHAR|STRING|[Cc]onver|No function matches")
-
 
 def sql(
     query: str,
@@ -198,8 +196,7 @@ class _Execution:
             return restart_for(text)
         if not planner.is_as_written:  # the excerpt would only confuse
             text = re.sub(r"\s*\nLINE \d+:.*\n *\^+", "", text)
-        notes = planner.hints() if _ABOUT_VALUES.search(text) else planner.notes()
-        notes += (each for topic in planner.topics for each in topic.notes())
+        notes = planner.hints(text) + [each for topic in planner.topics for each in topic.notes()]
         first = self._first_failure = self._first_failure or TableError("\n".join([text, *notes]))
         return RestartError(first) if is_about_types and planner.try_another() else first
 

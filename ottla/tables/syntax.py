@@ -8,8 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
 from copy import deepcopy
-from functools import cached_property
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, ClassVar, NamedTuple, TypeAlias
 
 import duckdb
 
@@ -27,6 +26,8 @@ class Overload(NamedTuple):
 
 class Syntax:
     """See above. It needs a connection on which no query is running."""
+
+    _functions: ClassVar[dict[str, list[Overload]] | None] = None
 
     def __init__(self, database: Any) -> None:
         self._database = database
@@ -108,15 +109,18 @@ class Syntax:
                     self._described[query] = {name: kind for name, kind, *_ in rows}
         return self._described[query]
 
-    @cached_property
+    @property
     def functions(self) -> dict[str, list[Overload]]:
-        """The signatures of each function."""
+        """The signatures of each function. Listing them takes long, so a process does it once."""
+        if Syntax._functions is not None:
+            return Syntax._functions
         found = defaultdict(list)
         for name, *overload in self._database.execute(
             "select function_name, function_type = 'aggregate', parameter_types, varargs, "
             "return_type from duckdb_functions() where function_type not like 'table%'"
         ).fetchall():
             found[name].append(Overload(*overload))
+        Syntax._functions = found
         return found
 
     def _value(self, expression: str, argument: str) -> str:

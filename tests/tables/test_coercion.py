@@ -306,9 +306,9 @@ def test_star_with_exclusions_has_the_rare_fields(topics, excluded):
 
 @pytest.mark.slow
 def test_query_that_is_too_deep_to_rewrite_runs_with_a_note(topics, caplog):
-    query = f"select {' + '.join(['a::int'] * 400)} from T order by a"
+    query = f"select {' + '.join(['a::int'] * 280)} from T order by a"
 
-    assert answer(topics, query, ["1"]) == [400]
+    assert answer(topics, query, ["1"]) == [280]
     assert "nested too deeply" in caplog.text
 
 

@@ -38,12 +38,21 @@ def table(topics):
         ("select placed::date::text, month(placed) from T", ["2026-02-01", 2]),
         ("select max(n_1) from (select 1 as n, (select max(n) from T) as n)", ["100"]),
         ("select count(*) from T where n <> '9'", [2]),
+        ("select price, list_sum([price, price]) from T order by price desc", ["120.50", 241]),
+        (
+            "select max(a), max(b) from (select unnest({'a': price}), (n, 1)[1] b from T)",
+            ["120.50", 100],
+        ),
         *(
             pytest.param(*each, marks=slow)
             for each in [
                 ("select count(*) from T where columns('^(n|id)$') is not null", [3]),
                 ("select count(*) from T where list_contains([price], '9.5')", [2]),
                 ("select year(max(x)) from (select day x from T union select due from T)", [2014]),
+                ("select count(*) from T where n not in ['9']", [2]),
+                ("select count(*) from T join (select due as day from T) using (day)", [3]),
+                ("select count(*) from (unpivot (select n, id from T) on n, id)", [7]),
+                ("select max(i.a) from (select unnest([{'a': price}]) as i from T)", ["120.50"]),
                 ("select avg::double from (summarize select id from T)", [2.5]),
                 ("select count(*) from (select distinct delay from T)", [3]),
                 ("select max(price) from T where day < current_date", ["120.50"]),
@@ -62,9 +71,7 @@ def test_name_that_cannot_be_followed_has_its_natural_type(topics, table):
 
 
 def test_text_that_is_no_value_of_the_column_fails_a_comparison(topics, table):
-    with pytest.raises(
-        tables.TableError, match=r"(?s)June.*column day has the type date; write ::text"
-    ):
+    with pytest.raises(tables.TableError, match=r"(?s)June.*column day is a date; write ::text"):
         answer(topics, "select count(*) from T where day > 'June'", table)
 
 
