@@ -115,7 +115,7 @@ containers: $(READY) ## docker-compose.yml as it is, plain and with TLS, and a b
 	@$(PYTEST) tests/containers
 
 .PHONY: deploy
-deploy: $(READY)     ## the Helm chart in a real API server, and three servers under systemd; needs root and micromamba
+deploy: $(READY)     ## the Helm chart in a real API server, and docs/servers.md over SSH under systemd; needs root, Debian and micromamba
 	@scripts/setup-deploy || [ $$? = 77 ]
 	@$(PYTEST) tests/deploy
 

@@ -10,6 +10,7 @@ import os
 import shutil
 import subprocess
 import sys
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
@@ -21,7 +22,7 @@ ROOT = Path(__file__).resolve().parents[2]
 TOOLS = ROOT / ".venv" / "deploy" / "bin"
 SEARCH_PATH = os.pathsep.join(map(str, (Path(sys.executable).parent, TOOLS, os.environ["PATH"])))
 
-PRIVATE = ("/etc", "/opt", "/usr/local", "/var/lib")
+PRIVATE = ("/etc", "/opt", "/usr", "/var")
 TIMEOUT_S = 400
 
 
@@ -100,10 +101,15 @@ class Machine:
         """The words that run a command on this machine."""
         return ["nsenter", f"--target={self.pid}", *self._namespaces, "env", "-C", str(self.home)]
 
-    def adopt(self, pid):
-        """Run later commands in the process and cgroup namespaces of this init process."""
-        self.pid = pid
-        self._namespaces += ["--pid", "--cgroup"]
+    @contextmanager
+    def under(self, pid):
+        """Run commands in the process and cgroup namespaces of this init process."""
+        before = self.pid, self._namespaces
+        self.pid, self._namespaces = pid, [*self._namespaces, "--pid", "--cgroup"]
+        try:
+            yield
+        finally:
+            self.pid, self._namespaces = before
 
     def run(self, script, **options):
         return run(script, within=self.enter, **options)
@@ -118,11 +124,11 @@ class Machine:
 class Network:
     """Connects machines. Clients run on its ``workstation``, which has the bridge."""
 
-    def __init__(self, directory):
+    def __init__(self, directory, *, image=None):
         self._directory = directory
         self._numbers = itertools.count(2)
         self._hosts = directory / "hosts"
-        self.workstation = Machine(directory / "workstation", "workstation")
+        self.workstation = Machine(directory / "workstation", "workstation", image=image)
         self.set_names({})
         self._resolve(self.workstation)
         self.workstation.run(

@@ -23,6 +23,16 @@ exec unshare --pid --cgroup --fork --kill-child --mount-proc sh -ec '
   exec env -i container=test SYSTEMD_UNIT_PATH=/etc/systemd/system SYSTEMD_GENERATOR_PATH=/none \
     {systemd} --system --unit=multi-user.target --log-target=console'
 """
+UNITS = """
+rm -rf /etc/systemd/system /var/log/journal; mkdir -p /etc/systemd/system/multi-user.target.wants
+cd /etc/systemd/system
+for name in sysinit basic multi-user; do printf "[Unit]\\nDescription=$name\\n" > $name.target; done
+cp /lib/systemd/system/systemd-journald.{socket,service} .
+sed -i '/^Sockets=\\|^OOMScoreAdjust=\\|^WatchdogSec=/d' systemd-journald.service
+mkdir sysinit.target.wants; ln -s ../systemd-journald.service sysinit.target.wants/
+printf '[Journal]\\nReadKMsg=no\\nAudit=\\n' > /etc/systemd/journald.conf
+rm -f /etc/machine-id; systemd-id128 new > /etc/machine-id
+"""
 
 
 def cgroups():
@@ -35,14 +45,8 @@ def cgroups():
 
 
 def remove_units(machine):
-    """Replace the units of the real machine with empty targets; services log to /var/lib/log."""
-    machine.run(
-        "rm -rf /etc/systemd/system; mkdir -p /etc/systemd/system/service.d;"
-        "cd /etc/systemd/system;"
-        "for name in sysinit basic multi-user; do echo '[Unit]' > $name.target;"
-        "  echo Description=$name >> $name.target; done;"
-        "printf '[Service]\\nStandardOutput=append:/var/lib/log\\n' > service.d/log.conf"
-    )
+    """Replace the units of the real machine with empty targets, and the journal."""
+    machine.run(UNITS)
 
 
 @contextmanager
@@ -60,14 +64,10 @@ def booted(machine):
         return procs.exists() and {*procs.read_text().split()} - {str(parent.pid)}
 
     try:
-        machine.adopt(min(map(int, wait_until(init, "systemd"))))
-        wait_until(
-            lambda: (
-                not machine.run("systemctl is-active multi-user.target", check=False).returncode
-            ),
-            "multi-user.target",
-        )
-        yield machine
+        with machine.under(min(map(int, wait_until(init, "systemd")))):
+            active = "systemctl is-active multi-user.target"
+            wait_until(lambda: not machine.run(active, check=False).returncode, active)
+            yield machine
     finally:
         parent.kill()
         parent.wait()

@@ -1,249 +1,255 @@
-"""The commands of docs/servers.md, typed word by word, give a secure cluster under systemd.
+"""The commands of docs/servers.md, typed word for word, install a cluster and keep it running.
 
-Only ``sudo``, ``ssh`` and ``scp`` are stand-ins, and passwords come from the environment instead of
-a prompt. The installation runs once, and all servers start with its result.
+The tests are steps in the life of one cluster, on machines with real SSH, sudo and systemd. Changes
+are interrupted, and then typed again. Applications write and read all the time.
 """
 
-import json
-import os
 import re
-import shlex
-import shutil
-import sys
-from contextlib import ExitStack, closing
-from types import SimpleNamespace
 
 import pytest
 
-from compat.connect_jars import ensure_connect
-from compat.verdict import NotAvailableError, download_error
-from ottla.connect.jars import cache_directory
-from tests.deploy import pages, systemd
-from tests.deploy.machines import (
-    ROOT,
-    SEARCH_PATH,
-    Machine,
-    Network,
-    need,
-    need_namespaces,
-    wait_until,
-    write_program,
-)
+from tests.deploy import pages
+from tests.deploy.administrator import BROKERS, PLAN, lines
+from tests.deploy.backup_unit import check_backs_up_and_stops
+from tests.deploy.machines import wait_until
+from tests.deploy.site import installation
 
-pytestmark = [pytest.mark.deploy, pytest.mark.integration, pytest.mark.timeout(900)]
+pytestmark = [
+    pytest.mark.deploy,
+    pytest.mark.integration,
+    pytest.mark.timeout(900),
+    pytest.mark.usefixtures("in_order"),
+]
 
-PAGE = "servers.md"
-PASSWORD = "correct horse"
-SYSTEM_PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-AS_SHOP = {
-    "OTTLA_SSL_CA_LOCATION": "certs/ca.pem",
-    "OTTLA_BOOTSTRAP": "a.example:7092,b.example:7092",
-    "OTTLA_USER": "shop",
-    "OTTLA_PASSWORD": PASSWORD,
-}
+A, B, C, D, E = (f"{letter}.example" for letter in "abcde")
+UNIT = "ottla-server"
+OF_THIS_MACHINE = {"load", "delays", "demotions", "disks", "leaders", "memory"}
+"""Checks that may report the busy machine which all servers of the test share."""
 
 
-def commands(title):
-    (block,) = pages.blocks(PAGE, title)
-    return block
+def has_installed(name):
+    return lambda output: f"{name} runs" in output
 
 
-def install(image):
-    for name in ("pyproject.toml", "README.md", "LICENSE"):
-        shutil.copy(ROOT / name, image.home)
-    for name in ("ottla", "systemd"):
-        shutil.copytree(ROOT / name, image.home / name, ignore=shutil.ignore_patterns("*.pyc"))
-    systemd.remove_units(image)
-    image.run("rm -rf /opt/ottla /etc/ottla /var/lib/ottla /usr/local/bin/{ottla,sudo}")
-    image.run("printf '#!/bin/sh\\nexec \"$@\"' | install /dev/stdin /usr/local/bin/sudo")
-    done = image.run(commands("1. Install"), check=False, PATH=SYSTEM_PATH)
-    if done.returncode:
-        error = download_error("the installation", done.stdout + done.stderr)
-        if isinstance(error, NotAvailableError):
-            pytest.skip(str(error))
-        raise error
+def problems(admin):
+    findings = admin.ask("doctor --json")["findings"]
+    return [
+        each["problem"]
+        for each in findings
+        if not each["caused_by"] and each["check"] not in OF_THIS_MACHINE
+    ]
 
 
-def write_ssh(directory, servers):
-    write_program(directory / "ssh", f'exec "{directory}/ssh-$1" "$2"')
-    write_program(directory / "scp", f'cp -p "${{@:1:$#-1}}" "{directory}/${{!#}}"')
-    for name, server in servers.items():
-        shell = f"{shlex.join(server.enter)} env -i PATH={SYSTEM_PATH} bash -c"
-        write_program(directory / f"ssh-{name}", f'exec {shell} "$1"')
-        (directory / f"{name}:").symlink_to(server.home)
+def certificates(admin):
+    """Return issuer and serial number of the certificate at each port of the running servers."""
+    found = admin.type_in(
+        f"for address in {{{A},{B},{E}}}:{{7092,7093,8092,9093}}; do openssl s_client -connect "
+        "$address < /dev/null 2> /dev/null | openssl x509 -noout -issuer -serial | xargs; done"
+    )
+    return re.findall("issuer=(.*) serial=(.*)", found)
 
 
-@pytest.fixture(scope="module")
-def site(tmp_path_factory):
-    need_namespaces()
-    need("systemctl", "systemd-analyze")
-    directory = tmp_path_factory.mktemp("servers")
-    table = pages.section(PAGE, "3. Start the brokers")
-    variables = dict(re.findall(r"\| `(\S+)` \| `(.*)` \|", table))
-    with closing(Machine(directory / "image", "image", isolated=False)) as image:
-        install(image)
-    with ExitStack() as stack:
-        network = stack.enter_context(closing(Network(directory)))
-        servers = {}
-        for name in variables:
-            machine = stack.enter_context(closing(network.add(name[0], image=image)))
-            servers[name] = stack.enter_context(systemd.booted(machine))
-        network.set_names({name: server.address for name, server in servers.items()})
-        write_ssh(directory / "bin", servers)
+def test_five_commands_install_three_servers(admin):
+    admin.site.add(A, B, C)
+    plan, *installs, doctor = lines("Install", 1)
 
-        def type_in(script, **options):
-            path = f"{directory}/bin:{SEARCH_PATH}"
-            return network.workstation.run(script, PATH=path, **options)
+    admin.type_in(f"{plan} --brokers {BROKERS}", *installs)
+    admin.type_in(doctor, check=False)
 
-        type_in(commands("2. Create certificates"))
-        for name, server in servers.items():
-            server.run(f"{variables[name]}\n{commands('3. Start the brokers')}", PATH=SYSTEM_PATH)
-        type_in(commands("4. Add users and rules"), OTTLA_NEW_PASSWORD=PASSWORD)
-        yield SimpleNamespace(type_in=type_in, servers=servers)
+    admin.settles_on(A, B, C)
+    assert len(installs) == 3
+    assert problems(admin) == []
 
 
-def service(server, name):
-    return server.run(f"systemctl show ottla --value --property={name}").stdout.strip()
-
-
-def test_systemd_analyze_finds_nothing_in_the_unit(site):
-    done = site.servers["a.example"].run("systemd-analyze verify /etc/systemd/system/ottla.service")
+def test_systemd_analyze_finds_nothing_in_the_unit(admin):
+    done = admin.site.servers[A].run(f"systemd-analyze verify /etc/systemd/system/{UNIT}.service")
 
     assert done.stdout + done.stderr == ""
 
 
-def test_applications_write_and_read_with_their_passwords(site):
-    done = site.type_in(commands("5. Connect"), SHOP_PASSWORD=PASSWORD, BILLING_PASSWORD=PASSWORD)
+def test_password_of_the_profile_opens_the_console(admin):
+    status, page = admin.console(A, "/brokers")
 
-    assert done.stdout.endswith("3 apples\n")
-
-
-def test_kafka_client_writes_with_the_settings_of_the_page(site):
-    (block,) = pages.blocks(PAGE, "5. Connect", "properties")
-    settings = dict(line.split("=") for line in block.replace("...", PASSWORD).splitlines())
-    program = (
-        f"import confluent_kafka; producer = confluent_kafka.Producer({settings});"
-        "producer.produce('orders', '3 apples', on_delivery=lambda error, _: print(error));"
-        "producer.flush(60)"
-    )
-
-    assert site.type_in(shlex.join([sys.executable, "-c", program])).stdout == "None\n"
+    assert status == 200
+    assert re.findall(r'class="server">.*?<b>(.*?)</b>', page)[:3] == [A, B, C]
+    assert admin.console(A, "/brokers", "wrong")[0] == 401
 
 
-@pytest.mark.parametrize(
-    ("command", "reason"),
-    [
-        ("ottla consume orders --from-beginning --max 1", "shop"),
-        ("OTTLA_PASSWORD=wrong ottla topic list", "password"),
-        ("unset OTTLA_USER OTTLA_PASSWORD; ottla topic list", "certificate"),
-    ],
-)
-def test_client_without_the_right_is_rejected(site, command, reason):
-    done = site.type_in(command, check=False, **AS_SHOP)
+def test_applications_write_and_read_with_their_passwords(admin):
+    admin.connect_applications()
 
-    assert done.returncode != 0
-    assert reason in done.stderr
+    admin.applications.check_progress()
+    assert admin.has_spread_replicas()
 
 
-def test_console_is_served_at_the_address_of_the_page(site):
-    curl = f"curl -fsS --cacert certs/ca.pem --user 'shop:{PASSWORD}'"
-
-    assert "orders" in site.type_in(f"{curl} https://a.example:8092/topics").stdout
+def test_client_without_a_login_is_rejected(admin):
+    admin.refusal(f"ottla --bootstrap {A}:7092 --ssl-ca-location ca.pem topic delete orders")
 
 
-def test_schema_is_registered_at_one_server_and_read_at_another(site):
-    curl = "curl -fsS --cacert certs/ca.pem --cert certs/client.pem --key certs/client-key.pem"
-    body = shlex.quote(json.dumps({"schema": '"string"'}))
+def test_repeated_installation_restarts_nothing(admin):
+    before = admin.processes()
 
-    site.type_in(f"{curl} --json {body} https://a.example:8081/subjects/other-value/versions")
+    admin.type_in(*lines("Install", 1)[1:-1])
 
-    assert "other-value" in site.type_in(f"{curl} https://b.example:8081/subjects").stdout
-
-
-def test_rolling_restart_stops_every_broker_cleanly_and_ends_in_sync(site):
-    before = {name: service(server, "MainPID") for name, server in site.servers.items()}
-
-    site.type_in(commands("6. Restart without downtime"))
-
-    for name, server in site.servers.items():
-        assert service(server, "MainPID") not in {before[name], "0"}
-        assert re.search(
-            r"broker\.stopped .*clean=true", server.run("cat /var/lib/log").stdout, re.IGNORECASE
-        )
-    status = site.type_in("ottla --certs certs --bootstrap c.example:7092 cluster status").stdout
-    assert not re.search("^under-replicated", status, re.MULTILINE)
+    assert admin.processes() == before
+    assert len(before) == 3 * BROKERS
 
 
-def test_killed_broker_is_restarted(site):
-    server = site.servers["b.example"]
-
-    server.run("systemctl kill --signal=KILL --kill-who=main ottla")
-
-    wait_until(lambda: service(server, "NRestarts") == "1", "the restart")
-    server.run("curl -fsS --retry 60 --retry-delay 1 --retry-all-errors localhost:8092/syncedz")
-
-
-def test_backup_unit_creates_backups_and_stops_cleanly(site):
-    server, unit = site.servers["b.example"], "ottla-backup"
-    site.type_in("scp certs/ca.pem certs/client.pem certs/client-key.pem b.example:")
-    server.run("install -D -o ottla -m 600 -t /etc/ottla/backup ca.pem client.pem client-key.pem")
-    server.run("mkdir -p systemd")
-    shutil.copy(ROOT / "systemd" / f"{unit}.service", server.home / "systemd")
-    keys = {"AWS_ACCESS_KEY_ID": "unused", "AWS_SECRET_ACCESS_KEY": "unused"}
-    # The unit's private /tmp stands in for a bucket.
+def test_backup_unit_creates_backups_and_stops_cleanly(admin):
     script = pages.blocks("backup.md", "Continuous backups")[1]
-    server.run(script, PATH=SYSTEM_PATH, LOCATION="/tmp/backups", **keys)
 
-    def has_succeeded():
-        metrics = server.run("curl -s 127.0.0.1:8192/metrics", check=False).stdout
-        return "ottla_backup_last_success_timestamp_seconds 1." in metrics
-
-    wait_until(has_succeeded, "no backup was created")
-    server.run(f"systemctl stop {unit}")
-    state = server.run(f"systemctl show {unit} --property=Result --property=ExecMainCode").stdout
-    assert state.split() == ["Result=success", "ExecMainCode=1"]  # exited, not killed
+    check_backs_up_and_stops(admin.site, B, script, PASSWORD=admin.profile()["password"])
 
 
-def test_connect_unit_runs_a_worker_and_stops_cleanly(site):
-    server, unit = site.servers["c.example"], "ottla-connect"
-    try:
-        ensure_connect(os.environ, print)
-    except NotAvailableError as error:
-        pytest.skip(str(error))
-    # The servers have no route out, so they get the jars as an offline machine does.
-    cache = f"/var/lib/{unit}/.cache/ottla"
-    server.run(f"mkdir -p systemd {cache}; cp -r {cache_directory(os.environ)} {cache}")
-    shutil.copy(ROOT / "systemd" / f"{unit}.service", server.home / "systemd")
-    rules, script = pages.blocks("connect.md", "Running the worker as a service")
-    site.type_in(
-        rules, OTTLA_CERTS="certs", OTTLA_BOOTSTRAP="a.example:7092", OTTLA_NEW_PASSWORD=PASSWORD
+def test_added_server_gets_its_share(admin):
+    admin.site.add(D)
+
+    admin.interrupt_and_repeat(*lines("Add a server"), when=lambda output: "ports" in output)
+
+    wait_until(lambda: any(D in each for each in admin.replicas()["orders"]), D, interval_s=5)
+    admin.settles_on(A, B, C, D)
+    admin.applications.check_progress()
+    assert admin.has_spread_replicas()
+
+
+def test_running_server_is_removed(admin):
+    message = admin.refusal(f"ottla server plan prod --remove {D} && on_all install")
+    admin.site.type_on(D, re.search("run '(.*?)' there", message)[1])
+    admin.type_in("on_all install")
+
+    admin.site.servers.pop(D).kill()
+    admin.settles_on(A, B, C)
+    admin.applications.check_progress()
+
+
+def test_server_rejoins_by_itself_after_a_power_cut(admin):
+    admin.site.servers[A].kill()
+    admin.applications.check_progress()
+
+    admin.site.servers[A].boot()
+
+    admin.settles_on(A, B, C)
+
+
+def test_server_that_lost_its_data_rejoins_only_on_request(admin):
+    server = admin.site.servers[B]
+    server.kill()
+    server.empty_disk()
+    server.boot()
+    wait_until(lambda: "--replace" in server.journal(UNIT), "the unit does not name the remedy")
+    wait_until(lambda: B in "".join(problems(admin)), "doctor does not name the server")
+    admin.applications.check_progress()
+    (replace,) = lines("Replace a server")
+    for option in ("", " --new"):
+        assert "--replace" in admin.refusal(replace.replace(" --replace", option))
+
+    admin.interrupt_and_repeat(replace, when=lambda _: any(server.disk.glob("*/meta.properties")))
+
+    admin.settles_on(A, B, C)
+    admin.applications.check_progress()
+
+
+def test_dead_server_is_one_finding(admin):
+    admin.site.servers.pop(C).kill()
+    admin.applications.check_progress()
+
+    (problem,) = wait_until(lambda: problems(admin), "doctor finds nothing")
+
+    assert problem.startswith(f"Server {C} is down")
+    assert wait_until(lambda: admin.console(A, "/")[1].count(f"Server {C} is down")) == 1
+
+
+def test_another_server_replaces_the_dead_one(admin):
+    admin.site.add(E)
+
+    admin.interrupt_and_repeat(*lines("Replace a server", 1), when=lambda text: "moving" in text)
+
+    admin.settles_on(A, B, E)
+    admin.applications.check_progress()
+    assert admin.has_spread_replicas()
+
+
+def test_upgrade_restarts_every_broker_cleanly(admin):
+    (install,) = (line for line in installation().splitlines() if "pip install" in line)
+    for name in admin.site.servers:
+        admin.site.type_on(name, "sed -i '/^__version__/s/\"$/+next\"/' ottla/__init__.py")
+        admin.site.type_on(name, install)
+    before = admin.processes()
+
+    admin.interrupt_and_repeat(
+        *lines("Restart or upgrade"), when=lambda _: admin.processes() != before
     )
-    # Java fails on a host's cgroup v1 mounts, which these machines list but cannot reach.
-    server.run("systemctl set-environment JAVA_TOOL_OPTIONS=-XX:-UseContainerSupport")
-    server.run(script, PATH=SYSTEM_PATH, PASSWORD=PASSWORD)
 
-    wait_until(lambda: "Kafka Connect is ready" in server.run("cat /var/lib/log").stdout, unit)
-    assert "ottla_connect_is_worker_up 1" in server.run("curl -s 127.0.0.1:8193/metrics").stdout
-    server.run(f"systemctl stop {unit}")
-    state = server.run(f"systemctl show {unit} --property=Result --property=ExecMainCode").stdout
-    assert state.split() == ["Result=success", "ExecMainCode=1"]
+    status = admin.settles_on(A, B, E)
+    admin.applications.check_progress()
+    assert all(each["version"].endswith("+next") for each in status["brokers"])
+    for server in admin.site.servers.values():
+        stops = re.findall(r"broker\.stopped .*clean=(\w+)", server.journal(UNIT).lower())
+        assert stops[-BROKERS:] == ["true"] * BROKERS
 
 
-def test_further_brokers_of_a_server_share_no_partition_and_do_not_vote(site):
-    certificates, start, rebalance = pages.blocks("sizing.md", "Several brokers per server")
-    admin = {"OTTLA_CERTS": "certs", "OTTLA_BOOTSTRAP": "a.example:7092"}
-    site.type_in("echo x | ottla produce orders", **admin)
-    site.type_in("ottla consume orders --group early --from-beginning --max 1", **admin)
+def test_certificates_are_renewed_without_a_restart(admin):
+    processes, old = admin.processes(), certificates(admin)
 
-    site.type_in(certificates)
-    for number, server in enumerate(site.servers.values()):
-        server.run(start, PATH=SYSTEM_PATH, ID=str(number), MORE="1")
-    site.type_in(f"{rebalance}\nottla topic create later --partitions 12", **admin)
+    admin.interrupt_and_repeat(*lines("Renew certificates"), when=has_installed(A))
 
-    site.type_in("ottla doctor --bundle facts.json", check=False, **admin)
-    facts = json.loads(site.type_in("cat facts.json").stdout)["facts"]
-    replicas = {it["name"]: [p["replicas"] for p in it["partitions"]] for it in facts["topics"]}
-    assert [it["broker_id"] for it in facts["quorum"]["nodes"] if it["is_voter"]] == [0, 1, 2]
-    assert {each for its in replicas["__consumer_offsets"] for each in its} == set(range(6))
-    for topic in ("orders", "later", "__consumer_offsets"):
-        assert all(sorted(each % 3 for each in its) == [0, 1, 2] for its in replicas[topic])
+    assert len(set(certificates(admin)) - set(old)) == 3 * BROKERS
+    assert admin.processes() == processes
+    admin.applications.check_progress()
+
+
+def test_ca_is_replaced_without_a_restart(admin):
+    processes, old = admin.processes(), dict(certificates(admin))
+    admin.site.servers[A].run("cp /etc/ottla/ottla-server.pem /var/stolen.pem")
+    first, second, third = lines("Replace the CA")
+
+    admin.site.interrupt(admin.script(first), when=has_installed(A))
+    assert "round 1 of replacing the CA is not complete" in admin.refusal(second)
+    admin.type_in(first)
+    admin.applications.copy_ca()
+    admin.applications.restart_librdkafka()
+    for each in (second, third):
+        admin.interrupt_and_repeat(each, when=has_installed(A))
+        admin.applications.check_progress()
+
+    assert dict(certificates(admin)).keys().isdisjoint(old)
+    assert admin.processes() == processes
+    files = "--ssl-ca-location /etc/ottla/ca.pem --ssl-{certificate,key}-location=/var/stolen.pem"
+    listing = f"ssh {A} sudo ottla topic list --bootstrap {E}:7092 {files}"
+    assert "orders" in admin.type_in(listing.replace("/var/stolen", "/etc/ottla/ottla-server"))
+    admin.refusal(listing)
+
+
+def test_lost_profile_is_regained_with_a_new_password(admin):
+    old = admin.profile()["password"]
+    admin.type_in(f"rm {PLAN}.toml")
+
+    admin.interrupt_and_repeat(*lines("Regain a lost login"), when=has_installed(A))
+
+    assert admin.console(E, "/topics")[0] == 200
+    assert admin.console(E, "/topics", old)[0] == 401
+
+
+def test_lost_workstation_is_regained_from_a_server(admin):
+    admin.type_in("rm -r ~/.config")
+
+    admin.interrupt_and_repeat(*lines("Regain a lost login", 1), when=has_installed(A))
+    assert admin.console(B, "/topics")[0] == 200
+    admin.applications.copy_ca()
+    admin.applications.restart_librdkafka()
+    admin.type_in(*lines("Replace the CA")[1:])
+
+    admin.settles_on(A, B, E)
+    assert problems(admin) == []
+
+
+def test_running_applications_reconnect_with_the_latest_ca(admin):
+    admin.type_in(*lines("Restart or upgrade"))
+
+    admin.applications.check_progress()
+
+
+def test_every_record_was_acknowledged_and_is_stored_once_at_its_offset(admin):
+    acknowledged, stored = admin.applications.finish()
+
+    assert acknowledged == stored

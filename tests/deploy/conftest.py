@@ -1,0 +1,39 @@
+from contextlib import closing
+
+import pytest
+
+from tests.deploy.administrator import Administrator
+from tests.deploy.machines import need, need_namespaces
+from tests.deploy.site import Site, build_image
+
+
+@pytest.fixture(scope="session")
+def image(tmp_path_factory):
+    need_namespaces()
+    need("apt-get", "systemctl", "systemd-analyze")
+    return build_image(tmp_path_factory.mktemp("image"))
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory, image):
+    """Its directory keeps a transcript of all commands, and each server's journal."""
+    with closing(Site(tmp_path_factory.mktemp("site"), image)) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def admin(site):
+    with closing(Administrator(site)) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def failures_before(request):
+    return request.session.testsfailed
+
+
+@pytest.fixture
+def in_order(request, failures_before):
+    """For a module whose tests are steps that each need the one before."""
+    if request.session.testsfailed > failures_before:
+        pytest.fail("an earlier step has failed", pytrace=False)
