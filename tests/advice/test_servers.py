@@ -1,11 +1,15 @@
 """Servers are installed and changed as ``ottla server`` says, with real brokers."""
 
+import base64
+import http.client
 import json
 import os
 import re
 import shutil
 import signal
+import ssl
 import threading
+from contextlib import closing
 from pathlib import Path
 
 import click
@@ -13,7 +17,7 @@ import pytest
 
 from ottla.cli.deployment.running import restart_server, server_health
 from ottla.cli.failure import CommandError
-from ottla.client.profile import profile_file
+from ottla.client.profile import load_profile, profile_file
 from tests.advice.holdings import with_admin
 from tests.cli.deployment.servers import local_servers, plan_directory
 from tests.commands import run_ottla
@@ -75,10 +79,21 @@ def problems(user):
     return [each["problem"] for each in found if each["severity"] == "error"]
 
 
+def console_page(server, port, path):
+    """Return the status of a page for the administrator's profile."""
+    profile = load_profile("prod").values
+    login = base64.b64encode(f"{profile['username']}:{profile['password']}".encode()).decode()
+    context = ssl.create_default_context(cafile=profile["ssl_ca_location"])
+    with closing(http.client.HTTPSConnection(server.name, port, context=context)) as connection:
+        connection.request("GET", path, headers={"Authorization": f"Basic {login}"})
+        return connection.getresponse().status
+
+
 def test_one_server_grows_to_three_with_a_replica_and_a_voter_on_each(user, servers):
     a, b, c, *_ = servers
     printed = found(user, [a], "--brokers", 2)
     user.follow("cli/deployment/workstation.py", "doctor --profile", printed)
+    assert [console_page(a, 8092, "/"), console_page(a, 8093, "/subjects")] == [200, 200]
     held = user.holdings()
 
     plan(user, b.name)
@@ -204,6 +219,16 @@ def test_lost_workstation_is_regained_with_a_new_ca_and_without_a_restart(user, 
     assert (a.starts, b.starts) == (1, 1)
     assert not user.lost(held)
     user.run("--profile", old, "topic", "list", status=1)
+
+
+def test_only_voter_that_has_lost_its_data_is_not_replaced(user, servers):
+    a, b, *_ = servers
+    found(user, [a, b])
+    a.wipe()
+
+    with pytest.raises(CommandError, match="restore a backup"):
+        a.install("--replace")
+    assert list(a.layout.data.iterdir()) == []
 
 
 def test_server_gets_more_brokers_restarts_a_killed_one_and_restarts_whole(user, servers):

@@ -223,8 +223,8 @@ def test_cluster_is_closed_while_applications_go_on(tmp_path: Path) -> None:
         with ottla.client.blocking.Admin(cluster.bootstrap) as admin:
             admin.create_topics([ottla.client.NewTopic("orders", partitions=3)])
         with shop.writing(closing.kafka("9092")), billing.reading(closing.kafka("9092")):
-            for command in commands_under("Create certificates"):
-                closing.run(command)
+            networking = MANUAL.with_name("networking.md").read_text()
+            closing.run(re.findall(r"^ottla (certs create .*)$", networking, re.MULTILINE)[0])
             create_secret_file(closing.certificates / "secret")
             closing.restart_one_after_another(secret, lambda: closing.is_in_sync("7092"))
             closing.restart_one_after_another(added, lambda: closing.is_in_sync("7092"))

@@ -254,8 +254,9 @@ class _Installer:
         lost = [each for each in own if each.broker_id not in self._with_data]
         if any(not each.is_fenced for each in lost):
             raise CommandError(
-                f"the brokers of {name} are still running, but their data is not in "
-                f"{self._layout.data}; mount its disk, or stop the service ottla-server first"
+                f"the brokers of {name} still count as running, but their data is not in "
+                f"{self._layout.data}; mount its disk, or stop the service ottla-server and repeat "
+                f"this command. {_ALL_LOST}"
             )
         if lost and self._mode is not Mode.REPLACE:
             raise CommandError(
@@ -324,7 +325,9 @@ class _Installer:
             RELOADED_WITHIN_S,
             "look for tls.certificates_rejected in 'journalctl -u ottla-server'",
         )
-        if self._mode is Mode.REPLACE:
+        # Withdrawing a CA closes the connections that it vouched for, also between brokers.
+        trusted = self._installed.cluster.authorities if self._installed else ""
+        if self._mode is Mode.REPLACE or trusted not in self._join.cluster.authorities:
             wait_synced(installation, layout)
 
     def _why_not_reloaded(self) -> str | None:

@@ -1,7 +1,9 @@
 """``ottla server plan`` keeps its secrets private, and never replaces those of another cluster."""
 
 import json
+import re
 import shutil
+from pathlib import Path
 
 import pytest
 
@@ -112,6 +114,14 @@ def test_next_round_waits_for_an_unavailable_server(workstation):
 def test_only_host_names_and_addresses_are_servers(name, workstation):
     assert plan(name) == 2
     assert not workstation.exists()
+
+
+def test_neither_help_nor_page_needs_the_words_of_brokers(capsys):
+    for command in ([], ["plan"], ["install"], ["restart"], ["run"]):
+        assert run(["server", *command, "--help"]) == 0
+    page = (Path(__file__).parents[3] / "docs" / "servers.md").read_text()
+
+    assert re.findall(r"(?i)voter|listener|\brack|quorum", capsys.readouterr().out + page) == []
 
 
 def texts_in(value, path=()):
