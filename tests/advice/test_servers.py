@@ -208,7 +208,7 @@ def test_lost_workstation_is_regained_with_a_new_ca_and_without_a_restart(user, 
 
     run_ottla("server", "plan", "prod", "--recover", input=a.layout.installation.read_text())
     a.install()
-    assert f"{b.name}:7092 has not loaded" in plan(user, "--new-ca", 2, status=1)
+    assert f"{b.name}:7092 does not have that round" in plan(user, "--new-ca", 2, status=1)
     b.install()
     for ca_round in (2, 3):
         plan(user, "--new-ca", ca_round)

@@ -41,12 +41,14 @@ async def converge(admin: Admin, cluster: Cluster, *, is_joining: bool) -> bool:
     voters = {node.broker_id for node in quorum.nodes if node.is_voter}
     changes = changes_for(cluster, image, voters, is_joining=is_joining)
     if changes.awaited:
-        say(f"removed servers stay until {named(changes.awaited)} is installed")
+        hosts = {each.host for each in image.brokers.values()}
+        staying = [each.name for each in cluster.removed if each.name in hosts]
+        say(f"{named(staying)} stays until {named(changes.awaited)} is installed")
         return False
     if changes.voters != voters:
         await admin.set_voters(changes.voters)
-        hosts = sorted(image.brokers[BrokerId(each)].host for each in changes.voters)
-        say(f"the cluster's metadata is now kept by {', '.join(hosts)}")
+        keepers = sorted(image.brokers[BrokerId(each)].host for each in changes.voters)
+        say(f"the cluster's metadata is now kept by {', '.join(keepers)}")
     if changes.leaving:
         await _drain(admin, changes.leaving)
     if changes.replicas:

@@ -165,7 +165,7 @@ def _problem_of(name: str, trusted: str, client: Path) -> str | None:
         try:
             presented_certificate(address, trusted, client)
         except OSError:
-            return f"{address} has not loaded its certificates"
+            return f"{address} does not have that round yet"
     return None
 
 
