@@ -87,5 +87,10 @@ def names_broken_path(error: OttlaError | str) -> bool:
     return _REMEDY in str(error)
 
 
+def with_remedy(failure: str, remedy: str) -> str:
+    """Add a remedy for brokers that are down, unless the failure says that they are not."""
+    return failure if names_broken_path(failure) else f"{failure}; {remedy}"
+
+
 def _is_unanswered(error: OttlaError) -> bool:
     return isinstance(error, BrokerUnavailableError | NoResponseError)

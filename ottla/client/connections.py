@@ -168,7 +168,6 @@ class Connections:
             partial(self._channel, address),
             tls=self.tls,
             identity=self.identity,
-            request_timeout_ms=self._settings.request_timeout_ms,
             client_id=self._client_id,
             authorization=self._authorization,
         )
@@ -183,7 +182,6 @@ class Connections:
             address,
             tls=tls,
             identity=self.identity,
-            request_timeout_ms=self._settings.request_timeout_ms,
             proxy_url=variable and os.environ.get(variable),
             connect_timeout_ms=timeout_ms,
             user_agent=self._user_agent,

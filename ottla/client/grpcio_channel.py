@@ -55,7 +55,6 @@ class GrpcioChannel:
         *,
         tls: TlsFiles[grpc.ChannelCredentials] | None,
         identity: ClusterIdentity,
-        request_timeout_ms: int,
         client_id: str | None,
         authorization: Authorization | None,
     ) -> None:
@@ -64,7 +63,7 @@ class GrpcioChannel:
         self._identity = identity
         self._authorization = authorization
         self._fixed = () if client_id is None else (("client-id-bin", client_id.encode()),)
-        self._proof = Proof(identity, address, self._ask, timeout_ms=request_timeout_ms)
+        self._proof = Proof(identity, address, self._ask)
         credentials = self._credentials()
         self._current = _Underlying(make(credentials), credentials)
         self._replaced: list[_Underlying] = []

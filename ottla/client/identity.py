@@ -53,6 +53,7 @@ class ClusterIdentity:
         """What each call carries."""
         self.named_by: Address | None = None
         """The bootstrap address of the first response, while its cluster is meant."""
+        self.proof_timeout_s = settings.request_timeout_ms / 1000
         self._is_pinned = settings.cluster_id is not None
         self._bootstrap = parse_addresses(settings.bootstrap_servers)
         self._once_right: set[Address] = set()
@@ -124,13 +125,10 @@ class ClusterIdentity:
 class Proof:
     """Whether one connection leads to the right cluster."""
 
-    def __init__(
-        self, identity: ClusterIdentity, address: Address, ask: Ask, *, timeout_ms: int
-    ) -> None:
+    def __init__(self, identity: ClusterIdentity, address: Address, ask: Ask) -> None:
         self._identity = identity
         self._address = address
         self._ask = ask
-        self._timeout_ms = timeout_ms
         self._cluster_id: str | None = None
         """Empty if the connection was used before the cluster was known."""
         self._asking = asyncio.Lock()
@@ -156,7 +154,7 @@ class Proof:
             if self.is_valid:
                 return
             try:
-                response = await self._ask(_PROOF_REQUEST, self._timeout_ms / 1000)
+                response = await self._ask(_PROOF_REQUEST, self._identity.proof_timeout_s)
             except call_errors() as error:
                 if reached := cluster_reached(error):
                     self._check(reached)

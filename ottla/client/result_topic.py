@@ -19,6 +19,7 @@ from ottla.client.admin.session import AdminSession
 from ottla.client.admin.topic_creation import MissingTopicError, ensure_topic
 from ottla.client.admin.topics import TopicAdmin
 from ottla.client.admin.values import NewTopic
+from ottla.client.broken_paths import with_remedy
 from ottla.client.clock import monotonic_ms
 from ottla.client.keys.keys import Keys
 from ottla.client.keys.session import LAST_WORD_MS
@@ -126,7 +127,7 @@ class ResultTopic:
         reason = f" ({cause})" if cause else ""
         raise RequestTimedOutError(
             f"the results in topic {self._name} were unavailable for {timeout_ms / 1000:.0f} s"
-            f"{reason}; check that the brokers are running"
+            f"{with_remedy(str(reason), 'check that the brokers are running')}"
         ) from cause
 
     async def _prepare(self, kept_ms: float) -> None:

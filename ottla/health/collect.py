@@ -16,9 +16,11 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.checked_access import known_users
 from ottla.client.admin.lags import CONSUMER_GROUP_TYPES, GroupLag, lags_of_groups
 from ottla.client.admin.queue_state import QueueDescription, describe_queues, list_queues
+from ottla.client.admin.session import session_of
 from ottla.client.admin.stalled_brokers import describe_fenced
 from ottla.client.admin.transactions import TransactionDescription
 from ottla.client.admin.values import BrokerAddress, ClusterDescription, TopicDescription
+from ottla.client.identity import ClusterIdentity
 from ottla.config.setting_rules import RULED_KEYS
 from ottla.health.connector_facts import (
     COLLECT_TIMEOUT_S,
@@ -65,6 +67,8 @@ _OWN: Final = (ConfigSource.DYNAMIC_TOPIC_CONFIG, ConfigSource.DYNAMIC_GROUP_CON
 _OPEN: Final = ("Ongoing", "PrepareCommit", "PrepareAbort")
 
 T = TypeVar("T")
+
+_FOREIGN: Final = "a broker of another cluster is there"
 
 
 class Collector:
@@ -116,7 +120,10 @@ class Collector:
                 [ConfigResource.topic(t.name) for t in topics or () if not t.is_internal],
                 _SETTINGS,
             ),
-            _try_all(_endpoints(cluster, answers) if self._bootstrap else ()),
+            _try_all(
+                _endpoints(cluster, answers) if self._bootstrap else (),
+                session_of(admin).connections.identity,
+            ),
             for_each(serving, self._broker_settings, at_once=AT_ONCE),
             self._seen("rules and quotas", self._unmatchable()),
             self._seen("queues", self._queues(topics or ())),
@@ -342,14 +349,16 @@ def _endpoints(
     return found
 
 
-async def _try_all(endpoints: Sequence[tuple[int, str, Address]]) -> tuple[Endpoint, ...]:
+async def _try_all(
+    endpoints: Sequence[tuple[int, str, Address]], identity: ClusterIdentity
+) -> tuple[Endpoint, ...]:
     async def attempt(endpoint: tuple[int, str, Address]) -> Endpoint:
         broker_id, listener, address = endpoint
         return Endpoint(
             broker_id=broker_id,
             listener=listener,
             address=address,
-            failure=await why_unreachable(address),
+            failure=_FOREIGN if identity.is_foreign(address) else await why_unreachable(address),
         )
 
     return tuple(await for_each(endpoints, attempt, at_once=AT_ONCE))

@@ -1,8 +1,10 @@
 """An error says so if the cluster reports a leader healthy that only this client cannot reach."""
 
+import socket
+
 import pytest
 
-from ottla.client import Consumer, Producer
+from ottla.client import Consumer, Keys, Producer
 from ottla.client.addresses import Address
 from ottla.client.broken_paths import FENCING_MS, RELEVANT_MS, SILENCE_MS, BrokenPaths
 from ottla.client.errors import BrokerUnavailableError, DeliveryTimeoutError, NoResponseError
@@ -85,3 +87,28 @@ async def test_lookup_of_offsets_blames_the_path(trio):
     async with Consumer(bootstrap_servers=trio.bootstrap, request_timeout_ms=1_500, **QUICK) as it:
         with pytest.raises(BrokerUnavailableError, match="is healthy and leads its partitions"):
             await it.end_offsets([TopicPartition("web", 0)])
+
+
+@pytest.fixture
+def tunnelled(cluster):
+    """One healthy broker, whose advertised address leads nowhere."""
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        cluster.has_controller = True
+        cluster.brokers[0].advertised_port = unused.getsockname()[1]
+        yield cluster
+
+
+async def test_lookup_through_a_tunnel_to_one_broker_blames_the_advertised_address(tunnelled):
+    options = {"bootstrap_servers": tunnelled.bootstrap, "request_timeout_ms": 1_500, **QUICK}
+    async with Consumer(**options) as consumer:
+        with pytest.raises(BrokerUnavailableError, match="must reach the advertised addresses"):
+            await consumer.end_offsets([TopicPartition("web", 0)])
+
+
+async def test_read_by_key_through_a_tunnel_does_not_advise_starting_brokers(tunnelled):
+    async with Keys("web", tunnelled.bootstrap, request_timeout_ms=1_500, **QUICK) as keys:
+        with pytest.raises(BrokerUnavailableError, match="advertised addresses") as raised:
+            await keys.get("a")
+
+    assert "are running" not in str(raised.value)

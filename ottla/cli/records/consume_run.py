@@ -32,7 +32,7 @@ from ottla.cli.records.unavailable import UnavailablePartitions
 from ottla.cli.status_line import Progress
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import CHANGE_RETRY_S, Logs
-from ottla.client.broken_paths import names_broken_path
+from ottla.client.broken_paths import with_remedy
 from ottla.client.consumer.consumer import Consumer
 from ottla.client.consumer.rebalance_listener import RebalanceListener
 from ottla.client.consumer.record import ConsumerRecord
@@ -167,11 +167,10 @@ class _Reader:
             is_last = self._unstarted and not self._ends and not self._reading.follow
             if is_last and time.monotonic() >= deadline_s:
                 reasons = self._unavailable.text(self._unstarted)
-                remedy = "" if names_broken_path(reasons) else "; start the brokers that are down"
                 raise CommandError(
                     f"the output is incomplete: {len(self._unstarted):,} of "
                     f"{counted(len(consumer.assignment()), 'partition')} could not be read: "
-                    f"{reasons}{remedy}"
+                    f"{with_remedy(reasons, 'start the brokers that are down')}"
                 )
 
     async def _start_available(

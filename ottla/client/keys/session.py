@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 from ottla.client import rpc, slow_links
 from ottla.client.addresses import Address
 from ottla.client.backoff import Retries
+from ottla.client.broken_paths import with_remedy
 from ottla.client.connections import Connections
 from ottla.client.errors import BrokerUnavailableError, ClientClosedError
 from ottla.client.keys.settings import KeysSettings
@@ -140,10 +141,9 @@ class KeysSession:
             request.timeout_ms = max(1, int(min(left_ms, timeout_ms, ATTEMPT_MAX_MS)))
             if wait is not None:
                 wait.wait_ms = max(0, round(left_ms - timeout_ms))
+            address = self._broker(key, turn)
             try:
-                return await self._attempt(
-                    self._broker(key, turn), request, _patience_ms(request, left_ms, turn)
-                )
+                return await self._attempt(address, request, _patience_ms(request, left_ms, turn))
             except UnknownTopicOrPartitionError:
                 raise  # The broker has checked with the controller.
             except UnsupportedVersionError as error:
@@ -153,13 +153,13 @@ class KeysSession:
                     attempts.failed(error)
                 if not (error.retriable or isinstance(error, OutcomeUnknownError)):
                     raise
-                self._metadata.request_refresh()
+                explained = self._metadata.stream_ended(address, error)
                 if not isinstance(error, BrokerUnavailableError):
                     cause = error  # A broker's response explains more than a failed connection.
                 if not await retries.wait():
+                    text = f"no broker served topic {self._topic!r} within {timeout_ms} ms"
                     raise cause or BrokerUnavailableError(
-                        f"no broker served topic {self._topic!r} within {timeout_ms} ms ({error}); "
-                        "check that the brokers are running"
+                        with_remedy(f"{text} ({explained})", "check that the brokers are running")
                     ) from None
             turn += 1
             await self.start()

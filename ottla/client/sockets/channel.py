@@ -23,6 +23,7 @@ from ottla.client.addresses import Address
 from ottla.client.authorization import Authorization
 from ottla.client.identity import PROOF_PATH, ClusterIdentity, Proof
 from ottla.client.rpc import PING_INTERVAL_MS, NotSentError, Status, StatusError
+from ottla.client.settings import ConnectionSettings
 from ottla.client.sockets.dialing import routes_to
 from ottla.client.sockets.http2 import Connection, Stream
 from ottla.client.tls_files import TlsFiles
@@ -51,21 +52,19 @@ class SocketChannel:
         address: Address,
         *,
         tls: TlsFiles[ssl.SSLContext] | None,
-        identity: ClusterIdentity,
-        request_timeout_ms: int,
         proxy_url: str | None,
         connect_timeout_ms: int,
         user_agent: str,
         client_id: str | None,
         authorization: Authorization | None,
+        identity: ClusterIdentity | None = None,
         on_unreachable: Callable[[Address], None] = lambda _: None,
     ) -> None:
+        """Without an ``identity``, any cluster is right."""
         self._address = address
         self._tls = tls
-        self._identity = identity
-        self._new_proof = partial(
-            Proof, identity, address, self._ask, timeout_ms=request_timeout_ms
-        )
+        self._identity = identity or ClusterIdentity(ConnectionSettings())
+        self._new_proof = partial(Proof, self._identity, address, self._ask)
         self._proof = self._new_proof()
         """Of the last connection."""
         self._proxy_url = proxy_url
