@@ -4,7 +4,7 @@ In a template, ``{t}`` and ``{u}`` are tables, ``{a}`` and ``{b}`` are comparabl
 and ``{w}`` are literals for them, and ``{c}`` is any column. The other names are in ``Words``.
 
 ``<<price>>`` is a column that is used as text, and may be seen as it was sent. ``<<x|y>>`` is ``x``
-for Ottla, and means ``y``.
+for Ottla, and means ``y``. DuckDB matches the values of a pivot as text.
 """
 
 import re
@@ -94,8 +94,8 @@ select max(x) from (select unnest([{a}, {b}]) as x from {t})
 select id, x from {t}, unnest([{a}, {b}]) l(x) where x {compared} {v}
 pivot (select {a}, {b} as x, id % 2 as k from {t}) on k in (0, 1) using max(x)
 pivot (select {a}, id % 2 as k from {t}) on k using min({a})
-pivot (select {a}, id % 2 as k from {t}) on {a} in ({v}, {w}) using count(*)
-from (select {a}, {c} as k from {t}) pivot (count(*) for {a} in ({v})) order by k
+pivot (select <<{a}>> as p, id % 2 as k from {t}) on p in ({v}, {w}) using count(*)
+from (select <<{a}>> as p, {c} as k from {t}) pivot (count(*) for p in ({v})) order by k
 select id, max(value) from (unpivot (select id, {a} as x, {b} as y from {t}) on x, y) group by id
 from (select id, {a} as x, {b} as y from {t}) unpivot (v for k in (x, y)) order by v, id, k
 select max(columns('^({a}|{c})$')) from {t}
