@@ -277,9 +277,9 @@ asyncio.run(supervisor.run(lambda ready: print(ready["child"]["pid"], flush=True
 
 TERMINABLE = """
 import signal
-def end(*_): time.sleep({delay_s}); tell('terminated'); os._exit(0)
-signal.signal(signal.SIGTERM, end)
-tell('hello'); wait()
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+tell('hello')
+if signal.sigtimedwait([signal.SIGTERM], 50): time.sleep({delay_s}); tell('terminated')
 """
 
 
