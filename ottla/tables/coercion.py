@@ -105,13 +105,14 @@ class Coercion:
     def choose(self, operands: Sequence[Operand]) -> Origin:
         """Prepare the branches of ``case`` or ``coalesce``, and return the result's origin."""
         whole = merged(each.origin for each in operands)
-        if isinstance(whole, Scalar) and whole.has_other and whole.texts:
-            if whole.has_json and not type_of(Scalar(whole.fields)):  # all branches become JSON
-                return whole
+        if not isinstance(whole, Scalar):
+            self.unite(whole)
+        elif whole.has_json and whole.has_other and not type_of(Scalar(whole.fields)):
+            pass  # all branches become JSON
+        elif _cannot_stay_text(whole) and (whole.has_other or not whole.has_text):
             for each in operands:
                 self.natural(each)
             return OTHER
-        self.unite(whole)
         return whole
 
     def compare(self, operands: Sequence[Operand], operator: str) -> None:
@@ -182,9 +183,7 @@ class Coercion:
     def unite(self, origin: Origin) -> None:
         """Prepare a column that has the values of several, as in a union."""
         for each in scalars_in(origin):
-            # Other values would become text, and dates in two formats have no one conversion.
-            is_uneven = _common_type([f.alone for f in each.texts]) and not evidence_of(each).type
-            if (each.has_other or is_uneven) and not each.has_text:
+            if _cannot_stay_text(each) and not each.has_text:
                 self.convert_whole(each)
 
     def match(self, origin: Origin, *, is_join: bool = False) -> None:
@@ -294,6 +293,13 @@ def _item_type(operand: Operand) -> TextType | None:
     return (
         type_of(part_of(operand.origin)) if is_built and not flat(operand.origin).has_json else None
     )
+
+
+def _cannot_stay_text(origin: Scalar) -> bool:
+    """Other values would become text, and dates in two formats have no common conversion."""
+    if origin.has_other:
+        return bool(origin.texts)
+    return bool(_common_type([f.alone for f in origin.texts])) and not evidence_of(origin).type
 
 
 def _is_plain_text(origin: Scalar) -> bool:

@@ -28,11 +28,7 @@ def evaluate(expression: str, values: pa.Array) -> pa.Array:
     """Return the result of an SQL expression for each value, which it calls ``x``."""
     lock, database = _calculator(os.getpid())
     with lock:
-        database.register("input", pa.table({"x": values}))
-        try:
-            result = database.sql(f"select {expression} from input").to_arrow_table()  # noqa: S608
-        finally:
-            database.unregister("input")
+        result = database.from_arrow(pa.table({"x": values})).select(expression).to_arrow_table()
     return result[0].combine_chunks()
 
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from copy import deepcopy
 from functools import reduce
 from typing import Final
 
@@ -37,7 +36,7 @@ from ottla.tables.lineage import (
     merged,
     part_of,
 )
-from ottla.tables.syntax import Node, Syntax, expressions_in, nodes
+from ottla.tables.syntax import Node, Syntax, copied, expressions_in, nodes
 
 _TEXT_TYPES: Final = {"varchar", "text", "string", "char", "bpchar", "json", "blob", "bit", "enum"}
 _KEYS: Final = ("order_bys", "orders", "arg_orders")
@@ -271,7 +270,7 @@ class Expressions:
         """Return the origin of the result, if that is a value of the first argument."""
         rules, (first, *others) = self._rules, arguments
         if name in ("min", "max"):  # the result is the text of the right row
-            if rules.order(key := Operand(deepcopy(first.node), first.origin)):
+            if rules.order(key := Operand(copied(first.node), first.origin)):
                 node["arguments"].insert(1, {"name": "", "expression": key.node})
                 node.update(function_name=f"arg_{name}", qualified_name={"path": [f"arg_{name}"]})
             return [first.origin] if others else first.origin

@@ -89,7 +89,8 @@ class Planner:
     def notes(self) -> list[str]:
         """Return what may make the result wrong."""
         with self._locked():
-            self._current()
+            if self._knowledge != self._known():
+                self._current()
             found = sorted(self._rewriter.rules.notes())
             for topic, dataset in zip(self.topics, self.datasets, strict=True):
                 is_described = self._statement.needs_all_records

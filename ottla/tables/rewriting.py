@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Mapping
-from copy import deepcopy
 from itertools import chain, cycle, repeat, takewhile
 from pathlib import PurePath
 
@@ -19,7 +18,7 @@ from ottla.tables.coercion import Coercion, Operand
 from ottla.tables.expressions import Expressions, name_in
 from ottla.tables.lineage import OTHER, TEXT, Column, Origin, Scope, flat, merged
 from ottla.tables.results import distinct_names
-from ottla.tables.syntax import Node, Syntax, has_columns, nodes
+from ottla.tables.syntax import Node, Syntax, copied, has_columns, nodes
 
 _Selected = list[tuple[Column, Node | None]]
 """The columns of a result, each with an expression that gives it in ``order by``, if any does."""
@@ -120,14 +119,14 @@ class Rewriter:
     def _item(self, item: Node, scope: Scope) -> _Selected:
         if item["class"] == "STAR":
             return self._star(item, scope)
-        before = deepcopy(item)
+        before = copied(item)
         origin = self.expressions.operand(item, scope).origin
         is_several = has_columns(item)
         if isinstance(origin, dict) and (is_several or _unnests_fields(item)):
             return [(Column(name, each), None) for name, each in origin.items()]
         if item != before and not item["alias"] and not is_several:
             item["alias"] = self._syntax.name_of(before)
-        return [(Column(name_in(item), origin), deepcopy(item) | {"alias": ""})]
+        return [(Column(name_in(item), origin), copied(item) | {"alias": ""})]
 
     def _star(self, item: Node, scope: Scope) -> _Selected:
         replaced = {
@@ -140,7 +139,7 @@ class Rewriter:
             path = [column.table, column.name] if column.table else [column.name]
             own = Operand(self._syntax.expression("x") | {"column_names": path}, column.origin)
             source, origin = replaced.get(column.name, own)
-            selected.append((Column(names.get(column.name, column.name), origin), deepcopy(source)))
+            selected.append((Column(names.get(column.name, column.name), origin), copied(source)))
         return selected
 
     def _has_aggregate(self, expression: Node) -> bool:
@@ -174,7 +173,7 @@ class Rewriter:
         if source is None:
             self.rules.order_whole(column.origin)
             return None
-        key = Operand(deepcopy(source), column.origin)
+        key = Operand(copied(source), column.origin)
         return key.node if self.rules.order(key) else None
 
     # --- From ---
