@@ -54,7 +54,7 @@ def test_quorum_is_shown_and_a_setting_of_brokers_changed(page, cluster):
     page.get_by_text("set for all brokers").wait_for(state="detached")
     page.get_by_text("log.retention.ms was changed.").wait_for()
     page.get_by_role("link", name="Brokers", exact=True).first.click()
-    page.get_by_role("row", name="broker 2 voter disconnected").wait_for()
+    page.get_by_role("row", name="broker 2 not serving voter disconnected").wait_for()
 
 
 def test_open_transaction_is_aborted(page, cluster):
