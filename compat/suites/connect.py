@@ -165,6 +165,8 @@ def _mirror(run: Run, directory: Path, start: Start) -> str:
         os.kill(int(environment["WORKER_PID"]), signal.SIGKILL)
         _write(source.bootstrap, topic, range(RECORDS, RECORDS + LATER))
         wrong = _compare(source.bootstrap, target, topic)
+        connect("wait", "copy-groups")
+        connect("wait", "copy")
         connect("remove", "copy")
         connect("remove", "copy-groups")
     return wrong

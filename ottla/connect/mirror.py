@@ -22,6 +22,9 @@ _BYTES: Final = "org.apache.kafka.connect.converters.ByteArrayConverter"
 CLASS: Final = f"{PACKAGE}.MirrorSource"
 """MirrorMaker's connector for records, which writes to a copy only once that has its settings."""
 
+_INTERVAL_DEFAULT_S: Final = 60
+"""MirrorMaker's own, for a connector that was added with ``--config``."""
+
 _NOT_COPIED: Final = (
     # MirrorMaker's own list: these are about a cluster's brokers, or would change timestamps.
     r"(leader|follower)\.replication\.throttled\.replicas",
@@ -73,6 +76,20 @@ def is_kafka(address: str) -> bool:
 def copies_records(config: Mapping[str, str]) -> bool:
     """Whether these are the settings of a connector that copies another cluster's topics."""
     return config.get("connector.class") in {CLASS, f"{_PACKAGE}.MirrorSourceConnector"}
+
+
+def copies_groups(config: Mapping[str, str]) -> bool:
+    """Whether these are the settings of a connector that sets the offsets of groups here."""
+    return (
+        config.get("connector.class") == _GROUPS["connector.class"]
+        and config.get("sync.group.offsets.enabled") == "true"
+    )
+
+
+def translation_delay_s(config: Mapping[str, str]) -> float:
+    """Return how long such a connector takes to bring a commit here: two periodic steps."""
+    steps = ("emit.checkpoints.interval.seconds", "sync.group.offsets.interval.seconds")
+    return sum(float(config.get(step, _INTERVAL_DEFAULT_S)) for step in steps)
 
 
 def connector_config(

@@ -7,7 +7,7 @@ from typing import Final
 
 from ottla.connect.reports import Report
 from ottla.connect.tasks import FAILED
-from ottla.model.wording import as_size
+from ottla.model.wording import as_size, named, plural
 
 
 class Problem(Enum):
@@ -18,6 +18,8 @@ class Problem(Enum):
     """Debezium retries a lost connection for ever, and its task counts as running meanwhile."""
     SLOT_LOST = "slot lost"
     WAL_RETAINED = "WAL retained"
+    UNTRANSLATED = "untranslated"
+    """A group has an offset in another cluster but none here, so it could skip records."""
 
 
 FAILURES: Final = frozenset({Problem.FAILED, Problem.NO_DATABASE, Problem.SLOT_LOST})
@@ -43,6 +45,11 @@ def problems_of(report: Report) -> dict[Problem, str]:
         elif slot.retained_bytes > slot.warning_bytes:
             limit = f"{as_size(slot.warning_bytes)} (ottla.wal.warning.bytes)"
             problems[Problem.WAL_RETAINED] = f"{retains}, more than {limit}"
+    if groups := sorted({each.group for each in report.commits if each.translated is None}):
+        problems[Problem.UNTRANSLATED] = (
+            f"has not translated all offsets of {plural(len(groups), 'group')} {named(groups)}, "
+            "which could skip unread records after a move"
+        )
     return problems
 
 

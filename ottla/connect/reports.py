@@ -17,6 +17,7 @@ import msgspec
 
 from ottla.connect import mirror, postgres, secrets
 from ottla.connect.errors import ConnectError, UnknownConnectorError
+from ottla.connect.positions import Commit
 from ottla.connect.snapshots import Snapshot, snapshot_in
 from ottla.connect.table_warnings import warnings_in
 from ottla.connect.tasks import ConnectorStatus
@@ -44,6 +45,7 @@ class Report:
     config: Mapping[str, str]
     snapshot: Snapshot | None = None
     slot: postgres.Slot | None = None
+    commits: Sequence[Commit] = ()
 
 
 def all_reports(
@@ -88,12 +90,15 @@ def report(
 
     warnings = [_ADDED_EARLIER] if postgres.is_from_earlier_version(config) else []
     snapshot = slot = None
+    commits: list[Commit] = []
     try:
         if postgres.reads_postgres(config):
             slot = _slot(client, name, config)
         if config.get("connector.class") == postgres.CLASS:
             offsets = client.offsets(name)
             warnings, snapshot = warnings_in(name, offsets), snapshot_in(offsets)
+        elif mirror.copies_groups(config):
+            commits = client.commits(name)
         elif compares_topics and mirror.copies_records(config):
             found = client.differences(name)
             warnings = (
@@ -112,6 +117,7 @@ def report(
         secrets.hide(config, declared),
         snapshot,
         None if slot is None else replace(slot, error=redacted(slot.error)),
+        commits,
     )
 
 

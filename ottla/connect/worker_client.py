@@ -10,7 +10,10 @@ from dataclasses import dataclass
 from typing import Any, Final
 from urllib.parse import quote, urlsplit
 
+import msgspec
+
 from ottla.connect.errors import ConnectError, UnknownConnectorError, WorkerUnavailableError
+from ottla.connect.positions import Commit, SourcePartition
 from ottla.connect.secrets import redact
 from ottla.connect.tasks import ConnectorStatus, TaskId, read_status
 from ottla.model.limits import MIB
@@ -108,6 +111,31 @@ class WorkerClient:
     def differences(self, name: str) -> list[str] | None:
         """Return how the copies of another cluster's topics differ from them."""
         return self._findings("GET", f"{_path(name)}/differences")
+
+    def partitions(self, name: str) -> list[SourcePartition]:
+        """Return how far a connector has copied each partition of another cluster."""
+        copied = {
+            f"{each['partition']['topic']}-{each['partition']['partition']}": each["offset"][
+                "offset"
+            ]
+            for each in self.offsets(name)
+        }
+        found = self._positions("PUT", f"{_path(name)}/partitions", copied)
+        return msgspec.convert(found, list[SourcePartition])
+
+    def commits(self, name: str) -> list[Commit]:
+        """Return the offsets of another cluster's groups, with their translations."""
+        return msgspec.convert(self._positions("GET", f"{_path(name)}/commits", None), list[Commit])
+
+    def _positions(self, method: str, path: str, document: object) -> object:
+        answer = self._ask_plugin(method, path, document)
+        if answer is None:
+            raise ConnectError(
+                f"the worker at {redact(self.url)} lacks this version's plugin; restart it"
+            )
+        if "error" in answer:
+            raise ConnectError(f"cannot read the offsets: {_in_one_line(answer['error'])}")
+        return answer["positions"]
 
     def _findings(self, method: str, path: str, document: object = None) -> list[str] | None:
         answer = self._ask_plugin(method, path, document)

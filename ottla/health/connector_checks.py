@@ -19,6 +19,8 @@ _REMEDIES: Final = {
     Problem.SLOT_LOST: "Remove the connector, add it again, and take a snapshot; keep its topics.",
     Problem.WAL_RETAINED: "Get the connector running, or remove it, before the database's disk is "
     "full. If it is running, look for a long transaction in the database.",
+    Problem.UNTRANSLATED: "Before you move such a group, let it catch up in the source, or reset "
+    "it to the earliest offset here.",
 }
 
 

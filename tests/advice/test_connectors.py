@@ -76,3 +76,22 @@ def test_failed_connector_is_described_and_restarted(user, broker):
         ) as advice:
             assert "no login" in advice.follow()
             user.run("connect", "restart", "shop")
+
+
+@pytest.mark.integration
+@pytest.mark.slow
+def test_group_without_a_translated_offset_is_reset_to_the_beginning(user, broker):
+    user.connect_to(broker.grpc_address)
+    user.run("topic", "create", "users", "--partitions", "2")
+    with FakeWorker() as worker:
+        user.set_variable("OTTLA_CONNECT_WORKER", worker.url)
+        user.run("connect", "add", "groups", "--from", "kafka://127.0.0.1:1", "--group", ".*")
+        where = {"group": "billing", "topic": "users", "partition": 1}
+        worker.positions = [[{**where, "offset": 40, "translated": None, "has_members": False}]]
+
+        blocked = user.run("connect", "wait", "groups", "--timeout", "0", status=1)
+        user.follow(
+            "connect/positions.py", "group reset-offsets --to-earliest --topic", blocked, "--yes"
+        )
+
+    assert "users" in user.run("group", "lag", "billing")

@@ -20,6 +20,9 @@ class FakeWorker:
         self.has_plugin = True
         self.findings = {}
         """What Ottla's plugin responds, by the last part of the path."""
+        self.positions = [[]]
+        """What the plugin reads in another cluster, request by request; the last one remains."""
+        self.copied = None
         self.publications_dropped = []
         self.offsets = []
         self.slot = {"retained_bytes": 1000}
@@ -73,6 +76,10 @@ class FakeWorker:
             if method == "DELETE":
                 assert self.states[name] == "STOPPED"
                 self.publications_dropped.append(name)
+            if route in {"partitions", "commits"}:
+                self.copied = document
+                found = self.positions.pop(0) if self.positions[1:] else self.positions[0]
+                return 200, {"error" if isinstance(found, str) else "positions": found}
             if route == "slot":
                 return 200, self.slot
             return 200, {"findings": self.findings.get(route, [])}

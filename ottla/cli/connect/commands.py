@@ -307,6 +307,38 @@ def snapshot(name: str, *, tables: Sequence[str], no_wait: bool, worker: str) ->
     request(worker, name, tables, wait=not no_wait)
 
 
+@connect.command
+@_name_argument
+@click.option(
+    "--topic", "topics", metavar="NAME", multiple=True, help="Only this topic; can be repeated."
+)
+@click.option(
+    "--group", "groups", metavar="NAME", multiple=True, help="Only this group; can be repeated."
+)
+@click.option(
+    "--timeout",
+    "timeout_s",
+    metavar="SECONDS",
+    type=click.FloatRange(min=0),
+    default=120,
+    show_default=True,
+    help="Fail after this long.",
+)
+@_worker_option
+def wait(
+    name: str, *, topics: Sequence[str], groups: Sequence[str], timeout_s: float, worker: str
+) -> None:
+    """Wait until another cluster's applications can move here.
+
+    For a connector of topics, it waits until every committed record is copied; stop the producers
+    first. For a connector of groups, it waits until they have stopped and their offsets are
+    translated.
+    """
+    from ottla.cli.connect.wait import await_copy  # noqa: PLC0415 -- only what the command needs
+
+    await_copy(worker, name, topics=topics, groups=groups, timeout_s=timeout_s)
+
+
 @connect.command(name="list")
 @json_option
 @_worker_option

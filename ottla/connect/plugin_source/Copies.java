@@ -21,6 +21,7 @@ import org.apache.kafka.clients.admin.ConfigEntry.ConfigSource;
 import org.apache.kafka.clients.admin.CreateTopicsOptions;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.common.KafkaFuture;
+import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.errors.InvalidConfigurationException;
 import org.apache.kafka.common.errors.TopicExistsException;
@@ -54,23 +55,24 @@ final class Copies implements AutoCloseable {
         settings = new MirrorSourceConfig(config);
         policy = settings.getConfiguredInstance("replication.policy.class", ReplicationPolicy.class);
         filter = settings.getConfiguredInstance("config.property.filter.class", ConfigPropertyFilter.class);
-        source = admin("source", timeoutMs);
+        source = Admin.create(clientSettings(settings, "source", "admin", timeoutMs));
         try {
-            target = admin("target", timeoutMs);
+            target = Admin.create(clientSettings(settings, "target", "admin", timeoutMs));
         } catch (RuntimeException error) {
             source.close(Duration.ZERO);
             throw error;
         }
     }
 
-    private Admin admin(String side, int timeoutMs) {
+    /** Returns what MirrorMaker gives its own client of that kind for the source or the target. */
+    static Map<String, Object> clientSettings(AbstractConfig settings, String side, String kind, int timeoutMs) {
         Map<String, Object> properties = new HashMap<>();
-        for (String prefix : List.of(side + ".cluster.", "admin.", side + ".admin.")) {
+        for (String prefix : List.of(side + ".cluster.", kind + ".", side + "." + kind + ".")) {
             properties.putAll(settings.originalsWithPrefix(prefix));
         }
         properties.put("request.timeout.ms", timeoutMs);
         properties.put("default.api.timeout.ms", timeoutMs);
-        return Admin.create(properties);
+        return properties;
     }
 
     /** Creates the copies that are missing, and gives copies what their sources inherit from brokers. */

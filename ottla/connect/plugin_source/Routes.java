@@ -14,6 +14,7 @@ import java.sql.SQLException;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.Callable;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigDef;
@@ -25,7 +26,7 @@ import org.apache.kafka.connect.rest.ConnectRestExtensionContext;
  * Adds Ottla's routes to the worker's REST interface.
  *
  * <p>The worker does this work because it has the connector's drivers, secrets and network. Each
- * response but that of the slot is {@code {"findings": [SENTENCE, ...]}}.
+ * response is {@code {"findings": [SENTENCE, ...]}}, except for the slot and the positions.
  */
 public final class Routes implements ConnectRestExtension {
     private final Map<String, Object> providers = new HashMap<>();
@@ -116,6 +117,29 @@ public final class Routes implements ConnectRestExtension {
             } catch (KafkaException error) {
                 Throwable cause = error.getCause() == null ? error : error.getCause();
                 return findings(List.of("cannot compare it with its source: " + cause.getMessage()));
+            }
+        }
+
+        /** Returns the source's partitions; the body has the last copied offset of each TOPIC-PARTITION. */
+        @PUT
+        @Path("partitions")
+        public Map<String, Object> partitions(@PathParam("name") String name, Map<String, Long> copied) {
+            return positions(() -> Positions.ofPartitions(resolved(name, cluster.connectorConfig(name)), copied));
+        }
+
+        /** Returns the offsets that groups have committed in the source, and their translations. */
+        @GET
+        @Path("commits")
+        public Map<String, Object> commits(@PathParam("name") String name) {
+            return positions(() -> Positions.ofGroups(resolved(name, cluster.connectorConfig(name))));
+        }
+
+        private static Map<String, Object> positions(Callable<Object> read) {
+            try {
+                return Map.of("positions", read.call());
+            } catch (Exception error) {
+                Throwable cause = error.getCause() == null ? error : error.getCause();
+                return Map.of("error", String.valueOf(cause.getMessage()));
             }
         }
 

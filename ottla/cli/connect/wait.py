@@ -1,0 +1,97 @@
+"""``ottla connect wait``: polls a connector for another cluster until applications can move.
+
+Nothing may block the move, and the positions must have stopped changing. For topics, that shows
+that the producers have stopped. For groups, it shows that their last commits are translated:
+MirrorMaker does not record that, but takes a known time for it.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from ottla.cli.connect.run import explained
+from ottla.cli.failure import CommandError
+from ottla.cli.output import say
+from ottla.connect import mirror
+from ottla.connect.positions import blockers_of_groups, blockers_of_producers
+from ottla.connect.tasks import RUNNING
+from ottla.connect.worker_client import WorkerClient
+from ottla.model.wording import named
+
+_LOOK_EVERY_S: Final = 1.0
+
+_Look = tuple[object, list[str]]
+"""The positions, and what blocks the move."""
+
+
+def await_copy(
+    url: str,
+    name: str,
+    *,
+    topics: Sequence[str],
+    groups: Sequence[str],
+    timeout_s: float,
+    pause: Callable[[float], None] = time.sleep,
+    now_s: Callable[[], float] = time.monotonic,
+) -> None:
+    """Return when the connector's topics or groups, or those named, can move."""
+    client = WorkerClient(url)
+    with explained():
+        config = client.config(name)
+        of_groups = mirror.copies_groups(config)
+        if not of_groups and (groups or not mirror.copies_records(config)):
+            raise CommandError(
+                f"connector {name} does not copy the {'groups' if groups else 'topics'} of another "
+                "cluster; specify one that does"
+            )
+        quiet_s = mirror.translation_delay_s(config) if of_groups else _LOOK_EVERY_S
+        deadline_s = now_s() + timeout_s
+        before: _Look = (None, [])
+        while True:
+            look = (
+                _groups(client, name, topics, groups)
+                if of_groups
+                else _topics(client, name, topics)
+            )
+            if look != before:
+                changed_s = now_s()
+            if not (blockers := look[1]) and now_s() - changed_s >= quiet_s:
+                break
+            if now_s() >= deadline_s:
+                why = "; ".join(blockers) or f"its offsets changed in the last {quiet_s:g} s"
+                raise CommandError(f"{name} is not ready after {timeout_s:g} s: {why}")
+            if blockers and blockers[:1] != before[1][:1]:
+                say(f"waiting: {blockers[0]}")
+            before = look
+            pause(_LOOK_EVERY_S)
+    what = "offsets are translated; start the consumers" if of_groups else "copy is complete"
+    print(f"{name}: the {what}")
+
+
+def _topics(client: WorkerClient, name: str, topics: Sequence[str]) -> _Look:
+    found = [each for each in client.partitions(name) if not topics or each.topic in topics]
+    _require(name, "topic", topics, [each.topic for each in found])
+    return set(found), list(blockers_of_producers(found))
+
+
+def _groups(client: WorkerClient, name: str, topics: Sequence[str], groups: Sequence[str]) -> _Look:
+    found = [
+        each
+        for each in client.commits(name)
+        if (not topics or each.topic in topics) and (not groups or each.group in groups)
+    ]
+    _require(name, "group with offsets", groups, [each.group for each in found])
+    status = client.status(name)
+    is_running = status.state == RUNNING and status.tasks
+    idle = [] if is_running else [f"connector {name} has no running task"]
+    return set(found), [*idle, *blockers_of_groups(found)]
+
+
+def _require(name: str, kind: str, wanted: Sequence[str], found: Sequence[str]) -> None:
+    """Fail for a misspelled name, for which nothing would block the move."""
+    missing = sorted({*wanted} - {*found})
+    if missing or not found:
+        called = f" named {named(missing)}" if missing else ""
+        raise CommandError(f"connector {name} copies no {kind}{called}; check the names")
