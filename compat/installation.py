@@ -48,6 +48,8 @@ CONFLUENT_REPOSITORY: Final = "https://github.com/confluentinc/confluent-kafka-p
 """No package of confluent-kafka contains its tests."""
 KCAT_VERSION: Final = "1.7.1"
 KAFKA_VERSION: Final = "4.3.1"
+OLD_KAFKA_VERSIONS: Final = {"kafka-3.9": "3.9.1", "kafka-3.5": "3.5.2"}
+"""Brokers to migrate from, by component. 3.5 is the first with SCRAM and without ZooKeeper."""
 NODE_VERSION: Final = "22.23.3"
 QUIXSTREAMS_VERSION: Final = "3.28.1"
 NOVEL_VERSION: Final = "0.2.3"
@@ -222,7 +224,7 @@ def _install_java_clients(directory: Path) -> None:
     _download_jars(REQUIREMENTS / "pom.xml", directory)
 
 
-def _install_old_java_client(directory: Path) -> None:
+def _install_old_jars(directory: Path) -> None:
     need_programs({"mvn": "maven", "javac": "default-jdk-headless"})
     directory.mkdir(parents=True)
     _download_jars(REQUIREMENTS / f"{directory.name}.xml", directory)
@@ -411,8 +413,18 @@ COMPONENTS: Final = {
                     REQUIREMENTS / f"python-clients-{year}.txt",
                     _python_environment(f"python-clients-{year}.txt"),
                 ),
-                (REQUIREMENTS / f"java-clients-{year}.xml", _install_old_java_client),
+                (REQUIREMENTS / f"java-clients-{year}.xml", _install_old_jars),
             )
+        ),
+        *(
+            Component(
+                name=name,
+                version=version,
+                recipe=_install_old_jars,
+                inputs=(REQUIREMENTS / f"{name}.xml",),
+                on_request=True,
+            )
+            for name, version in OLD_KAFKA_VERSIONS.items()
         ),
         Component(
             name="sarama",

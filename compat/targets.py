@@ -10,12 +10,8 @@ controller at once, with the settings that its one broker needs.
 
 from __future__ import annotations
 
-import contextlib
 import os
 import shutil
-import signal
-import socket
-import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -25,13 +21,13 @@ from importlib import metadata
 from pathlib import Path
 from typing import Final
 
-from compat.installation import KAFKA_VERSION, ensure
+from compat.installation import KAFKA_VERSION
+from compat.kafka_process import KafkaProcess
 from compat.secured import Logins, secured
 from ottla.testing.broker_process import free_port
 from ottla.testing.cluster_processes import ClusterProcesses
 
 _START_S: Final = 120.0
-_KAFKA_HEAP: Final = "-Xmx512m"
 
 _RULES: Final = {"authorizer.enable": "true", "allow.everyone.if.no.acl.found": "true"}
 """Tests add rules; what none speaks of is allowed."""
@@ -43,10 +39,6 @@ _GROUP_SETTINGS: Final = {
 
 SHORT_LOCKS_ALLOWED: Final = (("group.share.min.record.lock.duration.ms", "1000"),)
 """For the tests of share groups; Kafka's default is 15 s."""
-
-
-class TargetDidNotStartError(Exception):
-    """Apache Kafka did not open its port in time; the message has its last words."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -170,17 +162,15 @@ def kafka_node(
     formatted_with: Sequence[str] = (),
 ) -> Iterator[Target]:
     """Apache Kafka with a listener of that protocol, and further properties for it."""
-    classpath = f"{ensure('java-clients') / 'jars'}/*"
     data = Path(tempfile.mkdtemp(prefix="kafka-", dir=directory))
     port, controller = free_port(), free_port()
-    properties = data / "server.properties"
-    properties.write_text(
+    properties = (
         f"process.roles=broker,controller\nnode.id=0\n"
         f"controller.quorum.voters=0@127.0.0.1:{controller}\n"
         f"listeners={listener}://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n"
         f"advertised.listeners={listener}://127.0.0.1:{port}\n"
         f"inter.broker.listener.name={listener}\n"
-        f"controller.listener.names=CONTROLLER\nlog.dirs={data / 'log'}\n"
+        "controller.listener.names=CONTROLLER\n"
         f"listener.security.protocol.map={listener}:{listener},CONTROLLER:PLAINTEXT\n"
         f"num.partitions=4\nauto.create.topics.enable={str(shape.auto_create).lower()}\n"
         "offsets.topic.replication.factor=1\nshare.coordinator.state.topic.min.isr=1\n"
@@ -192,41 +182,22 @@ def kafka_node(
         + "".join(f"{key}={value}\n" for key, value in shape.common_settings)
         + properties_beside
     )
-    java = ["java", _KAFKA_HEAP, "-cp", classpath]
-    storage = ("kafka.tools.StorageTool", "format", "-t", "b3R0bGEtY29tcGF0LWthZg")
-    subprocess.run(
-        [*java, *storage, "-c", str(properties), *formatted_with],
-        check=True,
-        capture_output=True,
-        text=True,
+    node = KafkaProcess(
+        directory=data,
+        log=directory / "kafka.log",
+        properties=properties,
+        address=("127.0.0.1", port),
+        formatted_with=formatted_with,
     )
-    log_path = directory / "kafka.log"
-    with log_path.open("wb") as log:
-        process = subprocess.Popen(
-            [*java, "kafka.Kafka", str(properties)], stdout=log, stderr=log, cwd=data
-        )
     try:
-        _wait_for_port(port, process, log_path)
-        yield Target(
-            name="kafka",
-            version=KAFKA_VERSION,
-            bootstrap=f"127.0.0.1:{port}",
-            grpc=None,
-            brokers=1,
-        )
+        with node:
+            node.wait_ready()
+            bootstrap = f"127.0.0.1:{port}"
+            yield Target(
+                name="kafka", version=KAFKA_VERSION, bootstrap=bootstrap, grpc=None, brokers=1
+            )
     finally:
-        process.send_signal(signal.SIGKILL)
-        process.wait()
         shutil.rmtree(data, ignore_errors=True)
-
-
-def _wait_for_port(port: int, process: subprocess.Popen[bytes], log: Path) -> None:
-    deadline_s = time.monotonic() + _START_S
-    while time.monotonic() < deadline_s and process.poll() is None:
-        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), 1.0):
-            return
-        time.sleep(0.2)
-    raise TargetDidNotStartError("\n".join(log.read_text(errors="replace").splitlines()[-5:]))
 
 
 def external(bootstrap: str) -> Start:

@@ -48,7 +48,7 @@ Records = dict[int, list[tuple[int, Record]]]
 
 
 @contextmanager
-def _worker(bootstrap: str, directory: Path) -> Iterator[dict[str, str]]:
+def worker(bootstrap: str, directory: Path) -> Iterator[dict[str, str]]:
     """Run ``ottla connect up``; yield the environment for its other commands, with its process."""
     port = str(free_port())
     environment = {
@@ -148,7 +148,7 @@ def _is_there(bootstrap: str, topic: str) -> bool:
 def _mirror(run: Run, directory: Path, start: Start) -> str:
     """Copy a topic and a group from another cluster; return what was wrong, or nothing."""
     target = run.target.bootstrap
-    with start(Shape(brokers=1), directory) as source, _worker(target, directory) as environment:
+    with start(Shape(brokers=1), directory) as source, worker(target, directory) as environment:
         topic = f"orders-of-{source.name}"
         admin = AdminClient({"bootstrap.servers": source.bootstrap})
         admin.create_topics([NewTopic(topic, PARTITIONS)])[topic].result()
