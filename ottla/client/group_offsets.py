@@ -75,12 +75,14 @@ async def commit_offsets(
     transaction: groups_pb2.CommitOffsetsRequest.Transaction | None = None,
     topic_ids: Mapping[TopicPartition, bytes] = MappingProxyType({}),
     forces: bool = False,
+    is_mirrored: bool = False,
 ) -> None:
     """Commit; raises the first error. What was committed before it stays.
 
     Within a ``transaction``, they count once that is committed. With its id in ``topic_ids``, an
     offset is rejected if its topic has been recreated. With ``forces``, the group's members are
-    removed if they read these topics.
+    removed if they read these topics. With ``is_mirrored``, :exc:`NonEmptyGroupError` means that
+    the group has moved to this copy.
     """
     for piece in _pieces(offsets.items()):
         request = groups_pb2.CommitOffsetsRequest(
@@ -89,6 +91,7 @@ async def commit_offsets(
             member_epoch=committer.member_epoch,
             transaction=transaction,
             force=forces,
+            mirrored=is_mirrored,
         )
         for partition, committed in piece:
             request.partitions.add(

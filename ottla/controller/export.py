@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ottla.config.demotion_settings import DEMOTION_ENABLE
+from ottla.config.mirroring import MIRROR_KEYS
 from ottla.config.topic_settings import (
     ARCHIVE_KEYS,
     DELETION_PROTECTION,
@@ -34,6 +35,7 @@ from ottla.model.metadata_levels import (
     KEY_EXPIRY,
     KEY_INDEXES,
     METADATA_FEATURE,
+    MIRRORED_TOPICS,
     PROTECTED_TOPICS,
     REPLACED_TOPICS,
     SIZE_LIMITS,
@@ -90,6 +92,7 @@ def _features_of(image: ClusterImage) -> Iterator[tuple[int, str]]:
         (KEY_TTL.key, KEY_EXPIRY),
         (DELETION_PROTECTION.key, PROTECTED_TOPICS),
         (RESTORE_REPLACES.key, REPLACED_TOPICS),
+        *((key, MIRRORED_TOPICS) for key in MIRROR_KEYS),
     ):
         if any(key in topic.configs for topic in image.topics.values()):
             yield level, f"the topic setting {key}"

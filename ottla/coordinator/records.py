@@ -75,6 +75,8 @@ class StoredOffset(NamedTuple):
     """When it expires, if its commit set that."""
     log_epoch: LeaderEpoch = _NO_LEADER_EPOCH
     """For a commit without ``leader_epoch``: the partition's leader epoch at that time."""
+    is_mirrored: bool = False
+    """Whether a mirror committed it for the group."""
 
 
 class StoredMember(msgspec.Struct, frozen=True, kw_only=True):
@@ -109,7 +111,8 @@ def offset_record(
 ) -> GroupRecord:
     """Return the record of a commit."""
     key = offset_key(group_id, topic_partition)
-    if stored.topic_id is not None and not stored.metadata and stored.expire_timestamp_ms is None:
+    is_plain = not (stored.metadata or stored.is_mirrored) and stored.expire_timestamp_ms is None
+    if stored.topic_id is not None and is_plain:
         content = _USUAL.pack(
             OffsetCommitValue.VERSION_WRITTEN,
             stored.offset,
@@ -129,6 +132,7 @@ def offset_record(
         commit_timestamp_ms=stored.commit_timestamp_ms,
         topic_id=NO_UUID if stored.topic_id is None else stored.topic_id,
         log_epoch=stored.log_epoch if stored.expire_timestamp_ms is None else _NO_LEADER_EPOCH,
+        is_mirrored=stored.is_mirrored,
     )
     version = None
     if stored.expire_timestamp_ms is not None:
@@ -190,6 +194,7 @@ def read_offset(content: bytes) -> StoredOffset:
         expire_timestamp_ms=value.expire_timestamp_ms if value.expire_timestamp_ms >= 0 else None,
         topic_id=None if value.topic_id == NO_UUID else TopicId(value.topic_id),
         log_epoch=LeaderEpoch(value.log_epoch),
+        is_mirrored=value.is_mirrored,
     )
 
 

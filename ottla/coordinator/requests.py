@@ -262,6 +262,8 @@ class CommitOffsets(GroupRequest["Sequence[OttlaError | None]"], frozen=True, kw
     """The offsets count once it is committed. Who writes in a transaction need not be a member."""
     is_forced: bool = False
     """Commit despite members. If they read one of these topics, they are all removed first."""
+    is_mirrored: bool = False
+    """A mirror commits for the group; see :mod:`ottla.coordinator.mirrored_commits`."""
 
     @property
     def is_of_no_member(self) -> bool:

@@ -44,6 +44,7 @@ from ottla.coordinator.consumer.member import MemberProfile
 from ottla.coordinator.consumer.requests import check_heartbeat
 from ottla.coordinator.effects import Effects, Token
 from ottla.coordinator.group_table import CommittingGroup, Group, GroupTable, share_group_conflict
+from ottla.coordinator.mirrored_commits import mirror_rejections
 from ottla.coordinator.new_partitions import NewPartitions
 from ottla.coordinator.offsets import CommittedOffsets
 from ottla.coordinator.request_rules import check_join
@@ -218,7 +219,9 @@ class GroupServing:
                 raise _no_group_to_commit_for(request)
             self._groups.check_room(request.group_id, 0)
             group = self._groups.make_classic(request.group_id, now_ms)
-        if request.is_forced:
+        if request.is_mirrored:
+            refused = mirror_rejections(request, group.is_subscribed_to, self._offsets, self.image)
+        elif request.is_forced:
             topics = {each.topic_partition.topic for each in request.offsets}
             if any(map(group.is_subscribed_to, topics)):
                 group.remove_all(now_ms, effects)

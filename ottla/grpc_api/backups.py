@@ -13,6 +13,7 @@ from ottla.grpc_common.fields import take_field
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import BATCHES_PER_REQUEST_MAX
 from ottla.model.metadata_levels import ARCHIVE, RESTORED_TOPICS
+from ottla.model.mirroring import PROBLEM_CHARACTERS_MAX, MirrorReport
 from ottla.record.batch import split_batches
 from ottla.v1 import backups_pb2, backups_pb2_grpc
 
@@ -27,6 +28,7 @@ class RestoreRequest(Struct, frozen=True):
     topic_id: bytes
     partition: int
     batches: bytes | memoryview
+    mirror: MirrorReport | None
 
     @classmethod
     def parse(cls, message: bytes) -> RestoreRequest:
@@ -34,7 +36,19 @@ class RestoreRequest(Struct, frozen=True):
         kind = backups_pb2.RestoreBatchesRequest
         rest, batches = take_field(memoryview(message), kind.BATCHES_FIELD_NUMBER)
         fields = kind.FromString(rest)  # of a repeated field, the last value counts
-        return cls(fields.topic, fields.topic_id, fields.partition, fields.batches or batches)
+        return cls.of(fields, batches)
+
+    @classmethod
+    def of(
+        cls, fields: backups_pb2.RestoreBatchesRequest, batches: bytes | memoryview = b""
+    ) -> RestoreRequest:
+        """Convert a message, from which ``batches`` may have been taken."""
+        mirror = None
+        if fields.HasField("mirror"):
+            problem = fields.mirror.problem[:PROBLEM_CHARACTERS_MAX]
+            mirror = MirrorReport(fields.mirror.source_end_offset, problem)
+        batches = fields.batches or batches
+        return cls(fields.topic, fields.topic_id, fields.partition, batches, mirror)
 
 
 class BackupsServicer(backups_pb2_grpc.BackupsServicer):
@@ -83,12 +97,15 @@ class BackupsServicer(backups_pb2_grpc.BackupsServicer):
         self, request: RestoreRequest | backups_pb2.RestoreBatchesRequest, context: Context
     ) -> backups_pb2.RestoreBatchesResponse:
         async with self._calls.call("RestoreBatches", context):
-            await self._backups.restore_batches(
+            if not isinstance(request, RestoreRequest):
+                request = RestoreRequest.of(request)
+            end_offset = await self._backups.restore_batches(
                 TopicPartition(request.topic, request.partition),
                 request.topic_id,
                 split_batches(request.batches, count_max=BATCHES_PER_REQUEST_MAX),
+                request.mirror,
             )
-            return backups_pb2.RestoreBatchesResponse()
+            return backups_pb2.RestoreBatchesResponse(end_offset=end_offset)
 
 
 def _level_of_released_command(context: Context) -> int:

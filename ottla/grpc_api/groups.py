@@ -103,6 +103,7 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
                     ],
                     transaction=_transaction_in(request),
                     is_forced=request.force,
+                    is_mirrored=request.mirrored,
                 )
             )
             response = groups_pb2.CommitOffsetsResponse()

@@ -68,6 +68,8 @@ class LogConfig(Struct, frozen=True, kw_only=True):
     """Whether an append counts as done before it is synced. The log itself does not care."""
     max_message_bytes: int = MIB + 12
     """Largest batch a client may send; checked before it gets here."""
+    is_mirrored: bool = False
+    """Whether another log has accepted the batches: they keep their times, and have any size."""
     timestamp_type: TimestampType = TimestampType.CREATE_TIME
     """``LOG_APPEND_TIME``: the leader stamps batches when it appends them."""
     timestamp_before_max_ms: int = INT64_MAX

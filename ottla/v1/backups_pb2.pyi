@@ -1,8 +1,8 @@
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
-from collections.abc import Iterable as _Iterable
-from typing import ClassVar as _ClassVar, Optional as _Optional
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
@@ -43,17 +43,29 @@ class ExportMetadataResponse(_message.Message):
     def __init__(self, snapshot: _Optional[bytes] = ..., compacted_topics: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RestoreBatchesRequest(_message.Message):
-    __slots__ = ("topic", "topic_id", "partition", "batches")
+    __slots__ = ("topic", "topic_id", "partition", "batches", "mirror")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     BATCHES_FIELD_NUMBER: _ClassVar[int]
+    MIRROR_FIELD_NUMBER: _ClassVar[int]
     topic: str
     topic_id: bytes
     partition: int
     batches: bytes
-    def __init__(self, topic: _Optional[str] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., batches: _Optional[bytes] = ...) -> None: ...
+    mirror: MirrorReport
+    def __init__(self, topic: _Optional[str] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., batches: _Optional[bytes] = ..., mirror: _Optional[_Union[MirrorReport, _Mapping]] = ...) -> None: ...
+
+class MirrorReport(_message.Message):
+    __slots__ = ("source_end_offset", "problem")
+    SOURCE_END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    source_end_offset: int
+    problem: str
+    def __init__(self, source_end_offset: _Optional[int] = ..., problem: _Optional[str] = ...) -> None: ...
 
 class RestoreBatchesResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("end_offset",)
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    end_offset: int
+    def __init__(self, end_offset: _Optional[int] = ...) -> None: ...

@@ -65,6 +65,9 @@ class BackupsServicer:
         Without batches, for a topic that has "restore.replaces": wait until its whole log is
         committed. CONCURRENT_TRANSACTIONS if a transaction is open there.
 
+        With `mirror`, for a topic that has "mirror.source": the same, until its promotion. A request
+        without batches waits until the whole log is committed.
+
         Errors: those of Log.Produce; OFFSET_OUT_OF_RANGE if the batches do not continue the log;
         POLICY_VIOLATION if the topic lacks the setting.
         """

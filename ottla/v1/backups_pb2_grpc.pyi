@@ -53,6 +53,9 @@ class BackupsStub:
     Without batches, for a topic that has "restore.replaces": wait until its whole log is
     committed. CONCURRENT_TRANSACTIONS if a transaction is open there.
 
+    With `mirror`, for a topic that has "mirror.source": the same, until its promotion. A request
+    without batches waits until the whole log is committed.
+
     Errors: those of Log.Produce; OFFSET_OUT_OF_RANGE if the batches do not continue the log;
     POLICY_VIOLATION if the topic lacks the setting.
     """
@@ -81,6 +84,9 @@ class BackupsAsyncStub(BackupsStub):
 
     Without batches, for a topic that has "restore.replaces": wait until its whole log is
     committed. CONCURRENT_TRANSACTIONS if a transaction is open there.
+
+    With `mirror`, for a topic that has "mirror.source": the same, until its promotion. A request
+    without batches waits until the whole log is committed.
 
     Errors: those of Log.Produce; OFFSET_OUT_OF_RANGE if the batches do not continue the log;
     POLICY_VIOLATION if the topic lacks the setting.
@@ -125,6 +131,9 @@ class BackupsServicer(metaclass=_abc_1.ABCMeta):
 
         Without batches, for a topic that has "restore.replaces": wait until its whole log is
         committed. CONCURRENT_TRANSACTIONS if a transaction is open there.
+
+        With `mirror`, for a topic that has "mirror.source": the same, until its promotion. A request
+        without batches waits until the whole log is committed.
 
         Errors: those of Log.Produce; OFFSET_OUT_OF_RANGE if the batches do not continue the log;
         POLICY_VIOLATION if the topic lacks the setting.

@@ -86,7 +86,7 @@ class GroupHeartbeatResponse(_message.Message):
     def __init__(self, member_id: _Optional[str] = ..., member_epoch: _Optional[int] = ..., heartbeat_interval_ms: _Optional[int] = ..., assignment: _Optional[_Union[GroupAssignment, _Mapping]] = ...) -> None: ...
 
 class CommitOffsetsRequest(_message.Message):
-    __slots__ = ("group_id", "member_id", "member_epoch", "partitions", "transaction", "force")
+    __slots__ = ("group_id", "member_id", "member_epoch", "partitions", "transaction", "force", "mirrored")
     class Partition(_message.Message):
         __slots__ = ("topic", "partition", "offset", "leader_epoch", "metadata", "topic_id")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -117,13 +117,15 @@ class CommitOffsetsRequest(_message.Message):
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     TRANSACTION_FIELD_NUMBER: _ClassVar[int]
     FORCE_FIELD_NUMBER: _ClassVar[int]
+    MIRRORED_FIELD_NUMBER: _ClassVar[int]
     group_id: str
     member_id: str
     member_epoch: int
     partitions: _containers.RepeatedCompositeFieldContainer[CommitOffsetsRequest.Partition]
     transaction: CommitOffsetsRequest.Transaction
     force: bool
-    def __init__(self, group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., member_epoch: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[CommitOffsetsRequest.Partition, _Mapping]]] = ..., transaction: _Optional[_Union[CommitOffsetsRequest.Transaction, _Mapping]] = ..., force: _Optional[bool] = ...) -> None: ...
+    mirrored: bool
+    def __init__(self, group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., member_epoch: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[CommitOffsetsRequest.Partition, _Mapping]]] = ..., transaction: _Optional[_Union[CommitOffsetsRequest.Transaction, _Mapping]] = ..., force: _Optional[bool] = ..., mirrored: _Optional[bool] = ...) -> None: ...
 
 class CommitOffsetsResponse(_message.Message):
     __slots__ = ("partitions",)

@@ -94,6 +94,7 @@ class OffsetCommitValue(RecordValue):
         Field("expire_timestamp_ms", "int64", "1"),
         Field("topic_id", "uuid", "4+", tag=0, tagged="4+"),
         Field("log_epoch", "int32", "4+", tag=100, tagged="4+"),
+        Field("is_mirrored", "bool", "4+", tag=101, tagged="4+"),
     )
     offset: int = 0
     leader_epoch: int = -1
@@ -103,6 +104,8 @@ class OffsetCommitValue(RecordValue):
     topic_id: UUID = NO_UUID
     log_epoch: int = -1
     """Ottla's own, with a tag far above Kafka's; Kafka's tools skip it."""
+    is_mirrored: bool = False
+    """Also Ottla's own."""
 
 
 # --- Classic groups -------------------------------------------------------------------

@@ -8,6 +8,7 @@ from typing import Protocol
 from msgspec import Struct
 
 from ottla.model.ids import MetadataOffset, TopicPartition
+from ottla.model.mirroring import MirrorReport
 from ottla.record.batch import RecordBatch
 
 
@@ -45,6 +46,13 @@ class BackupsService(Protocol):
         """
 
     async def restore_batches(
-        self, topic_partition: TopicPartition, topic_id: bytes, batches: Sequence[RecordBatch]
-    ) -> None:
-        """Append batches at their own offsets, unless the log has them; wait for their commit."""
+        self,
+        topic_partition: TopicPartition,
+        topic_id: bytes,
+        batches: Sequence[RecordBatch],
+        mirror: MirrorReport | None = None,
+    ) -> int:
+        """Append batches at their own offsets, unless the log has them; wait for their commit.
+
+        Returns their end offset or, without batches, the log's.
+        """

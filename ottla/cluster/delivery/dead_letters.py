@@ -19,6 +19,7 @@ from ottla.cluster.delivery.group import DeliveryGroup
 from ottla.cluster.delivery.stored_state import StoredState
 from ottla.cluster.delivery.windows import Window
 from ottla.cluster.partitions.partition import Partition
+from ottla.config.mirroring import mirror_source, read_only_error
 from ottla.config.share_settings import allows_dead_letters
 from ottla.config.topic_settings import DEAD_LETTERS_ALLOWED
 from ottla.delivery.machine import DeadRange, DeliveryMachine
@@ -176,6 +177,8 @@ class DeadLetterWriter:
             raise UnknownTopicOrPartitionError(
                 f"the dead-letter topic {name!r} does not exist; create it with {setting}"
             )
+        if source := mirror_source(topic.configs):
+            raise read_only_error(name, source)
         if not allows_dead_letters(topic.configs):
             raise InvalidConfigError(f"topic {name!r} does not accept dead letters; set {setting}")
         if (copy_refusal := self._context.copy_refusal) is not None:

@@ -294,6 +294,8 @@ class LocalKeys:
         self, at: KeyPartition, batch: bytes, conditions: Mapping[bytes, int]
     ) -> tuple[int, bool]:
         sent, led = RecordBatch.at(batch), self._led_keys(at)
+        if led.partition.settings.mirror_source:  # before a failed condition invites a retry
+            raise rejected_write(at.topic_partition.topic, led.partition.settings)
         if led.calls and may_join(at, sent, conditions):
             base_offset = await self._groups.join(led.leader, at, sent, conditions)
             if base_offset is not None:

@@ -63,6 +63,7 @@ class Targets:
                 settings.is_compacted,
                 settings.schema_check(name, image),
                 settings.has_key_index,
+                settings.mirror_source,
             )
         return self._known[name]
 

@@ -4,6 +4,9 @@ A topic that is being restored has ``restore.incomplete=true``. Its leaders then
 and no consumer, and accept batches at given offsets instead. These batches have no producer id, so
 they cannot disturb the state of a producer or a transaction in this cluster.
 
+A mirror writes to its copy in the same way (:mod:`ottla.config.mirroring`). Consumers can read a
+copy, and its retention, compaction and size limit apply.
+
 Before a restore replaces a paused topic, it sends a request without batches. The response proves
 that the log has its final, committed end (:mod:`ottla.backup.restore_deleted`).
 """
@@ -24,7 +27,7 @@ from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.commit_waiters import CommitWaiters
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
-from ottla.cluster.partitions.settings import SettingsOf
+from ottla.cluster.partitions.settings import SettingsOf, incomplete_restore, rejected_write
 from ottla.cluster.services.produce import PRODUCE_TIMEOUT_DEFAULT_MS
 from ottla.cluster.services.throttled_records import wait_to_write
 from ottla.cluster.transactions.shard import HostedTransactions
@@ -38,6 +41,7 @@ from ottla.model.errors import (
     InvalidRecordError,
     InvalidRequestError,
     InvalidTopicError,
+    LeaderNotAvailableError,
     MessageTooLargeError,
     OffsetOutOfRangeError,
     OttlaError,
@@ -50,11 +54,13 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import BATCH_BYTES_MAX, RESTORED_OFFSETS_PER_REQUEST_MAX
 from ottla.model.metadata_levels import RESTORED_TOPICS
+from ottla.model.mirroring import MirrorReport
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.record.batch import CONTROL_BIT, TRANSACTIONAL_BIT, RecordBatch, crc_matches
 from ottla.replication.leader import ACKS_ALL
 from ottla.runtime.clock import Clock
 from ottla.runtime.purgatory import Outcome
+from ottla.storage.log.appending import runs_within
 
 BACKUP_WAIT_MAX_MS: Final = 5_000
 """How long a request waits for markers or for metadata. Both usually take milliseconds."""
@@ -136,38 +142,67 @@ class BrokerBackupsService:
         return ExportedMetadata(exported_snapshot(state, level_max), compacted)
 
     async def restore_batches(
-        self, topic_partition: TopicPartition, topic_id: bytes, batches: Sequence[RecordBatch]
-    ) -> None:
+        self,
+        topic_partition: TopicPartition,
+        topic_id: bytes,
+        batches: Sequence[RecordBatch],
+        mirror: MirrorReport | None = None,
+    ) -> int:
         for operation in (Operation.WRITE, Operation.ALTER_CONFIGS):
             self._access.check(operation, Resource(ResourceType.TOPIC, topic_partition.topic))
-        if not batches and (partition := self._led(topic_partition, topic_id)).settings.is_paused:
-            await self._settle(partition)
-            return
-        self._being_restored(topic_partition, topic_id)
+        partition = self._led(topic_partition, topic_id)
+        if not batches and mirror is None and partition.settings.is_paused:
+            return await self._settle(partition)
+        _check_writer(partition, mirror)
+        if mirror is not None:
+            assert partition.mirror is not None, partition
+            partition.mirror.note(mirror, partition.high_watermark, self._clock.now_ms())
+            if not batches:
+                return await self._settle(partition)
         _check_batches(batches)
         await self._access.check_batches(topic_partition.topic, batches)
         size_bytes = sum(batch.header.size_bytes for batch in batches)
         await wait_to_write(self._quotas, [(topic_partition.topic, size_bytes)])
-        partition = self._being_restored(topic_partition, topic_id)  # It may have changed.
+        if mirror is not None and self._partitions.size_limits.must_measure(partition):
+            await self._partitions.size_limits.measure(partition)
+        partition = self._led(topic_partition, topic_id)  # It may have been promoted meanwhile.
+        _check_writer(partition, mirror)
         _check_archive_keeps_up(partition)
         self._commits.check_capacity(1)
         log_end_offset = partition.log.log_end_offset
         if new := [batch for batch in batches if batch.header.next_offset > log_end_offset]:
-            if new[0].header.base_offset != log_end_offset:
-                raise OffsetOutOfRangeError(
-                    f"the next offset of {topic_partition} is {log_end_offset}, but the batch to "
-                    f"restore begins at {new[0].header.base_offset}; restore the topic again"
-                )
-            partition.append(new, acks=ACKS_ALL)
+            self._append(partition, new, is_mirrored=mirror is not None)
         await self._committed(partition, batches[-1].header.next_offset)
+        return batches[-1].header.next_offset
 
-    async def _settle(self, partition: Partition) -> None:
+    def _append(self, partition: Partition, new: list[RecordBatch], *, is_mirrored: bool) -> None:
+        log, first_offset = partition.log, new[0].header.base_offset
+        if first_offset != log.log_end_offset:
+            raise OffsetOutOfRangeError(
+                f"the next offset of {partition.topic_partition} is {log.log_end_offset}, but the "
+                f"batch to restore begins at {first_offset}; "
+                + ("continue at the next offset" if is_mirrored else "restore the topic again")
+            )
+        if is_mirrored and partition.settings.topic_bytes_max is not None:
+            self._partitions.size_limits.check(partition, new, only_deletes=False)
+        for run in runs_within(new, log.config.segment_bytes):
+            partition.append(run, acks=ACKS_ALL)
+            if is_mirrored:
+                partition.instruments.appended(
+                    batches=len(run),
+                    records=sum(each.header.record_count for each in run),
+                    size_bytes=sum(each.header.size_bytes for each in run),
+                )
+
+    async def _settle(self, partition: Partition) -> int:
         if partition.log.producer_states.oldest_open_transaction() is not None:
             raise ConcurrentTransactionsError(
                 f"{partition.topic_partition} has an open transaction; retry when it has ended"
             )
         self._commits.check_capacity(1)
-        await self._committed(partition, partition.log.log_end_offset)
+        end_offset = partition.log.log_end_offset
+        await self._committed(partition, end_offset)
+        return end_offset
 
     def _led(self, topic_partition: TopicPartition, topic_id: bytes) -> Partition:
         name = topic_partition.topic
@@ -186,15 +221,6 @@ class BrokerBackupsService:
             )
         return partition
 
-    def _being_restored(self, topic_partition: TopicPartition, topic_id: bytes) -> Partition:
-        partition = self._led(topic_partition, topic_id)
-        if not partition.settings.is_being_restored:
-            raise PolicyViolationError(
-                f"topic {topic_partition.topic!r} does not have {RESTORE_INCOMPLETE.key}=true; "
-                "restore into a new topic"
-            )
-        return partition
-
     async def _committed(self, partition: Partition, end_offset: int) -> None:
         if partition.high_watermark >= end_offset:
             return
@@ -207,6 +233,25 @@ class BrokerBackupsService:
                 f"the batches were appended to {partition.topic_partition} but not committed "
                 f"within {PRODUCE_TIMEOUT_DEFAULT_MS} ms; retry"
             )
+
+
+def _check_writer(partition: Partition, mirror: MirrorReport | None) -> None:
+    """Raise unless a restore writes to its incomplete topic, or a mirror to its copy."""
+    topic, settings = partition.topic_partition.topic, partition.settings
+    if mirror is None:
+        if settings.is_being_restored:
+            return
+        if settings.mirror_source:
+            raise rejected_write(topic, settings)
+        raise PolicyViolationError(
+            f"topic {topic!r} does not have {RESTORE_INCOMPLETE.key}=true; restore into a new topic"
+        )
+    if not settings.mirror_source:
+        raise PolicyViolationError(
+            f"topic {topic!r} has been promoted, or never was a copy; mirror into a new topic"
+        )
+    if settings.is_being_restored or settings.is_paused:
+        raise LeaderNotAvailableError(incomplete_restore(topic, settings))
 
 
 def _check_archive_keeps_up(partition: Partition) -> None:

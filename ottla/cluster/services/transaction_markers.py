@@ -159,7 +159,11 @@ async def _committed(topic_partition: TopicPartition, commit: _Commit | Outcome)
 
 def changes_state(partition: Partition, marker: TransactionMarker) -> bool:
     """Whether a marker is to be appended; raises why it must not be."""
-    return partition.log.producer_states.check_marker(
+    settings, producers = partition.settings, partition.log.producer_states
+    is_copied = settings.mirror_source or settings.is_being_restored
+    if is_copied and producers.oldest_open_transaction() is None:
+        return False  # Its records were rejected, and the next offset belongs to the source.
+    return producers.check_marker(
         marker.producer.producer_id,
         marker.producer.epoch,
         coordinator_epoch=marker.coordinator_epoch,

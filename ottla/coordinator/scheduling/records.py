@@ -60,6 +60,7 @@ class Target(Struct, frozen=True):
     is_compacted: bool
     schema_check: RecordCheck | None = None
     has_key_index: bool = False
+    mirror_source: str = ""
 
     def rejection(self, stored_key: bytes, payload: Payload) -> OttlaError | None:
         """Return why the topic would not accept the record."""

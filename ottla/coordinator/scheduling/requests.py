@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, TypeAlias
 
+from ottla.config.mirroring import read_only_error
 from ottla.coordinator.scheduling.records import Payload, Target, stored_key, stored_value
 from ottla.model.limits import KIB, SEQUENCE_MAX
 from ottla.record.batch import NO_SEQUENCE, BatchHeader, RecordBatch
@@ -35,6 +36,8 @@ def to_store(
     if isinstance(request, Cancellation):
         return key, None
     target = target_of(request.topic)
+    if target.mirror_source:  # No topic becomes a copy later, so deliveries need no check.
+        raise read_only_error(target.name, target.mirror_source)
     payload = Payload(
         target.topic_id.bytes,
         request.partition,

@@ -44,7 +44,9 @@ def append(
 ) -> bool:
     """Append batches whose checksums were checked; return whether the tail holds them."""
     span, config = _check(state, batches, leader_epoch), state.config
-    if span.size_bytes > config.segment_bytes and (leader_epoch is not None or len(batches) > 1):
+    if span.size_bytes > config.segment_bytes and (
+        len(batches) > 1 or not (leader_epoch is None or config.is_mirrored)
+    ):
         _append_in_runs(state, batches, now_ms=now_ms, is_leader=leader_epoch is not None)
         return False
     is_held = state.writes_behind and span.size_bytes <= TAIL_APPEND_BYTES_MAX
@@ -63,7 +65,7 @@ def append_acknowledged(
     stay in the tail of the active segment, even if that has no room for them.
     """
     failure = None
-    for run in _runs_within(batches, state.config.segment_bytes):
+    for run in runs_within(batches, state.config.segment_bytes):
         try:
             _write(state, run, _check(state, run, None), now_ms, None, is_held=False)
         except StorageError as error:
@@ -174,7 +176,7 @@ def _append_in_runs(
             f"bytes do not fit into a segment of {state.topic_partition}, which holds "
             f"{segment_bytes} bytes; send fewer or smaller batches"
         )
-    for run in _runs_within(batches, segment_bytes):
+    for run in runs_within(batches, segment_bytes):
         append(state, run, now_ms=now_ms)
 
 
@@ -194,7 +196,7 @@ def _note_marker(state: LogState, batch: RecordBatch, offset: int, now_ms: int) 
         state.segments.active.transactions.append(aborted)
 
 
-def _runs_within(batches: Sequence[RecordBatch], size_bytes: int) -> list[list[RecordBatch]]:
+def runs_within(batches: Sequence[RecordBatch], size_bytes: int) -> list[list[RecordBatch]]:
     """Divide batches into runs of at most that size, or of one batch."""
     runs: list[list[RecordBatch]] = []
     room_bytes = -1

@@ -1,0 +1,70 @@
+"""A mirror commits for a group only until the group has moved to the copy."""
+
+import random
+
+import pytest
+
+from ottla.model.errors import (
+    NonEmptyGroupError,
+    PolicyViolationError,
+    UnknownTopicOrPartitionError,
+)
+from ottla.model.replacing import replace
+from tests.coordinator.shell import Member, Shell, commit_of, stable
+
+
+def with_copies(*names):
+    shell = Shell()
+    shell.make_topics(t=2, other=2)
+    topics = {
+        name: replace(topic, configs={"mirror.source": "old"} if name in names else {})
+        for name, topic in shell.image.topics.items()
+    }
+    shell.image = replace(shell.image, topics=topics)
+    shell.perform(shell.shard.image_changed(shell.image, shell.now_ms))
+    return shell
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_mirror_commits_until_the_first_own_commit_for_the_topic_also_after_a_reload(seed):
+    shell, draw = with_copies("t", "other"), random.Random(seed)
+    moved, expected = set(), {}
+    for offset in range(30):
+        topic, number = draw.choice(["t", "other"]), draw.randrange(2)
+        is_mirrored, metadata = draw.random() < 0.9, draw.choice(["", "m"])
+        request = commit_of(
+            "g", (topic, number, offset), is_mirrored=is_mirrored, metadata=metadata
+        )
+
+        (error,) = shell.answered(request)
+
+        if is_mirrored and topic in moved:
+            assert isinstance(error, NonEmptyGroupError)
+        else:
+            expected[topic, number] = offset
+        if not is_mirrored:
+            moved.add(topic)
+        if draw.random() < 0.3:
+            shell.reload()
+        assert shell.committed("g") == expected
+
+
+def test_member_stops_the_mirror_only_for_the_topics_that_it_reads():
+    shell = with_copies("t", "other")
+    stable(member := Member(shell))
+
+    shell.commit("g", "other", 7, is_mirrored=True)
+    with pytest.raises(NonEmptyGroupError):
+        shell.commit("g", "t", 7, is_mirrored=True)
+    member.leave()
+    shell.commit("g", "t", 8, is_mirrored=True)
+
+    assert shell.committed("g") == {("other", 0): 7, ("t", 0): 8}
+
+
+@pytest.mark.parametrize(
+    ("topic", "error"), [("t", PolicyViolationError), ("new", UnknownTopicOrPartitionError)]
+)
+def test_mirror_commits_only_for_copies(topic, error):
+    with pytest.raises(error):
+        with_copies("other").commit("g", topic, 7, is_mirrored=True)
