@@ -24,6 +24,7 @@ from collections.abc import AsyncIterator, Sequence
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.services import FetchFailed, FetchLimits, PartitionFetched, PartitionToFetch
 from ottla.cluster.partitions.readers import Readers, Watchlist
+from ottla.cluster.services.fetch_minimum import is_enough, is_held_back
 from ottla.cluster.services.fetch_pace import Pace
 from ottla.cluster.services.produce import check_partitions
 from ottla.cluster.services.reading import ConsumerReader, Cursor
@@ -63,6 +64,8 @@ class BrokerFetchStream:
         self._credit_bytes = 0
         self._credit_has_ended = False
         self._closed = False
+        self._is_urgent = False
+        """Whether the response that is being filled has a failure, or no room for a batch."""
 
     def __repr__(self) -> str:
         return (
@@ -158,25 +161,19 @@ class BrokerFetchStream:
         collected: list[Fetched] = []
         size_bytes = 0
         deadline_ms: int | None = None
+        self._is_urgent = False
         while not (self._closed or self._gate.is_closing or self._is_used_up):
             size_bytes += await self._fill(collected, size_bytes)
             if collected:
                 if deadline_ms is None:
                     deadline_ms = self._clock.now_ms() + self._limits.max_wait_ms
-                if self._is_enough(collected, size_bytes, deadline_ms):
+                is_urgent = self._is_urgent or self._credit_bytes <= 0
+                if is_enough(self._limits, size_bytes, is_urgent=is_urgent):
+                    break
+                if self._clock.now_ms() >= deadline_ms:
                     break
             await self._wait_change(deadline_ms)
         return collected
-
-    def _is_enough(self, collected: list[Fetched], size_bytes: int, deadline_ms: int) -> bool:
-        return (
-            size_bytes >= self._limits.min_bytes
-            or self._credit_bytes <= 0
-            or (self._reservation is not None and self._reservation.is_awaited)
-            or self._clock.now_ms() >= deadline_ms
-            # A failure is worth knowing now.
-            or isinstance(collected[-1], FetchFailed)
-        )
 
     async def _wait_change(self, deadline_ms: int | None) -> None:
         if deadline_ms is None:
@@ -205,6 +202,7 @@ class BrokerFetchStream:
                     self._reservation.release()
             elif isinstance(fetched, FetchFailed):
                 collected.append(fetched)
+                self._is_urgent = True
             else:
                 if fetched.records:
                     collected.append(fetched)
@@ -229,9 +227,9 @@ class BrokerFetchStream:
         if end <= cursor.offset or fetched.is_downloading:
             return True
         cursor.is_ready = True
-        if not fetched.records:
-            # Its next batch is larger than the room left, so it comes first next time.
-            self._ready.appendleft(cursor)
+        if is_held_back(fetched):
+            self._ready.appendleft(cursor)  # It comes first next time.
+            self._is_urgent = True
             return False
         self._ready.append(cursor)
         self._watchlist.is_woken = True

@@ -80,6 +80,14 @@ def test_batch_is_closed_when_the_next_record_would_pass_its_size() -> None:
     assert len(content) <= 1000 < len(content) + 110
 
 
+def test_batch_that_its_first_record_fills_does_not_linger() -> None:
+    desk = Desk(linger_ms=10_000)
+
+    desk.add(bytes(1_000))
+
+    assert (len(desk.send()), desk.wakes) == (1, 1)
+
+
 def test_open_batch_lingers() -> None:
     desk = Desk(linger_ms=20)
     desk.add()
