@@ -11,14 +11,14 @@ from ottla.cluster.api.services import FetchFailed, FetchLimits, PartitionFetche
 from tests.batches import batch
 from tests.cluster.services.test_fetch import at, fetch, wait_until_waiting
 from tests.cluster.services.test_fetch_stream import PLENTY, Reader
-from tests.cluster.world import World
+from tests.cluster.world import World, until
 
 WAIT_MS = 60_000
 SEEDS = range(30)
 
 
 class Case:
-    """Limits, and the batches of two partitions and an idle one."""
+    """Limits, and the batches of two partitions and an idle one, in several segments."""
 
     def __init__(self, seed: int) -> None:
         random = Random(seed)
@@ -44,11 +44,13 @@ class Case:
         for number, batches in enumerate(self.batches):
             for each in batches:
                 await world.appended(each, name="logs", number=number)
+                if len(each) % 2:
+                    log = world.logs.logs[self.partitions[number].topic_partition]
+                    log.roll(now_ms=world.clock.wall_ms())
 
     async def check(self, world: World, response: asyncio.Task, *, has_room: bool = True) -> None:
         """Let the wait time expire if the response waits, and judge that by what it then holds."""
-        while not (response.done() or len(world.waiters.reads)):
-            await asyncio.sleep(0)
+        await until(lambda: response.done() or len(world.waiters.reads))
         has_waited = not response.done()
         world.clock.passed_ms += WAIT_MS
         world.waiters.reads.expire_due()
