@@ -57,7 +57,7 @@ _SEARCHES: Final = re.compile("contains|(list|array)_(contains|has.*|position|in
 # The functions of text, or of a list's size, for which DuckDB's catalog does not show that.
 _RETURNS_TEXT: Final = re.compile(r"\|\||concat|split_part|array_to_string.*|list_string_agg")
 _TAKES_TEXT: Final = re.compile(
-    "len|(array_)?length|cardinality|map_keys|md5.*|hash|json.*|regexp.*"
+    "len|(array_)?length|cardinality|map_keys|md5.*|hash|json(?!_copy).*|regexp.*"
 )
 _TAKES_JSON: Final = re.compile(".*json.*|->>|typeof|hash|md5.*|sha.*")
 

@@ -31,6 +31,9 @@ _ATTEMPTS_PER_SUBJECT = 10
 """Otherwise the functions that accept any arguments would crowd out the others."""
 
 _REMEDY = re.compile(r"; (specify|cast|convert|write|use|compare)\b")
+_KEPT_AS_TEXT = re.compile(r"column (\S+) is (matched and grouped|compared) as text, ")
+"""Beside another spelling of a value, or beside a column of another type."""
+
 _OF_RECORD = re.compile(r"\b_(partition|offset|timestamp|key|deleted)")
 """A star also selects these columns, which the source lacks."""
 
@@ -84,9 +87,11 @@ class Judge:
         # Beside numbers without quotes, digits in quotes may be meant as text.
         unclear = [*_UNCLEAR, *["n", "sizes"] * (FROM_JSON in text and not is_typed)]
         noted = {name for name in unclear for each in remarks if _names(each, name)}
-        is_noted = any(_names(text, name) for name in noted)
+        noted |= {found[1] for found in map(_KEPT_AS_TEXT.match, remarks) if found}
+        is_noted = any(_names(text, name) or "(columns(* " in text for name in noted)
         if answer.failure:
-            has_no_text = FROM_JSON in text and any(_names(text, each) for each in UNQUOTED[1:])
+            used = text.replace("select id", "")
+            has_no_text = FROM_JSON in text and any(_names(used, each) for each in UNQUOTED)
             if case.as_written is None and (is_typed or has_no_text):
                 return RIGHT, ""  # as DuckDB does
             if not _REMEDY.search(answer.failure):
@@ -110,9 +115,11 @@ class Judge:
 
     def _same_or_spelled(self, right, found):
         """Without ``typed``, a value may come back as its text."""
-        if not isinstance(found, str) or isinstance(right, str):
+        if not isinstance(found, str):
             return _same(right, found, self._same_or_spelled)
         values = [*self.source.meanings.get(found, ())]
+        if isinstance(right, str):  # DuckDB casts the default of lag('text', ...) to text
+            return right in {found, *(str(v) for v in values if isinstance(v, date | time))}
         for parse in (float, datetime.fromisoformat, time.fromisoformat):  # of a literal
             with suppress(ValueError):
                 values.append(parse(found))
