@@ -98,6 +98,11 @@ _COMMANDS: Final = {
         "Verify and repair the archive of a cluster.",
         needs_unix=True,
     ),
+    "mirror": LazyCommand(
+        "ottla.cli.mirror.commands:mirror",
+        "Copy topics from Kafka or another Ottla, with their offsets.",
+        needs_unix=True,
+    ),
     "connect": LazyCommand(
         "ottla.cli.connect.commands:connect",
         "Copy databases and other clusters into topics with Kafka Connect. Needs Java.",

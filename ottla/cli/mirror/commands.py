@@ -1,0 +1,160 @@
+"""Options and help of ``ottla mirror``; the other modules implement them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from pathlib import Path
+from typing import Final, TypeVar
+
+import click
+
+from ottla.cli.connection import Connection, connection_options
+
+R = TypeVar("R")
+
+SOURCE_CONFIG_VARIABLE: Final = "OTTLA_SOURCE_CONFIG"
+
+_json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+_topics_argument = click.argument("topics", metavar="[TOPIC]...", nargs=-1)
+
+
+def _source_options(default: str) -> Callable[[Callable[..., R]], Callable[..., R]]:
+    address = click.option(
+        "--from",
+        "address",
+        metavar="kafka://HOST:PORT",
+        help=f"The source's brokers, with commas between them.  [default: {default}]",
+    )
+    config = click.option(
+        "--source-config",
+        "config",
+        metavar="FILE",
+        type=click.Path(dir_okay=False, path_type=Path),
+        envvar=SOURCE_CONFIG_VARIABLE,
+        help="The source's TLS and SASL settings: a client.properties of Java or librdkafka.  "
+        f"[default: ${SOURCE_CONFIG_VARIABLE}]",
+    )
+    return lambda function: address(config(function))
+
+
+def _patterns(
+    _context: click.Context, _parameter: click.Parameter, texts: tuple[str, ...]
+) -> list[re.Pattern[str]]:
+    try:
+        return [re.compile(each) for each in texts]
+    except re.error as error:
+        raise click.BadParameter(
+            f"{error.pattern!r} is not a regular expression ({error.msg}); write .* for any text"
+        ) from None
+
+
+@click.group
+def mirror() -> None:
+    """Copy topics from Kafka or another Ottla, with their offsets.
+
+    Consumers can read a copy at once. Producers are rejected until it is promoted. The source is
+    only read. Users, ACLs, and the state of queues are not copied.
+    """
+
+
+@mirror.command
+@_source_options("bootstrap.servers of --source-config")
+@click.option(
+    "--topic",
+    "topics",
+    metavar="REGEX",
+    multiple=True,
+    callback=_patterns,
+    help="Copy the topics whose whole name matches; repeatable.  [default: all but internal ones]",
+)
+@click.option(
+    "--group",
+    "groups",
+    metavar="REGEX",
+    multiple=True,
+    callback=_patterns,
+    help="Copy only these groups' offsets until the promotion; repeatable.  [default: all]",
+)
+@click.option(
+    "--schemas-from",
+    "registry",
+    metavar="URL",
+    default="",
+    help="Also copy this schema registry, with $OTTLA_SOURCE_REGISTRY_USER and _PASSWORD.",
+)
+@click.option("--check", is_flag=True, help="Only show what cannot be copied, and whether it fits.")
+@connection_options
+def run(
+    connection: Connection,
+    *,
+    address: str | None,
+    config: Path | None,
+    topics: list[re.Pattern[str]],
+    groups: list[re.Pattern[str]],
+    registry: str,
+    check: bool,
+) -> None:
+    """Copy records, settings and groups' offsets until Ctrl-C or SIGTERM.
+
+    It follows new topics and partitions, and retries every failure. It keeps no files: the same
+    command continues, on any machine.
+    """
+    from ottla.cli.mirror import running  # noqa: PLC0415 -- brings gRPC along
+    from ottla.mirror.settings import Selection  # noqa: PLC0415
+
+    running.run(connection, address, config, Selection(topics, groups), registry, check=check)
+
+
+@mirror.command
+@_topics_argument
+@_source_options("as the mirror last ran")
+@_json_option
+@connection_options
+def status(
+    connection: Connection,
+    *,
+    topics: tuple[str, ...],
+    address: str | None,
+    config: Path | None,
+    as_json: bool,
+) -> None:
+    """Show the lag of copies, their groups, and what blocks a promotion.
+
+    It asks both clusters, so the mirror need not run. A group is active (it has members at the
+    source), behind (its last offsets are not yet copied), ready to start here, or moved.
+    """
+    from ottla.cli.mirror import copies  # noqa: PLC0415 -- brings gRPC along
+
+    copies.status(connection, topics, address, config, as_json=as_json)
+
+
+@mirror.command
+@_topics_argument
+@click.option("--all", "is_all", is_flag=True, help="Promote every copy.")
+@click.option(
+    "--force", is_flag=True, help="Promote despite blockers or a lost source; show what is lost."
+)
+@_source_options("as the mirror last ran")
+@_json_option
+@connection_options
+def promote(
+    connection: Connection,
+    *,
+    topics: tuple[str, ...],
+    is_all: bool,
+    force: bool,
+    address: str | None,
+    config: Path | None,
+    as_json: bool,
+) -> None:
+    """Copy the rest, and make copies writable. This cannot be undone.
+
+    First stop the topics' producers and consumers at the source. If anything would be lost, nothing
+    is promoted, and the blockers are named. The command can be interrupted and repeated.
+    """
+    if is_all == bool(topics):
+        raise click.UsageError("specify either topics or --all")
+    from ottla.cli.mirror import copies  # noqa: PLC0415 -- brings gRPC along
+
+    copies.promote_copies(connection, topics, address, config, force=force, as_json=as_json)

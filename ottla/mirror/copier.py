@@ -1,0 +1,223 @@
+"""Moves batches from the source's leaders to the copies.
+
+A *lane* fetches some partitions of one leader, and queues what it gets as requests. It fetches
+again while those are being appended, until more than one response's worth of them waits. The lanes
+share :data:`FETCH_BYTES_TOTAL`, so memory depends on neither the backlog nor the partitions.
+
+The copier recovers from nothing. After any failure it drops the partition's :class:`Cursor` with
+all that is queued, and :mod:`ottla.mirror.following` starts a new one at the copy's end.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections import defaultdict, deque
+from collections.abc import Callable, Iterable, Mapping
+from typing import Final
+from uuid import UUID
+
+from ottla.backup.batches import runs
+from ottla.backup.restore_topic import send_in_order
+from ottla.mirror.batches import continuation
+from ottla.mirror.origin import Stop
+from ottla.mirror.source import Bounds, Fetched, Place, Source
+from ottla.mirror.target import Append, Target, append_of
+from ottla.model.errors import OttlaError, Result
+from ottla.model.ids import TopicPartition
+from ottla.model.limits import KIB, MIB
+
+FETCH_BYTES_TOTAL: Final = 12 * MIB
+"""Of one response per lane. With the queued requests, about five times this is in memory."""
+
+FETCH_BYTES_MAX: Final = 8 * MIB
+FETCH_BYTES_MIN: Final = 256 * KIB
+
+LANES_TOTAL: Final = 16
+LANES_PER_LEADER_MAX: Final = 8
+"""Several, because Kafka's socket buffer limits a connection to 100 KB per round trip."""
+
+PARTITION_BYTES_MIN: Final = 1 * MIB
+"""Of a partition in one response. Each gets its own request, and large requests are cheaper."""
+
+APPENDS_AT_ONCE: Final = 64
+
+
+class Cursor:
+    """One partition that is being copied from one leader."""
+
+    def __init__(self, place: Place, copy_id: UUID, copied_end: int, bounds: Bounds) -> None:
+        self.place: Final = place
+        self.copy_id: Final = copy_id
+        self.bounds = bounds
+        """Of the source, from the last response."""
+        self.queued_end = copied_end
+        self.copied_end = copied_end
+        self.offset = max(copied_end, bounds.start)
+        """Of the next fetch."""
+        self.complete_ms = 0
+        """When the last fetch was sent that reached the source's stable end."""
+        self.thinned_ms = 0
+        """When the last response arrived from which compaction had removed records."""
+        self.queue: deque[tuple[Append, int]] = deque()
+        """Requests, each with its end offset."""
+        self.queued_bytes = 0
+        """Also of those that are being sent."""
+        self.writer: asyncio.Task[None] | None = None
+
+    @property
+    def lag(self) -> int:
+        """Offsets that could be copied, and are not yet."""
+        return max(0, self.bounds.stable_end - max(self.copied_end, self.bounds.start))
+
+
+class _Lane:
+    def __init__(self) -> None:
+        self.cursors: dict[Cursor, None] = {}
+        """In the order of the next request."""
+        self.has_room = asyncio.Event()
+
+
+class Copier:
+    """See the module. Its tasks run in ``tasks``."""
+
+    def __init__(
+        self,
+        source: Source,
+        target: Target,
+        tasks: asyncio.TaskGroup,
+        *,
+        on_failure: Callable[[Cursor, OttlaError | Stop], None],
+        advance: Callable[[int, int], None],
+    ) -> None:
+        self._source = source
+        self._target = target
+        self._tasks = tasks
+        self._wall_ms = target.connections.wall_ms
+        self._on_failure = on_failure
+        self._advance = advance
+        self.cursors: Final[dict[TopicPartition, Cursor]] = {}
+        self._lanes: dict[tuple[int, int], _Lane] = {}
+        """By leader and number. Each has a task, which removes it when it is empty."""
+        self._lane_of: dict[Cursor, _Lane] = {}
+        self._appending = asyncio.Semaphore(APPENDS_AT_ONCE)
+
+    def start(self, cursors: Iterable[Cursor]) -> None:
+        """Copy more partitions."""
+        by_leader: dict[int, list[Cursor]] = defaultdict(list)
+        for cursor in cursors:
+            assert cursor.place.partition not in self.cursors, cursor.place
+            self.cursors[cursor.place.partition] = cursor
+            by_leader[cursor.place.leader].append(cursor)
+        leaders = {*by_leader, *(leader for leader, _ in self._lanes)}
+        for leader, its_cursors in by_leader.items():
+            count = min(LANES_PER_LEADER_MAX, math.ceil(LANES_TOTAL / len(leaders)))
+            keys = [(leader, number) for number in range(count)]
+            for cursor in its_cursors:
+                key = min(keys, key=self._cursor_count)
+                if key not in self._lanes:
+                    self._lanes[key] = _Lane()
+                    self._tasks.create_task(self._run_lane(key))
+                self._lane_of[cursor] = self._lanes[key]
+                self._lanes[key].cursors[cursor] = None
+
+    def _cursor_count(self, key: tuple[int, int]) -> int:
+        return len(self._lanes[key].cursors) if key in self._lanes else 0
+
+    def drop(self, cursor: Cursor) -> None:
+        """Stop copying a partition, and discard what is queued."""
+        lane = self._lane_of.pop(cursor)
+        del lane.cursors[cursor], self.cursors[cursor.place.partition]
+        lane.has_room.set()
+        cursor.queue.clear()
+        if cursor.writer is not None:
+            cursor.writer.cancel()
+
+    def _fail(self, cursor: Cursor, cause: OttlaError | Stop) -> None:
+        if cursor in self._lane_of:
+            self.drop(cursor)
+            self._on_failure(cursor, cause)
+
+    # --- Reading ---
+
+    async def _run_lane(self, key: tuple[int, int]) -> None:
+        lane = self._lanes[key]
+        while lane.cursors:
+            share = FETCH_BYTES_TOTAL // len(self._lanes)
+            size_bytes = max(FETCH_BYTES_MIN, min(FETCH_BYTES_MAX, share))
+            if sum(each.queued_bytes for each in lane.cursors) > size_bytes:
+                lane.has_room.clear()
+                await lane.has_room.wait()
+            else:
+                await self._fetch(lane, size_bytes)
+        del self._lanes[key]
+
+    async def _fetch(self, lane: _Lane, size_bytes: int) -> None:
+        cursors, sent_ms = list(lane.cursors), self._wall_ms()
+        behind = sum(each.offset < each.bounds.stable_end for each in cursors)
+        responses: Mapping[Place, Result[Fetched]]
+        try:
+            responses = await self._source.fetch(
+                {each.place: each.offset for each in cursors},
+                size_bytes=size_bytes,
+                partition_bytes=max(PARTITION_BYTES_MIN, size_bytes // max(1, behind)),
+            )
+        except OttlaError as error:
+            responses = {each.place: error for each in cursors}
+        for cursor in cursors:
+            fetched = responses.get(cursor.place)
+            if isinstance(fetched, OttlaError):
+                self._fail(cursor, fetched)
+            elif fetched is not None and cursor in lane.cursors:
+                if fetched.content:  # It goes last, so that every partition gets its turn.
+                    lane.cursors[cursor] = lane.cursors.pop(cursor)
+                self._queue(cursor, fetched)
+                if cursor.offset >= fetched.bounds.stable_end:
+                    cursor.complete_ms = sent_ms
+
+    def _queue(self, cursor: Cursor, fetched: Fetched) -> None:
+        cursor.bounds = fetched.bounds
+        if not fetched.content and cursor.queued_end == cursor.offset:
+            return
+        try:
+            found = continuation(fetched, copied_end=cursor.queued_end, offset=cursor.offset)
+        except OttlaError as error:
+            self._fail(cursor, error)
+            return
+        if isinstance(found, Stop):
+            self._fail(cursor, found)
+            return
+        if found.is_thinned and cursor.queued_end:
+            cursor.thinned_ms = self._wall_ms()
+        cursor.queued_end, cursor.offset = found.end, max(found.end, cursor.offset)
+        for run in runs(found.batches):
+            append = append_of(
+                cursor.place.partition, cursor.copy_id, run, source_end=fetched.bounds.stable_end
+            )
+            cursor.queue.append((append, run[-1].header.next_offset))
+            cursor.queued_bytes += len(append.body)
+        if cursor.queue and cursor.writer is None:
+            cursor.writer = self._tasks.create_task(self._write(cursor))
+
+    # --- Writing ---
+
+    async def _write(self, cursor: Cursor) -> None:
+        async def take() -> tuple[Append, int] | None:
+            return cursor.queue.popleft() if cursor.queue else None
+
+        async def send(queued: tuple[Append, int]) -> None:
+            append, end = queued
+            async with self._appending:
+                await self._target.send(append)
+            cursor.copied_end = max(cursor.copied_end, end)
+            cursor.queued_bytes -= len(append.body)
+            if lane := self._lane_of.get(cursor):
+                lane.has_room.set()
+            self._advance(append.records, len(append.body))
+
+        try:
+            while cursor.queue:
+                await send_in_order(take, send)
+        except OttlaError as error:
+            self._fail(cursor, error)
+        cursor.writer = None

@@ -1,0 +1,97 @@
+"""Copies the committed offsets of groups.
+
+The coordinator rejects the commits of a mirror for a group that has moved, and for a promoted
+topic. What remains to be ensured here is that no offset lies beyond the copy's end, and that a
+running mirror does not replace the final offsets of a promotion with older ones. So it abandons
+whatever it has not committed within :data:`FRESH_S` of reading it, and a promotion waits longer.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import Final, TypeAlias
+from uuid import UUID
+
+from ottla.client.group_offsets import OffsetAndMetadata
+from ottla.mirror.errors import MirrorError
+from ottla.mirror.source import Source
+from ottla.mirror.target import Copy, Target
+from ottla.model.errors import OttlaError
+from ottla.model.ids import TopicPartition
+from ottla.runtime.bounded_map import for_each
+
+FRESH_S: Final = 2.5
+
+GROUPS_AT_ONCE: Final = 8
+
+RECOMMIT_MS: Final = 10 * 60_000
+"""Unchanged offsets are committed again at this interval, so that they do not expire here."""
+
+Offsets: TypeAlias = Mapping[TopicPartition, OffsetAndMetadata]
+
+
+def by_copy(offsets: Offsets, copies: Mapping[str, Copy]) -> dict[str, Offsets]:
+    """Sort a group's offsets by topic. In a stopped partition they may mean other records."""
+    found: dict[str, dict[TopicPartition, OffsetAndMetadata]] = defaultdict(dict)
+    for partition, committed in offsets.items():
+        copy = copies.get(partition.topic)
+        if copy is not None and copy.origin.stop_of(partition.partition) is None:
+            found[partition.topic][partition] = committed
+    return dict(found)
+
+
+def clamped(offsets: Offsets, ends: Mapping[TopicPartition, int]) -> Offsets:
+    """Return the offsets of the partitions that have an end, but none beyond it."""
+    return {
+        partition: committed._replace(offset=min(committed.offset, ends[partition]))
+        for partition, committed in offsets.items()
+        if partition in ends
+    }
+
+
+class OffsetCopier:
+    """Commits the offsets that have changed since its last pass."""
+
+    def __init__(self, source: Source, target: Target, *, fresh_s: float | None = FRESH_S) -> None:
+        self._source = source
+        self._target = target
+        self._fresh_s = fresh_s
+        self._committed: dict[tuple[str, UUID], Offsets] = {}
+        """By group and copy."""
+        self._cleared_ms = target.connections.now_ms()
+
+    async def copy(self, copies: Mapping[str, Copy], is_selected: Callable[[str], bool]) -> None:
+        """Make one pass. Raises the first error after all other groups are done."""
+        if (now_ms := self._target.connections.now_ms()) - self._cleared_ms > RECOMMIT_MS:
+            self._committed, self._cleared_ms = {}, now_ms
+        groups = await self._source.groups()
+        ends: dict[TopicPartition, int] = {}
+        errors: list[OttlaError] = []
+
+        async def copy_group(group: str) -> None:
+            try:
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(self._fresh_s):
+                        offsets = await self._source.offsets(group, is_stable=not groups[group])
+                        for name, its in by_copy(offsets, copies).items():
+                            await self._commit(group, copies[name], its, ends)
+            except OttlaError as error:
+                errors.append(MirrorError(f"cannot copy the offsets of group {group}: {error}"))
+
+        await for_each(filter(is_selected, groups), copy_group, at_once=GROUPS_AT_ONCE)
+        if errors:
+            raise errors[0]
+
+    async def _commit(
+        self, group: str, copy: Copy, offsets: Offsets, ends: dict[TopicPartition, int]
+    ) -> None:
+        if self._committed.get((group, copy.topic_id)) == offsets:
+            return
+        if beyond := [each for each in offsets if offsets[each].offset > ends.get(each, -1)]:
+            ends |= {each: its.stop for each, its in (await self._target.bounds(beyond)).items()}
+        if wanted := clamped(offsets, ends):
+            await self._target.commit(group, copy, wanted)
+            self._committed[group, copy.topic_id] = wanted

@@ -1,0 +1,362 @@
+"""The requests of :class:`~ottla.mirror.source.Source`, in versions that Kafka 3.0 has.
+
+None changes the source: Metadata creates no topics, Fetch opens no session, and no group is joined.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from itertools import groupby
+from typing import Final, TypeVar
+
+from ottla.client.group_offsets import OffsetAndMetadata
+from ottla.config.addresses import Address
+from ottla.mirror.errors import MirrorError, SourceUnavailableError
+from ottla.mirror.kafka.connection import Connections
+from ottla.mirror.kafka.properties import SCHEME, Access
+from ottla.mirror.source import (
+    Aborted,
+    Bounds,
+    Fetched,
+    Place,
+    SourceCluster,
+    SourceSetting,
+    SourceTopic,
+)
+from ottla.model.administration import ConfigResourceType, ConfigSource
+from ottla.model.errors import GroupIdNotFoundError, OttlaError, Result, error_for
+from ottla.model.ids import TopicPartition
+from ottla.model.limits import KIB
+from ottla.model.topic_names import CONSUMER_OFFSETS
+from ottla.wire.messages import describe_configs, fetch, list_offsets, offset_for_leader_epoch
+from ottla.wire.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
+from ottla.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
+from ottla.wire.messages.metadata import MetadataRequest, MetadataResponse
+from ottla.wire.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
+from ottla.wire.schema import NO_UUID, GeneratedMessage
+
+FETCH_WAIT_MS: Final = 250
+FETCH_BYTES_MIN: Final = 256 * KIB
+"""A fetch waits for this much, so that a trickle of records is appended in few requests."""
+
+TOPICS_PER_REQUEST_MAX: Final = 200
+"""Of DescribeConfigs, which returns some kilobytes for each."""
+
+_CONSUMER: Final = -1
+_READ_UNCOMMITTED, _READ_COMMITTED = 0, 1
+_EARLIEST, _LATEST = -2, -1
+_FETCH_BY_NAME: Final = range(11, 13)
+_FETCH_BY_NAME_OR_ID: Final = range(11, 14)
+_WITHOUT_MEMBERS: Final = frozenset({"empty", "dead"})
+
+T = TypeVar("T")
+_Outcomes = Mapping[TopicPartition, Result[T]]
+
+
+class KafkaSource:
+    """See :class:`~ottla.mirror.source.Source`. Call :meth:`close` when it is no longer needed."""
+
+    def __init__(self, access: Access) -> None:
+        self.address: Final = SCHEME + ",".join(map(str, access.servers))
+        self._connections = Connections(access)
+        self._servers = access.servers
+        self._brokers: Mapping[int, Address] = {}
+        self._responder: Address | None = None
+        """The broker that last returned metadata."""
+        self._coordinators: Mapping[str, Address] = {}
+        self._lacks_coordinator = False
+
+    def close(self) -> None:
+        """Disconnect."""
+        self._connections.close()
+
+    # --- The cluster ---
+
+    async def describe(self) -> SourceCluster:
+        request = MetadataRequest(topics=None, allow_auto_topic_creation=False)
+        response = await self._call_any(request, MetadataResponse, range(10, 13))
+        self._brokers = {each.node_id: Address(each.host, each.port) for each in response.brokers}
+        topics = {}
+        for topic in response.topics:
+            name = topic.name or ""
+            if name == CONSUMER_OFFSETS:
+                self._lacks_coordinator = any(each.leader_id < 0 for each in topic.partitions)
+            if topic.partitions and not topic.is_internal:
+                places = sorted(
+                    Place(
+                        TopicPartition(name, each.partition_index),
+                        topic.topic_id,
+                        each.leader_id,
+                        each.leader_epoch,
+                    )
+                    for each in topic.partitions
+                )
+                topics[name] = SourceTopic(name, topic.topic_id, places)
+        return SourceCluster(response.cluster_id or "", topics)
+
+    async def settings(self, topics: Sequence[str]) -> dict[str, Result[list[SourceSetting]]]:
+        found: dict[str, Result[list[SourceSetting]]] = {}
+        for first in range(0, len(topics), TOPICS_PER_REQUEST_MAX):
+            request = describe_configs.DescribeConfigsRequest(
+                resources=[
+                    describe_configs.DescribeConfigsResource(
+                        resource_type=ConfigResourceType.TOPIC, resource_name=name
+                    )
+                    for name in topics[first : first + TOPICS_PER_REQUEST_MAX]
+                ]
+            )
+            kind = describe_configs.DescribeConfigsResponse
+            for result in (await self._call_any(request, kind, range(2, 5))).results:
+                own = ConfigSource.DYNAMIC_TOPIC_CONFIG.value
+                found[result.resource_name] = _error(result.error_code, "describe configs") or [
+                    SourceSetting(each.name, each.value, each.config_source != own)
+                    for each in result.configs
+                    if each.value is not None
+                ]
+        return found
+
+    async def sizes(self) -> dict[TopicPartition, int]:
+        sizes: dict[TopicPartition, int] = defaultdict(int)
+        for address in self._brokers.values():
+            response = await self._connections.call(
+                address, DescribeLogDirsRequest(topics=None), DescribeLogDirsResponse, range(2, 5)
+            )
+            if error := _error(response.error_code, "describe on the cluster"):
+                raise error
+            if not response.results:  # how version 2 denies it
+                raise MirrorError("the source hides its sizes; grant describe on the cluster there")
+            for topic in (topic for directory in response.results for topic in directory.topics):
+                for each in topic.partitions:
+                    partition = TopicPartition(topic.name, each.partition_index)
+                    sizes[partition] = max(sizes[partition], each.partition_size)
+        return sizes
+
+    async def _call_any(self, request: GeneratedMessage, kind: type[T], versions: range) -> T:
+        errors = []
+        known = (self._responder, *self._servers, *self._brokers.values())
+        for address in dict.fromkeys(filter(None, known)):
+            try:
+                response = await self._connections.call(address, request, kind, versions)
+            except SourceUnavailableError as error:
+                errors.append(error)
+            else:
+                self._responder = address
+                return response
+        raise errors[0]
+
+    # --- Partitions ---
+
+    async def bounds(self, places: Sequence[Place]) -> dict[Place, Result[Bounds]]:
+        # In this order, so that start <= stable_end <= end although all three move.
+        starts = await self._offsets(places, _EARLIEST, _READ_UNCOMMITTED)
+        places = [each for each in places if isinstance(starts[each], int)]
+        stable_ends = await self._offsets(places, _LATEST, _READ_COMMITTED)
+        ends = await self._offsets(places, _LATEST, _READ_UNCOMMITTED)
+        found: dict[Place, Result[Bounds]] = {}
+        for place, start in starts.items():
+            match start, stable_ends.get(place), ends.get(place):
+                case int(first), int(stable_end), int(end):
+                    found[place] = Bounds(first, stable_end, end)
+                case outcomes:
+                    found[place] = next(each for each in outcomes if isinstance(each, OttlaError))
+        return found
+
+    async def _offsets(
+        self, places: Iterable[Place], timestamp: int, isolation_level: int
+    ) -> dict[Place, Result[int]]:
+        async def ask(address: Address, its: Sequence[Place]) -> _Outcomes[int]:
+            topics = [
+                list_offsets.ListOffsetsTopic(
+                    name=some[0].partition.topic,
+                    partitions=[
+                        list_offsets.ListOffsetsPartition(
+                            partition_index=each.partition.partition,
+                            current_leader_epoch=each.leader_epoch,
+                            timestamp=timestamp,
+                        )
+                        for each in some
+                    ],
+                )
+                for some in _by_topic(sorted(its))
+            ]
+            request = list_offsets.ListOffsetsRequest(
+                replica_id=_CONSUMER, isolation_level=isolation_level, topics=topics
+            )
+            kind = list_offsets.ListOffsetsResponse
+            response = await self._connections.call(address, request, kind, range(5, 8))
+            return {
+                TopicPartition(topic.name, each.partition_index): _error(
+                    each.error_code, "describe"
+                )
+                or each.offset
+                for topic in response.topics
+                for each in topic.partitions
+            }
+
+        return await self._ask_leaders(places, ask)
+
+    async def epoch_ends(self, epochs: Mapping[Place, int]) -> dict[Place, Result[int]]:
+        async def ask(address: Address, its: Sequence[Place]) -> _Outcomes[int]:
+            topics = [
+                offset_for_leader_epoch.OffsetForLeaderTopic(
+                    topic=some[0].partition.topic,
+                    partitions=[
+                        offset_for_leader_epoch.OffsetForLeaderPartition(
+                            partition=each.partition.partition,
+                            current_leader_epoch=each.leader_epoch,
+                            leader_epoch=epochs[each],
+                        )
+                        for each in some
+                    ],
+                )
+                for some in _by_topic(sorted(its))
+            ]
+            request = offset_for_leader_epoch.OffsetForLeaderEpochRequest(
+                replica_id=_CONSUMER, topics=topics
+            )
+            kind = offset_for_leader_epoch.OffsetForLeaderEpochResponse
+            response = await self._connections.call(address, request, kind, range(3, 5))
+            return {
+                TopicPartition(topic.topic, each.partition): _error(each.error_code, "describe")
+                or each.end_offset
+                for topic in response.topics
+                for each in topic.partitions
+            }
+
+        return await self._ask_leaders(epochs, ask)
+
+    async def fetch(
+        self, offsets: Mapping[Place, int], *, size_bytes: int, partition_bytes: int
+    ) -> dict[Place, Result[Fetched]]:
+        async def ask(address: Address, its: Sequence[Place]) -> _Outcomes[Fetched]:
+            topics = [
+                fetch.FetchTopic(
+                    topic=some[0].partition.topic,
+                    topic_id=some[0].topic_id,
+                    partitions=[
+                        fetch.FetchPartition(
+                            partition=each.partition.partition,
+                            current_leader_epoch=each.leader_epoch,
+                            fetch_offset=offsets[each],
+                            partition_max_bytes=partition_bytes,
+                        )
+                        for each in some
+                    ],
+                )
+                for some in _by_topic(its)
+            ]
+            request = fetch.FetchRequest(
+                max_wait_ms=FETCH_WAIT_MS,
+                min_bytes=min(FETCH_BYTES_MIN, size_bytes // 2),
+                max_bytes=size_bytes,
+                isolation_level=_READ_COMMITTED,
+                topics=topics,
+            )
+            names = {each.topic_id: each.topic for each in topics}
+            versions = _FETCH_BY_NAME if NO_UUID in names else _FETCH_BY_NAME_OR_ID
+            response = await self._connections.call(address, request, fetch.FetchResponse, versions)
+            if error := _error(response.error_code, "read"):
+                raise error
+            if response.throttle_time_ms and not response.responses:  # over a quota
+                await asyncio.sleep(response.throttle_time_ms / 1000)
+            return {
+                TopicPartition(topic.topic or names[topic.topic_id], each.partition_index): (
+                    _error(each.error_code, "read") or _fetched(each)
+                )
+                for topic in response.responses
+                for each in topic.partitions
+            }
+
+        return await self._ask_leaders(offsets, ask, is_complete=False)
+
+    async def _ask_leaders(
+        self,
+        places: Iterable[Place],
+        ask: Callable[[Address, Sequence[Place]], Awaitable[_Outcomes[T]]],
+        *,
+        is_complete: bool = True,
+    ) -> dict[Place, Result[T]]:
+        by_leader: dict[int, list[Place]] = defaultdict(list)
+        for place in places:
+            by_leader[place.leader].append(place)
+        no_leader = SourceUnavailableError("the partition has no leader at the source")
+        found: dict[Place, Result[T]] = {}
+
+        async def ask_one(leader: int, its: Sequence[Place]) -> None:
+            try:
+                outcomes = await ask(self._brokers[leader], its) if leader in self._brokers else {}
+            except OttlaError as error:
+                outcomes = {each.partition: error for each in its}
+            for place in its:
+                if place.partition in outcomes or is_complete or leader not in self._brokers:
+                    found[place] = outcomes.get(place.partition, no_leader)
+
+        await asyncio.gather(*(ask_one(*each) for each in by_leader.items()))
+        return found
+
+    # --- Groups ---
+
+    async def groups(self) -> dict[str, bool]:
+        if self._lacks_coordinator:  # Its groups would be missing from the list.
+            raise SourceUnavailableError(
+                f"a partition of {CONSUMER_OFFSETS} has no leader at the source; start its brokers"
+            )
+        groups, coordinators = {}, {}
+        for address in self._brokers.values():
+            response = await self._connections.call(
+                address, ListGroupsRequest(), ListGroupsResponse, range(4, 6)
+            )
+            if error := _error(response.error_code, "describe on the groups"):
+                raise error
+            for each in response.groups:
+                if each.protocol_type not in {"share", "connect"}:
+                    groups[each.group_id] = each.group_state.lower() not in _WITHOUT_MEMBERS
+                    coordinators[each.group_id] = address
+        self._coordinators = coordinators
+        return groups
+
+    async def offsets(
+        self, group: str, *, is_stable: bool
+    ) -> dict[TopicPartition, OffsetAndMetadata]:
+        if group not in self._coordinators:  # deleted since it was listed
+            return {}
+        request = OffsetFetchRequest(group_id=group, topics=None, require_stable=is_stable)
+        response = await self._connections.call(
+            self._coordinators[group], request, OffsetFetchResponse, range(7, 8)
+        )
+        listed = [(topic.name, each) for topic in response.topics for each in topic.partitions]
+        for code in (response.error_code, *(each.error_code for _, each in listed)):
+            if code != GroupIdNotFoundError.code and (error := _error(code, "describe")):
+                raise error
+        return {
+            TopicPartition(name, each.partition_index): OffsetAndMetadata(
+                each.committed_offset, metadata=each.metadata or ""
+            )
+            for name, each in listed
+            if each.committed_offset >= 0
+        }
+
+
+def _by_topic(places: Iterable[Place]) -> list[list[Place]]:
+    """Group neighbours, and keep the order."""
+    return [list(some) for _, some in groupby(places, lambda each: each.partition.topic)]
+
+
+def _fetched(data: fetch.PartitionData) -> Fetched:
+    aborted = [
+        Aborted(each.first_offset, each.producer_id) for each in data.aborted_transactions or ()
+    ]
+    bounds = Bounds(data.log_start_offset, data.last_stable_offset, data.high_watermark)
+    return Fetched(data.records or b"", aborted, bounds)
+
+
+def _error(code: int, right: str) -> OttlaError | None:
+    """Return the source's error, as one that cannot be mistaken for this cluster's."""
+    if not code:
+        return None
+    name = error_for(code, "").name
+    if name.endswith("AUTHORIZATION_FAILED"):
+        return MirrorError(f"the source responded with {name}; grant the user {right} there")
+    return SourceUnavailableError(f"the source responded with {name} (code {code})")

@@ -1,0 +1,150 @@
+"""Makes copies writable, if nothing would be lost.
+
+It drains with a mirror of its own, and then requires that the source stands still for
+:data:`STANDSTILL_S`. Only the last step, one change of each topic's settings, is irreversible, so
+an interrupted promotion can be repeated. It cannot lock the source: a producer that was silent for
+those seconds can still write there. One more look afterwards shows if it already has.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
+from typing import Final
+
+from msgspec import Struct
+
+from ottla.mirror.errors import MirrorError
+from ottla.mirror.following import Follower
+from ottla.mirror.groups import FRESH_S, OffsetCopier
+from ottla.mirror.running import Mirror
+from ottla.mirror.settings import Selection
+from ottla.mirror.source import Source
+from ottla.mirror.status import TopicStatus
+from ottla.mirror.survey import Survey, survey
+from ottla.mirror.target import Copy, Target
+from ottla.model.errors import OttlaError
+from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
+
+STANDSTILL_S: Final = FRESH_S + 0.5
+
+STALLED_S: Final = 30.0
+"""Draining ends when nothing has been copied for this long."""
+
+_POLL_S: Final = 0.1
+
+
+class Promotion(Struct, frozen=True, kw_only=True):
+    """The outcome. If there are blockers and no force, no topic was promoted."""
+
+    promoted: Sequence[TopicStatus] = ()
+    blockers: Sequence[str] = ()
+    losses: Sequence[str] = ()
+
+
+async def promote(
+    target: Target,
+    source: Source,
+    copies: Sequence[Copy],
+    *,
+    warn: Callable[[str], None],
+    force: bool = False,
+    standstill_s: float = STANDSTILL_S,
+    copy_schemas: Callable[[], Awaitable[None]] | None = None,
+    advance: Callable[[int, int], None] = lambda _records, _size_bytes: None,
+) -> Promotion:
+    """Promote copies of one source together."""
+    found = await survey(target, source, copies)
+    # Only topics that the source still has are followed, so none is created or taken over.
+    names = [t.copy.name for t in found.topics if any(p.source for p in t.partitions)]
+    selection = Selection([re.compile(re.escape(name)) for name in names])
+    mirror = Mirror(target, source, selection, warn=warn, advance=advance)
+    failures: list[str] = []
+    earlier: Mapping[str, TopicStatus] = {}
+    if names:
+        async with asyncio.TaskGroup() as tasks:
+            copying = tasks.create_task(mirror.run(copies_offsets=False))
+            await _drain(mirror.follower, found)
+            await asyncio.sleep(standstill_s)
+            copying.cancel()
+        earlier = {each.copy.name: each for each in found.topics}
+        found = await survey(target, source, copies)
+    topics = [_with_problems(each, mirror.follower) for each in found.topics]
+    blockers = [text for each in topics for text in each.blockers(earlier.get(each.copy.name))]
+    if blockers and not force:
+        return Promotion(blockers=blockers)
+
+    async def copy_offsets() -> None:
+        current = {each.copy.name: each.copy for each in topics if each.copy.name in names}
+        await OffsetCopier(source, target, fresh_s=None).copy(current, lambda _: True)
+
+    last_steps = (copy_schemas, copy_offsets, mirror.follower.move_starts) if names else ()
+    for step in filter(None, last_steps):
+        try:
+            await step()
+        except OttlaError as error:
+            if not force:
+                raise MirrorError(f"no topic was promoted: {error}") from error
+            failures.append(str(error))
+    for each in topics:
+        followed = mirror.follower.topics.get(each.copy.name)
+        settings = followed.settings.at_promotion if followed and followed.settings else {}
+        await target.promote(each.copy.name, settings)
+    losses = [f"{each.copy.name}: {text}" for each in topics for text in each.losses()]
+    late = await _late_writes(source, topics) if names else []
+    return Promotion(promoted=topics, blockers=blockers, losses=[*losses, *failures, *late])
+
+
+async def _drain(follower: Follower, found: Survey) -> None:
+    """Wait until the copies reach the stable ends that were ``found``, or stop growing."""
+    goals = {
+        each.partition: each.source.stable_end
+        for topic in found.topics
+        for each in topic.partitions
+        if each.source is not None and each.stop is None
+    }
+    loop = asyncio.get_running_loop()
+    last_missing, last_progress_s = None, loop.time()
+    while loop.time() - last_progress_s < STALLED_S:
+        missing = sum(_missing(follower, partition, goal) for partition, goal in goals.items())
+        if not missing:
+            return
+        if last_missing is None or missing < last_missing:
+            last_missing, last_progress_s = missing, loop.time()
+        await asyncio.sleep(_POLL_S)
+
+
+def _missing(follower: Follower, partition: TopicPartition, goal: int) -> int:
+    """Count offsets, and one more while the partition has not been checked against the source."""
+    if cursor := follower.copier.cursors.get(partition):
+        return max(0, goal - cursor.copied_end)
+    topic = follower.topics.get(partition.topic)
+    return 0 if topic and topic.copy.origin.stop_of(partition.partition) else goal + 1
+
+
+def _with_problems(status: TopicStatus, follower: Follower) -> TopicStatus:
+    """Add why the draining has failed."""
+    followed = follower.topics.get(status.copy.name)
+    problems = followed.problems if followed else {}
+    partitions = [
+        replace(each, problem=each.problem or problems.get(each.partition.partition, ""))
+        for each in status.partitions
+    ]
+    return replace(status, partitions=partitions)
+
+
+async def _late_writes(source: Source, topics: Sequence[TopicStatus]) -> list[str]:
+    ends = {p.partition: p.source.end for t in topics for p in t.partitions if p.source}
+    with suppress(OttlaError):
+        cluster = await source.describe()
+        places = [p for t in cluster.topics.values() for p in t.places if p.partition in ends]
+        return [
+            f"{place.partition}: the source got more records during the promotion, from offset "
+            f"{ends[place.partition]}; stop its producers, and send those records again"
+            for place, bounds in (await source.bounds(places)).items()
+            if not isinstance(bounds, OttlaError) and bounds.end > ends[place.partition]
+        ]
+    return []

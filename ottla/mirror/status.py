@@ -1,0 +1,166 @@
+"""How far the copies are from their source, and what blocks their promotion. No I/O."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from enum import Enum
+from typing import Final
+
+from msgspec import Struct
+
+from ottla.mirror.origin import Stop
+from ottla.mirror.source import Bounds
+from ottla.mirror.target import Copy
+from ottla.model.ids import TopicPartition
+from ottla.model.wording import counted, named
+
+MISSING_AT_SOURCE: Final = (
+    "the source does not have this topic, or the user may not describe it; grant describe and "
+    "read there, or keep the copy with a forced promotion"
+)
+
+MISSED_TOMBSTONES: Final = (
+    "the copy may have keys that the source has deleted, because it was behind for longer than "
+    "delete.retention.ms; raise that setting at the source, and delete the copy so that it is "
+    "copied again"
+)
+
+
+def why_not_written(name: str, existing: Copy | None) -> str:
+    """Return the message for a topic here that is not a copy of the source's topic of that name."""
+    if existing is None:
+        return f"{name} is not copied, because it was promoted or already existed in this cluster"
+    return (
+        f"{name} is not copied, because it is a copy of another cluster ({existing.address}, id "
+        f"{existing.origin.cluster_id}); delete or promote it"
+    )
+
+
+class PartitionStatus(Struct, frozen=True, kw_only=True):
+    """One partition in both clusters."""
+
+    partition: TopicPartition
+    copied_end: int | None
+    """``None`` if the copy is unavailable."""
+    source: Bounds | None
+    """``None`` if the source's partition is unavailable, or is another log by now."""
+    stop: Stop | None = None
+    problem: str = ""
+    """Why ``source`` is missing, or what the mirror has last reported."""
+    reported_lag: int | None = None
+
+    @property
+    def lag(self) -> int | None:
+        """Offsets that are not yet copied; without the source, as last reported."""
+        if self.source is None or self.copied_end is None:
+            return self.reported_lag
+        begin = self.copied_end or self.source.start
+        return max(0, self.source.end - begin)
+
+    @property
+    def stop_text(self) -> str | None:
+        """Why the partition is stopped, with the offsets that show it."""
+        if self.stop is None or self.source is None:
+            return self.stop and self.stop.text
+        return (
+            f"{self.stop.text} (the copy ends at offset {self.copied_end}, and the source has "
+            f"{self.source.start} to {self.source.end})"
+        )
+
+
+class GroupState(Enum):
+    """Where a group is in its move, from the least to the most advanced."""
+
+    ACTIVE = "active"
+    """It has members at the source."""
+    BEHIND = "behind"
+    """It has stopped, and its last offsets are not yet copied."""
+    READY = "ready"
+    MOVED = "moved"
+
+
+def group_state(
+    at_source: Mapping[TopicPartition, int],
+    here: Mapping[TopicPartition, int],
+    *,
+    is_active_at_source: bool,
+    has_moved: bool,
+) -> GroupState:
+    """Compare a group's offsets in one topic."""
+    if has_moved:
+        return GroupState.MOVED
+    if is_active_at_source:
+        return GroupState.ACTIVE
+    return GroupState.READY if at_source.items() <= here.items() else GroupState.BEHIND
+
+
+class TopicStatus(Struct, frozen=True, kw_only=True):
+    """One copy."""
+
+    copy: Copy
+    partitions: Sequence[PartitionStatus]
+    """Also those that only the source has yet."""
+    groups: Mapping[str, GroupState] = {}
+    groups_problem: str = ""
+    """Why the groups are unknown."""
+
+    @property
+    def lag(self) -> int | None:
+        """Of all partitions; ``None`` if that of one is unknown."""
+        lags = [each.lag for each in self.partitions]
+        return None if None in lags else sum(filter(None, lags))
+
+    @property
+    def warnings(self) -> list[str]:
+        """What users should know, though it blocks nothing."""
+        return [MISSED_TOMBSTONES] if self.copy.origin.may_lack_tombstones else []
+
+    def blockers(self, earlier: TopicStatus | None = None) -> list[str]:
+        """Return why a promotion would lose something. An ``earlier`` status shows producers."""
+        before = {each.partition: each.source for each in earlier.partitions} if earlier else {}
+        by_reason: dict[str, list[TopicPartition]] = defaultdict(list)
+        for each in self.partitions:
+            for reason in _reasons(each, before.get(each.partition)):
+                by_reason[reason].append(each.partition)
+        found = [f"{named(partitions)}: {reason}" for reason, partitions in by_reason.items()]
+        if self.groups_problem:
+            found.append(f"the groups' offsets cannot be compared: {self.groups_problem}")
+        found += [
+            f"group {group} has members at the source; stop them, or start them in this cluster"
+            for group, state in self.groups.items()
+            if state is GroupState.ACTIVE
+        ]
+        return found
+
+    def losses(self) -> list[str]:
+        """Return what a forced promotion gives up."""
+        ends = [f"{p.partition} from offset {p.copied_end}" for p in self.partitions if p.lag != 0]
+        lost = []
+        if all(each.source is not None for each in self.partitions):
+            if ends:
+                lost.append(f"{counted(self.lag or 0, 'offset')} not copied: {named(ends)}")
+        else:
+            last = "" if self.lag is None else f" (the last reported lag was {self.lag:,})"
+            lost.append(f"every record that the source had beyond the copy's end{last}")
+        if lost:
+            lost.append("transactions may be complete in some partitions and missing in others")
+        if self.groups_problem or GroupState.ACTIVE in self.groups.values():
+            lost.append("commits since the offsets were last copied, so groups may repeat records")
+        return lost
+
+
+def _reasons(status: PartitionStatus, before: Bounds | None) -> Iterator[str]:
+    source = status.source
+    if status.stop is not None:
+        yield status.stop.text
+    elif source is None:
+        yield status.problem
+    elif status.copied_end is None:
+        yield "the copy's partition is unavailable or not yet created"
+    elif before is not None and before.end != source.end:
+        yield "producers are writing at the source; stop them"
+    elif source.stable_end < source.end:
+        yield "a transaction is open at the source; end it, or wait for its timeout"
+    elif status.copied_end < source.end:
+        yield "not yet completely copied" + (f" ({status.problem})" if status.problem else "")

@@ -1,0 +1,192 @@
+"""The copies in this cluster, and the requests that change them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import suppress
+from functools import partial
+from typing import Final
+from uuid import UUID
+
+from msgspec import Struct
+
+from ottla.backup.batches import records_in
+from ottla.backup.leaders import Leaders
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.logs import Logs
+from ottla.client.admin.values import NewTopic
+from ottla.client.backoff import Retries
+from ottla.client.coordinators import GroupCoordinator
+from ottla.client.group_offsets import Committer, OffsetAndMetadata, commit_offsets
+from ottla.config.mirroring import MIRROR_SOURCE, MIRROR_SOURCE_ID, MIRROR_SOURCE_PARTITIONS
+from ottla.grpc_common.fields import field_start
+from ottla.mirror.origin import Origin
+from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource
+from ottla.model.errors import GroupIdNotFoundError, NonEmptyGroupError, OttlaError
+from ottla.model.ids import TopicPartition
+from ottla.record.batch import RecordBatch
+from ottla.v1.backups_pb2 import MirrorReport, RestoreBatchesRequest, RestoreBatchesResponse
+
+PROBLEM_CHARACTERS_MAX: Final = 1_000
+"""What a broker accepts in a report."""
+
+UNKNOWN_OFFSET: Final = -1
+
+
+class Copy(Struct, frozen=True, kw_only=True):
+    """A topic that is not yet promoted."""
+
+    name: str
+    topic_id: UUID
+    partition_count: int
+    address: str
+    """Of its source."""
+    origin: Origin
+
+    @property
+    def partitions(self) -> list[TopicPartition]:
+        """All of them, in order."""
+        return [TopicPartition(self.name, number) for number in range(self.partition_count)]
+
+
+class Append(Struct, frozen=True):
+    """A serialized ``RestoreBatchesRequest``. It does not keep the fetch response in memory."""
+
+    partition: TopicPartition
+    body: bytes
+    records: int
+
+
+def append_of(
+    partition: TopicPartition,
+    topic_id: UUID,
+    run: Collection[RecordBatch],
+    *,
+    source_end: int,
+    problem: str = "",
+) -> Append:
+    """Return a request with a report for monitoring. Without batches, it only reads the end."""
+    fields = RestoreBatchesRequest(
+        topic=partition.topic,
+        topic_id=topic_id.bytes,
+        partition=partition.partition,
+        mirror=MirrorReport(source_end_offset=source_end, problem=problem[:PROBLEM_CHARACTERS_MAX]),
+    )
+    views = [batch.view for batch in run]
+    start = field_start(RestoreBatchesRequest.BATCHES_FIELD_NUMBER, sum(map(len, views)))
+    return Append(partition, b"".join((fields.SerializeToString(), start, *views)), records_in(run))
+
+
+class Target:
+    """This cluster. Each method retries until the client's request timeout."""
+
+    def __init__(self, admin: Admin) -> None:
+        self.admin: Final = admin
+        self._leaders = Leaders(admin)
+        self.connections: Final = self._leaders.session.connections
+        """Also the source of time and of random delays, which the simulation replaces."""
+
+    # --- Topics ---
+
+    async def topics(self, is_selected: Callable[[str], bool]) -> dict[str, Copy | None]:
+        """Return the selected topics; ``None`` for one that is not a copy."""
+        # The ids come first, so that a request with one fails if the settings were another topic's.
+        described = [each for each in await self.admin.describe_topics() if is_selected(each.name)]
+        keys = (MIRROR_SOURCE.key, MIRROR_SOURCE_ID.key)
+        resources = [ConfigResource.topic(each.name) for each in described]
+        entries = await self.admin.describe_configs(resources, keys=keys) if resources else {}
+        topics: dict[str, Copy | None] = {}
+        for topic, resource in zip(described, resources, strict=True):
+            values = {each.key: each.value for each in entries[resource]}
+            address, text = (values.get(key, "") for key in keys)
+            origin = Origin.parse(text) if address else None
+            topics[topic.name] = origin and Copy(
+                name=topic.name,
+                topic_id=topic.topic_id,
+                partition_count=len(topic.partitions),
+                address=address,
+                origin=origin,
+            )
+        return topics
+
+    async def create(
+        self, name: str, partitions: int, settings: Mapping[str, str], address: str, origin: Origin
+    ) -> Copy:
+        """Create an empty copy, with this cluster's replication factor."""
+        configs = {**settings, MIRROR_SOURCE.key: address, MIRROR_SOURCE_ID.key: origin.text}
+        (created,) = await self.admin.create_topics([NewTopic(name, partitions, configs=configs)])
+        return Copy(
+            name=name,
+            topic_id=created.topic_id,
+            partition_count=partitions,
+            address=address,
+            origin=origin,
+        )
+
+    async def add_partitions(self, name: str, total: int) -> None:
+        """Give a copy as many partitions as its source has."""
+        await self._configure(name, {MIRROR_SOURCE_PARTITIONS.key: str(total)})
+        await self.admin.create_partitions({name: total})
+
+    async def _configure(self, name: str, settings: Mapping[str, str]) -> None:
+        changes = [ConfigChange(*each) for each in settings.items()]
+        await self.admin.alter_configs({ConfigResource.topic(name): changes})
+
+    async def save(self, copy: Copy, settings: Mapping[str, str]) -> None:
+        """Store a copy's address and origin, and ``settings``. After a promotion, this fails."""
+        marks = {MIRROR_SOURCE.key: copy.address, MIRROR_SOURCE_ID.key: copy.origin.text}
+        await self._configure(copy.name, {**settings, **marks})
+
+    async def promote(self, name: str, settings: Mapping[str, str]) -> None:
+        """Open a copy to producers, and close it to mirrors."""
+        changes = [ConfigChange(*each) for each in settings.items()]
+        changes.append(ConfigChange(MIRROR_SOURCE.key, operation=ConfigOperation.DELETE))
+        await self.admin.alter_configs({ConfigResource.topic(name): changes})
+
+    # --- Records ---
+
+    async def send(self, append: Append) -> int:
+        """Wait until the batches are committed. Without batches, return the log's end."""
+        call = partial(
+            self._leaders.session.call_at,
+            method=lambda broker: broker.restore_serialized,
+            request=append.body,
+        )
+        response: bytes = await self._leaders.call(append.partition, call)
+        return RestoreBatchesResponse.FromString(response).end_offset
+
+    async def bounds(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, range]:
+        """Return the committed offsets of the partitions that are available."""
+        wanted = list(partitions)
+        logs = await Logs.of(self.admin, (each.topic for each in wanted))
+        return await logs.bounds(each for each in wanted if each in logs)
+
+    # --- Groups ---
+
+    async def commit(
+        self, group: str, copy: Copy, offsets: Mapping[TopicPartition, OffsetAndMetadata]
+    ) -> None:
+        """Commit a group's offsets in one copy, unless the group has moved here."""
+        session = self._leaders.session
+        coordinator = GroupCoordinator(
+            group, session.connections, session.metadata, session.settings
+        )
+        topic_ids = dict.fromkeys(offsets, copy.topic_id.bytes)
+        retries = Retries(session.connections, session.settings.request_timeout_ms)
+        while True:
+            try:
+                with suppress(NonEmptyGroupError):
+                    await commit_offsets(
+                        coordinator, offsets, Committer(), topic_ids=topic_ids, is_mirrored=True
+                    )
+            except OttlaError as error:  # The coordinator may not have the new topic yet.
+                await retries.wait_or_raise(error)
+            else:
+                return
+
+    async def topics_read_by(self, group: str) -> set[str]:
+        """Return the topics that a group's members are assigned in this cluster."""
+        with suppress(GroupIdNotFoundError):
+            members = (await self.admin.describe_group(group)).members
+            return {each.topic for member in members for each in member.assignment}
+        return set()

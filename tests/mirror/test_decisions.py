@@ -1,0 +1,79 @@
+"""What is selected, which settings are copied, and when a source no longer continues a copy."""
+
+import re
+from uuid import uuid4
+
+import pytest
+
+from ottla.mirror.origin import Origin, Stop, stop_at
+from ottla.mirror.settings import Selection, settings_of_copy
+from ottla.mirror.source import Bounds, SourceSetting
+
+
+@pytest.mark.parametrize(
+    ("copied_end", "epoch_end", "expected"),
+    [
+        (0, 0, None),
+        (9, 30, Stop.EXPIRED),
+        (10, 30, None),
+        (20, 20, None),
+        (21, 20, Stop.DIVERGED),
+        (31, 35, None),  # A new leader's high watermark is behind for a moment.
+        (30, -1, None),
+        (31, -1, Stop.DIVERGED),
+    ],
+)
+def test_source_continues_a_copy_between_its_start_and_the_end_of_the_epoch(
+    copied_end, epoch_end, expected
+):
+    assert stop_at(copied_end, Bounds(10, 25, 30), epoch_end) is expected
+
+
+def test_merged_origins_keep_the_highest_epochs_and_all_stops():
+    empty = Origin(cluster_id="old", topic_id=uuid4())
+    one = empty.with_findings({0: 3, 1: 1}, {1: Stop.EXPIRED})
+    other = empty.with_findings({1: 2, 3: 0}, {1: Stop.DIVERGED, 2: Stop.DIVERGED})
+
+    merged = Origin.parse(one.merged(other).text)
+
+    assert [merged.epoch_of(number) for number in range(5)] == [3, 2, -1, 0, -1]
+    assert [merged.stop_of(number) for number in range(3)] == [None, Stop.EXPIRED, Stop.DIVERGED]
+
+
+@pytest.mark.parametrize(
+    ("patterns", "expected"),
+    [
+        ([], ["orders", "orders.eu"]),
+        ([".*"], ["orders", "orders.eu"]),
+        (["orders"], ["orders"]),
+        (["_schemas"], ["_schemas"]),
+    ],
+)
+def test_topics_of_the_sources_services_are_copied_only_by_name(patterns, expected):
+    selection = Selection([re.compile(each) for each in patterns])
+    names = ["orders", "orders.eu", "_schemas", "__cluster_metadata", "mm2-status.a.internal"]
+
+    assert list(filter(selection.has_topic, names)) == expected
+
+
+def test_own_settings_and_defaults_for_retention_are_copied():
+    settings = settings_of_copy(
+        [
+            SourceSetting("retention.ms", "1000", is_default=True),
+            SourceSetting("segment.ms", "1000", is_default=True),
+            SourceSetting("segment.bytes", "2000000", is_default=False),
+            SourceSetting("deletion.protection", "true", is_default=False),
+            SourceSetting("mirror.source", "kafka://older:9092", is_default=False),
+            SourceSetting("min.insync.replicas", "3", is_default=False),
+            SourceSetting("confluent.tier.enable", "true", is_default=False),
+            SourceSetting("unheard.of", "1", is_default=False),
+        ]
+    )
+
+    assert settings.copied == {"retention.ms": "1000", "segment.bytes": "2000000"}
+    assert settings.at_promotion == {"deletion.protection": "true"}
+    assert list(settings.left_out) == [
+        "min.insync.replicas=3",
+        "confluent.tier.enable=true",
+        "unheard.of=1",
+    ]
