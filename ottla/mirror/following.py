@@ -321,13 +321,18 @@ class Follower:
             source_end=source_end if cursor is None else cursor.bounds.stable_end,
             problem=topic.problem_of(partition.partition) if cursor is None else "",
         )
+        copied_end = 0 if cursor is None else cursor.copied_end
         try:
             async with asyncio.timeout(REPORT_TIMEOUT_S):
-                return await self._target.send(append)
+                end = await self._target.send(append)
         except TimeoutError:
             return MirrorError("the copy's partition is unavailable; check this cluster's brokers")
         except OttlaError as error:
             return error
+        if end < copied_end:  # An unclean election has truncated the copy.
+            self._drop([partition])
+            self.has_failure.set()
+        return end
 
     async def move_starts(self) -> None:
         """Delete the records that the source has deleted."""

@@ -43,6 +43,8 @@ class Promotion(Struct, frozen=True, kw_only=True):
     promoted: Sequence[TopicStatus] = ()
     blockers: Sequence[str] = ()
     losses: Sequence[str] = ()
+    uncopied: Sequence[str] = ()
+    """See :attr:`ottla.mirror.survey.Survey.uncopied`."""
 
 
 async def promote(
@@ -95,7 +97,8 @@ async def promote(
         await target.promote(each.copy.name, settings)
     losses = [f"{each.copy.name}: {text}" for each in topics for text in each.losses()]
     late = await _late_writes(source, topics) if names else []
-    return Promotion(promoted=topics, blockers=blockers, losses=[*losses, *failures, *late])
+    losses += [*failures, *late]
+    return Promotion(promoted=topics, blockers=blockers, losses=losses, uncopied=found.uncopied)
 
 
 async def _drain(follower: Follower, found: Survey) -> None:

@@ -85,14 +85,24 @@ def group_state(
     here: Mapping[TopicPartition, int],
     *,
     is_active_at_source: bool,
-    has_moved: bool,
+    is_active_here: bool,
 ) -> GroupState:
     """Compare a group's offsets in one topic."""
-    if has_moved:
+    if is_active_here:
         return GroupState.MOVED
     if is_active_at_source:
         return GroupState.ACTIVE
+    if any(here.get(partition, 0) > offset for partition, offset in at_source.items()):
+        return GroupState.MOVED  # Only a guess, which decides nothing; the coordinator knows.
     return GroupState.READY if at_source.items() <= here.items() else GroupState.BEHIND
+
+
+class GroupStatus(Struct, frozen=True):
+    """A group in one topic."""
+
+    state: GroupState
+    offsets: Mapping[TopicPartition, int]
+    """At the source."""
 
 
 class TopicStatus(Struct, frozen=True, kw_only=True):
@@ -101,7 +111,7 @@ class TopicStatus(Struct, frozen=True, kw_only=True):
     copy: Copy
     partitions: Sequence[PartitionStatus]
     """Also those that only the source has yet."""
-    groups: Mapping[str, GroupState] = {}
+    groups: Mapping[str, GroupStatus] = {}
     groups_problem: str = ""
     """Why the groups are unknown."""
 
@@ -117,7 +127,7 @@ class TopicStatus(Struct, frozen=True, kw_only=True):
         return [MISSED_TOMBSTONES] if self.copy.origin.may_lack_tombstones else []
 
     def blockers(self, earlier: TopicStatus | None = None) -> list[str]:
-        """Return why a promotion would lose something. An ``earlier`` status shows producers."""
+        """Return why a promotion would lose something. An ``earlier`` status shows what moves."""
         before = {each.partition: each.source for each in earlier.partitions} if earlier else {}
         by_reason: dict[str, list[TopicPartition]] = defaultdict(list)
         for each in self.partitions:
@@ -126,11 +136,12 @@ class TopicStatus(Struct, frozen=True, kw_only=True):
         found = [f"{named(partitions)}: {reason}" for reason, partitions in by_reason.items()]
         if self.groups_problem:
             found.append(f"the groups' offsets cannot be compared: {self.groups_problem}")
-        found += [
-            f"group {group} has members at the source; stop them, or start them in this cluster"
-            for group, state in self.groups.items()
-            if state is GroupState.ACTIVE
-        ]
+        for name, group in self.groups.items():
+            was = earlier.groups.get(name) if earlier and not earlier.groups_problem else group
+            if group.state is GroupState.ACTIVE:
+                found.append(f"group {name} has members at the source; stop them")
+            elif was is None or was.offsets != group.offsets:  # Flink's consumers are no members.
+                found.append(f"group {name} is committing at the source; stop its consumers")
         return found
 
     def losses(self) -> list[str]:
@@ -145,7 +156,7 @@ class TopicStatus(Struct, frozen=True, kw_only=True):
             lost.append(f"every record that the source had beyond the copy's end{last}")
         if lost:
             lost.append("transactions may be complete in some partitions and missing in others")
-        if self.groups_problem or GroupState.ACTIVE in self.groups.values():
+        if self.groups_problem or any(g.state is GroupState.ACTIVE for g in self.groups.values()):
             lost.append("commits since the offsets were last copied, so groups may repeat records")
         return lost
 

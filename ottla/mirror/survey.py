@@ -10,10 +10,11 @@ from msgspec import Struct
 
 from ottla.mirror.groups import GROUPS_AT_ONCE, by_copy
 from ottla.mirror.origin import Stop, stop_at
+from ottla.mirror.settings import Selection
 from ottla.mirror.source import Bounds, Place, Source, SourceCluster
 from ottla.mirror.status import (
     MISSING_AT_SOURCE,
-    GroupState,
+    GroupStatus,
     PartitionStatus,
     TopicStatus,
     group_state,
@@ -29,6 +30,8 @@ class Survey(Struct, frozen=True):
 
     topics: Sequence[TopicStatus]
     source_error: str = ""
+    uncopied: Sequence[str] = ()
+    """The source's topics that this cluster lacks."""
 
 
 async def survey(target: Target, source: Source, copies: Sequence[Copy]) -> Survey:
@@ -57,11 +60,12 @@ async def survey(target: Target, source: Source, copies: Sequence[Copy]) -> Surv
             for copy in copies
         ]
         return Survey(topics, str(error))
-    groups: Mapping[str, Mapping[str, GroupState]] = {}
+    groups: Mapping[str, Mapping[str, GroupStatus]] = {}
     try:
         groups, groups_problem = await _groups(target, source, copies), ""
     except OttlaError as error:
         groups_problem = str(error)
+    names_here = await target.admin.list_topics()
     return Survey(
         [
             TopicStatus(
@@ -77,7 +81,8 @@ async def survey(target: Target, source: Source, copies: Sequence[Copy]) -> Surv
                 groups_problem=groups_problem,
             )
             for copy in copies
-        ]
+        ],
+        uncopied=sorted(filter(Selection().has_topic, cluster.topics.keys() - set(names_here))),
     )
 
 
@@ -131,10 +136,10 @@ def _without_source(
 
 async def _groups(
     target: Target, source: Source, copies: Sequence[Copy]
-) -> dict[str, dict[str, GroupState]]:
+) -> dict[str, dict[str, GroupStatus]]:
     """Return the states by topic and group."""
     groups, by_name = await source.groups(), {each.name: each for each in copies}
-    states: dict[str, dict[str, GroupState]] = {}
+    states: dict[str, dict[str, GroupStatus]] = {}
 
     async def compare(group: str) -> None:
         offsets = by_copy(await source.offsets(group, is_stable=not groups[group]), by_name)
@@ -147,13 +152,10 @@ async def _groups(
         read_here = await target.topics_read_by(group)
         for name, its in offsets.items():
             at_source = {each: committed.offset for each, committed in its.items()}
-            states.setdefault(name, {})[group] = group_state(
-                at_source,
-                here,
-                is_active_at_source=groups[group],
-                has_moved=name in read_here
-                or any(here.get(each, 0) > offset for each, offset in at_source.items()),
+            state = group_state(
+                at_source, here, is_active_at_source=groups[group], is_active_here=name in read_here
             )
+            states.setdefault(name, {})[group] = GroupStatus(state, at_source)
 
     await for_each(sorted(groups), compare, at_once=GROUPS_AT_ONCE)
     return states

@@ -46,6 +46,7 @@ NAMES = [
     "backup",
     "restore",
     "archive",
+    "mirror",
     "connect",
     "acl",
     "quota",

@@ -190,12 +190,12 @@ async def test_offset_is_copied_up_to_the_end_of_the_copy(move):
 
     await copy_offsets(move)
     assert await move.committed("billing") == {"web": 1}
-    assert (await move.status("web")).groups == {"billing": GroupState.BEHIND}
+    assert (await move.status("web")).groups["billing"].state is GroupState.BEHIND
 
     await move.copy("web")
     await copy_offsets(move)
     assert (await move.new.admin.group_offsets("billing"))[WEB].metadata == "note"
-    assert (await move.status("web")).groups == {"billing": GroupState.READY}
+    assert (await move.status("web")).groups["billing"].state is GroupState.READY
 
 
 async def test_group_that_has_moved_keeps_its_offset(move):
@@ -207,7 +207,7 @@ async def test_group_that_has_moved_keeps_its_offset(move):
     await copy_offsets(move)
 
     assert await move.committed("billing") == {"web": 2}
-    assert (await move.status("web")).groups == {"billing": GroupState.MOVED}
+    assert (await move.status("web")).groups["billing"].state is GroupState.MOVED
 
 
 # --- Promotion ---
@@ -254,6 +254,7 @@ async def test_promotion_names_every_blocker_and_promotes_nothing(move):
     async def produce():
         while True:
             busy.write(b"a")
+            move.old.commit("flink", "busy", busy.end)
             await asyncio.sleep(0.001)
 
     producing = asyncio.create_task(produce())
@@ -262,6 +263,7 @@ async def test_promotion_names_every_blocker_and_promotes_nothing(move):
 
     assert [each.partition(" at the source")[0] for each in outcome.blockers] == [
         "busy-0: producers are writing",
+        "group flink is committing",
         "undecided-0: a transaction is open",
         "group billing has members",
     ]

@@ -70,16 +70,23 @@ def status(
         )
     elif topics:
         _print_status(topics, groups)
-    elif not names:
+    if not names:
+        _print_uncopied(surveys)
+
+
+def _print_uncopied(sources: Sequence[Survey | Promotion]) -> None:
+    if not sources:
         say("this cluster has no copies")
+    if names := [name for each in sources for name in each.uncopied]:
+        say(f"these topics of the source have no copy: {named(names)}")
 
 
 def _group_states(topics: Sequence[TopicStatus]) -> dict[str, str]:
     """Return each group's least advanced state in any topic."""
     states: dict[str, list[GroupState]] = defaultdict(list)
     for topic in topics:
-        for group, state in topic.groups.items():
-            states[group].append(state)
+        for name, group in topic.groups.items():
+            states[name].append(group.state)
     order = list(GroupState)
     return {group: min(states[group], key=order.index).value for group in sorted(states)}
 
@@ -126,7 +133,7 @@ def _as_json(topic: TopicStatus) -> dict[str, object]:
             }
             for each in topic.partitions
         ],
-        "groups": [{"group": name, "state": state.value} for name, state in topic.groups.items()],
+        "groups": [{"group": name, "state": its.state.value} for name, its in topic.groups.items()],
         "blockers": topic.blockers(),
         "warnings": topic.warnings,
     }
@@ -169,8 +176,8 @@ def promote_copies(
         ]
 
     outcomes = with_admin(connection, call)
-    if not outcomes and not names:
-        say("this cluster has no copies")
+    if not names:
+        _print_uncopied(outcomes)
     _report_promotions(outcomes, force=force, as_json=as_json)
 
 
