@@ -194,6 +194,30 @@ groups:
         annotations:
           summary: "A topic has reached its size limit, and rejects producers."
           description: "Free space in it, or raise its limit (docs/operations.md#limiting-a-topic)."
+      - alert: OttlaMirrorNotRunning
+        expr: 'max by (job, topic) (ottla_mirror_report_age_seconds{job=~"ottla.*"}) >= 60'
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No mirror updates a copy."
+          description: "Start the mirror (docs/migration.md), or promote the copy."
+      - alert: OttlaMirrorStopped
+        expr: 'sum by (job, topic) (ottla_mirror_has_problem{job=~"ottla.*"}) > 0'
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A mirror has stopped a partition, or cannot reach its source."
+          description: "`ottla doctor` gives the reason."
+      - alert: OttlaMirrorBehind
+        expr: 'max by (job, topic) (ottla_mirror_behind_seconds{job=~"ottla.*"}) >= 60'
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A copy is more than a minute behind its source."
+          description: "Divide the topics among several mirrors."
       - alert: OttlaArchivingBehind
         expr: 'sum by (job, instance) (ottla_partition_upload_is_behind{job=~"ottla.*"}) > 0'
         for: 10m

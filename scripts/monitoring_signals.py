@@ -12,6 +12,7 @@ from typing import Final
 
 from monitoring_backups import BACKUP_SIGNALS
 from monitoring_degradation import DEGRADATION_SIGNALS, ONLY_DEMOTED_LAG, demoted_for
+from monitoring_mirrors import MIRROR_SIGNALS
 from monitoring_size_limits import SIZE_LIMIT_SIGNALS
 from monitoring_types import CRITICAL, WARNING, Alert, Signal
 
@@ -405,6 +406,7 @@ ROWS: Final = {
             is_ranked=True,
         ),
         *SIZE_LIMIT_SIGNALS,
+        *MIRROR_SIGNALS,
         Signal(
             "Partitions whose archiving is behind",
             "sum by (job, instance) (ottla_partition_upload_is_behind{$job})",

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.copies import CopyHealth, copy_health_of
 from ottla.client.admin.logs import Count
 from ottla.client.admin.servers import Server, are_groups, servers_of
 from ottla.client.admin.size_limits import TopicUsage, usage_of
@@ -45,6 +46,8 @@ class TopicRow(NamedTuple):
     uploads_behind: str = ""
     usage: TopicUsage | None = None
     """``None``: it has no size limit."""
+    copy: CopyHealth | None = None
+    """``None``: it is not a mirror's copy."""
 
 
 class BrokerRow(NamedTuple):
@@ -135,6 +138,7 @@ def topic_row(topic: TopicDescription, records: Count | None) -> TopicRow:
         archived_bytes=archived_bytes(topic),
         uploads_behind=uploads_behind(topic),
         usage=usage_of(topic),
+        copy=copy_health_of(topic),
     )
 
 

@@ -11,6 +11,7 @@ from starlette.responses import Response
 from ottla.client.admin import consequences
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.consequences import POLICY
+from ottla.client.admin.copies import MirrorState, copy_health
 from ottla.client.admin.emptying import allows_emptying
 from ottla.client.admin.logs import Logs, records_of_topics
 from ottla.client.admin.sizes import uploads_behind, with_sizes
@@ -233,6 +234,9 @@ def status_of(partition: PartitionDescription, least_in_sync: int) -> tuple[str,
 
 def _background_status(partition: PartitionDescription) -> tuple[str, str, str]:
     """Return the badge of a partition that serves clients normally."""
+    health = copy_health({partition.partition: partition.mirror} if partition.mirror else {})
+    if health and health.state is not MirrorState.COPYING:
+        return "bad" if health.state.is_failure else "warn", health.state.value, health.detail
     if partition.archive is not None and partition.archive.is_behind:
         return "warn", "archiving behind", partition.archive.backlog
     if partition.adding_replicas or partition.removing_replicas:

@@ -61,6 +61,7 @@ async def add_topics(
                 offline_reason=part.offline_reason,
                 archive=_archive(part.archive),
                 size_limit=_size_limit(part.size_limit),
+                mirror=part.mirror and message_of(topics_pb2.MirrorStatus, part.mirror),
             )
 
 

@@ -19,6 +19,7 @@ from ottla.health import (
     key_index_checks,
     load_checks,
     machine_checks,
+    mirror_checks,
     settings_checks,
     size_limit_checks,
 )
@@ -41,6 +42,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     cluster_checks.check_kept_records,
     key_index_checks.check_failures,
     size_limit_checks.check_size_limits,
+    mirror_checks.check_mirrors,
     archive_checks.check_reads,
     archive_checks.check_uploads,
     archive_checks.check_deletions,

@@ -11,6 +11,7 @@ from ottla.model.administration import ArchiveStatus, KeyIndexStatus, SizeLimitS
 from ottla.model.confirmation import Confirmation
 from ottla.model.delays import Delays
 from ottla.model.demotion import DemotionCause
+from ottla.model.mirroring import MirrorStatus
 
 
 class PartitionSample(Struct, frozen=True, kw_only=True):
@@ -30,6 +31,7 @@ class PartitionSample(Struct, frozen=True, kw_only=True):
     archive: ArchiveStatus | None = None
     key_index: KeyIndexStatus | None = None
     size_limit: SizeLimitStatus | None = None
+    mirror: MirrorStatus | None = None
 
 
 class DirectorySample(Struct, frozen=True, kw_only=True):

@@ -52,6 +52,7 @@ def state_gauges(sample: BrokerSample) -> Iterable[Metric]:
     yield from _partition_gauges(sample.partitions)
     yield from _status_gauges(sample.partitions, "archive", _ARCHIVE_GAUGES)
     yield from _status_gauges(sample.partitions, "size_limit", _SIZE_LIMIT_GAUGES)
+    yield from _status_gauges(sample.partitions, "mirror", _MIRROR_GAUGES)
     yield from _key_index_gauges(sample.partitions)
     yield from _directory_gauges(sample.directories)
     yield from _group_gauges(sample.groups)
@@ -151,6 +152,19 @@ _SIZE_LIMIT_GAUGES: Final = {
         "used_bytes",
         "Bytes of the partition that count towards max.topic.bytes.",
     ),
+}
+
+_MIRROR_GAUGES: Final = {
+    "ottla_mirror_lag_offsets": ("lag_offsets", "Offsets of the source that a copy lacks."),
+    "ottla_mirror_behind_seconds": (
+        "behind_s",
+        "Time since the mirror reported the oldest offset that a copy lacks.",
+    ),
+    "ottla_mirror_report_age_seconds": (
+        "report_age_s",
+        "Time since the leader of a copy's partition last heard from a mirror.",
+    ),
+    "ottla_mirror_has_problem": ("has_problem", "1 if the mirror does not copy the partition."),
 }
 
 

@@ -10,7 +10,7 @@ from msgspec import Struct
 MIRROR_SILENT_MS: Final = 60_000
 """A mirror reports every ten seconds, so after this long it is not running."""
 
-MIRROR_BEHIND_MS: Final = 5 * 60_000
+MIRROR_BEHIND_MS: Final = 60_000
 """A copy that lacks older records than this has fallen behind."""
 
 PROBLEM_CHARACTERS_MAX: Final = 1_000
@@ -28,6 +28,8 @@ class MirrorReport(Struct, frozen=True):
 class MirrorStatus:
     """The state of the mirror that writes one partition of a copy, from the partition's leader."""
 
+    source: str
+    """The topic's ``mirror.source``."""
     source_end_offset: int
     """As last reported; -1 if this leader has had no report of it."""
     lag_offsets: int
@@ -45,6 +47,21 @@ class MirrorStatus:
         return self.report_age_ms >= MIRROR_SILENT_MS
 
     @property
+    def has_problem(self) -> bool:
+        """Whether the last report had one."""
+        return bool(self.problem)
+
+    @property
+    def behind_s(self) -> float:
+        """:attr:`behind_ms` in seconds."""
+        return self.behind_ms / 1000
+
+    @property
+    def report_age_s(self) -> float:
+        """:attr:`report_age_ms` in seconds."""
+        return self.report_age_ms / 1000
+
+    @property
     def is_behind(self) -> bool:
-        """Whether the copy lacks records that the source had five minutes ago."""
+        """Whether the copy lacks records that the source had a minute ago."""
         return self.behind_ms >= MIRROR_BEHIND_MS

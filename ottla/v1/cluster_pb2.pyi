@@ -342,7 +342,7 @@ class KeptTruncation(_message.Message):
     def __init__(self, path: _Optional[str] = ..., partition: _Optional[str] = ..., first_offset: _Optional[int] = ..., size_bytes: _Optional[int] = ...) -> None: ...
 
 class HostedPartition(_message.Message):
-    __slots__ = ("topic", "partition", "size_bytes", "segments", "log_start_offset", "log_end_offset", "durable_end_offset", "high_watermark", "compaction", "archive", "key_index", "size_limit")
+    __slots__ = ("topic", "partition", "size_bytes", "segments", "log_start_offset", "log_end_offset", "durable_end_offset", "high_watermark", "compaction", "archive", "key_index", "size_limit", "mirror")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -355,6 +355,7 @@ class HostedPartition(_message.Message):
     ARCHIVE_FIELD_NUMBER: _ClassVar[int]
     KEY_INDEX_FIELD_NUMBER: _ClassVar[int]
     SIZE_LIMIT_FIELD_NUMBER: _ClassVar[int]
+    MIRROR_FIELD_NUMBER: _ClassVar[int]
     topic: str
     partition: int
     size_bytes: int
@@ -367,7 +368,8 @@ class HostedPartition(_message.Message):
     archive: _topics_pb2.ArchiveStatus
     key_index: KeyIndexStatus
     size_limit: _topics_pb2.SizeLimitStatus
-    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., size_bytes: _Optional[int] = ..., segments: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., log_end_offset: _Optional[int] = ..., durable_end_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., compaction: _Optional[_Union[CompactionProgress, _Mapping]] = ..., archive: _Optional[_Union[_topics_pb2.ArchiveStatus, _Mapping]] = ..., key_index: _Optional[_Union[KeyIndexStatus, _Mapping]] = ..., size_limit: _Optional[_Union[_topics_pb2.SizeLimitStatus, _Mapping]] = ...) -> None: ...
+    mirror: _topics_pb2.MirrorStatus
+    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., size_bytes: _Optional[int] = ..., segments: _Optional[int] = ..., log_start_offset: _Optional[int] = ..., log_end_offset: _Optional[int] = ..., durable_end_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., compaction: _Optional[_Union[CompactionProgress, _Mapping]] = ..., archive: _Optional[_Union[_topics_pb2.ArchiveStatus, _Mapping]] = ..., key_index: _Optional[_Union[KeyIndexStatus, _Mapping]] = ..., size_limit: _Optional[_Union[_topics_pb2.SizeLimitStatus, _Mapping]] = ..., mirror: _Optional[_Union[_topics_pb2.MirrorStatus, _Mapping]] = ...) -> None: ...
 
 class KeyIndexStatus(_message.Message):
     __slots__ = ("checkpoint_offset", "end_offset", "size_bytes", "failure")

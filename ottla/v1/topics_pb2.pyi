@@ -132,7 +132,7 @@ class DescribeTopicsResponse(_message.Message):
     def __init__(self, topics: _Optional[_Iterable[_Union[DescribeTopicsResponse.Topic, _Mapping]]] = ...) -> None: ...
 
 class PartitionDescription(_message.Message):
-    __slots__ = ("partition", "leader", "leader_epoch", "replicas", "in_sync_replicas", "eligible_leader_replicas", "log_start_offset", "high_watermark", "size_bytes", "adding_replicas", "removing_replicas", "offline_reason", "archive", "size_limit")
+    __slots__ = ("partition", "leader", "leader_epoch", "replicas", "in_sync_replicas", "eligible_leader_replicas", "log_start_offset", "high_watermark", "size_bytes", "adding_replicas", "removing_replicas", "offline_reason", "archive", "size_limit", "mirror")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -147,6 +147,7 @@ class PartitionDescription(_message.Message):
     OFFLINE_REASON_FIELD_NUMBER: _ClassVar[int]
     ARCHIVE_FIELD_NUMBER: _ClassVar[int]
     SIZE_LIMIT_FIELD_NUMBER: _ClassVar[int]
+    MIRROR_FIELD_NUMBER: _ClassVar[int]
     partition: int
     leader: int
     leader_epoch: int
@@ -161,7 +162,24 @@ class PartitionDescription(_message.Message):
     offline_reason: str
     archive: ArchiveStatus
     size_limit: SizeLimitStatus
-    def __init__(self, partition: _Optional[int] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., in_sync_replicas: _Optional[_Iterable[int]] = ..., eligible_leader_replicas: _Optional[_Iterable[int]] = ..., log_start_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., size_bytes: _Optional[int] = ..., adding_replicas: _Optional[_Iterable[int]] = ..., removing_replicas: _Optional[_Iterable[int]] = ..., offline_reason: _Optional[str] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ..., size_limit: _Optional[_Union[SizeLimitStatus, _Mapping]] = ...) -> None: ...
+    mirror: MirrorStatus
+    def __init__(self, partition: _Optional[int] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., in_sync_replicas: _Optional[_Iterable[int]] = ..., eligible_leader_replicas: _Optional[_Iterable[int]] = ..., log_start_offset: _Optional[int] = ..., high_watermark: _Optional[int] = ..., size_bytes: _Optional[int] = ..., adding_replicas: _Optional[_Iterable[int]] = ..., removing_replicas: _Optional[_Iterable[int]] = ..., offline_reason: _Optional[str] = ..., archive: _Optional[_Union[ArchiveStatus, _Mapping]] = ..., size_limit: _Optional[_Union[SizeLimitStatus, _Mapping]] = ..., mirror: _Optional[_Union[MirrorStatus, _Mapping]] = ...) -> None: ...
+
+class MirrorStatus(_message.Message):
+    __slots__ = ("source", "source_end_offset", "lag_offsets", "behind_ms", "report_age_ms", "problem")
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    LAG_OFFSETS_FIELD_NUMBER: _ClassVar[int]
+    BEHIND_MS_FIELD_NUMBER: _ClassVar[int]
+    REPORT_AGE_MS_FIELD_NUMBER: _ClassVar[int]
+    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    source: str
+    source_end_offset: int
+    lag_offsets: int
+    behind_ms: int
+    report_age_ms: int
+    problem: str
+    def __init__(self, source: _Optional[str] = ..., source_end_offset: _Optional[int] = ..., lag_offsets: _Optional[int] = ..., behind_ms: _Optional[int] = ..., report_age_ms: _Optional[int] = ..., problem: _Optional[str] = ...) -> None: ...
 
 class SizeLimitStatus(_message.Message):
     __slots__ = ("used_bytes", "share_bytes", "topic_limit_bytes")

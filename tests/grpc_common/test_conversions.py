@@ -20,6 +20,7 @@ from ottla.model import administration, moves
 from ottla.model.acls import Acl
 from ottla.model.demotion import Demotion
 from ottla.model.image import QuotaEntity
+from ottla.model.mirroring import MirrorStatus
 from ottla.model.users import ScramCredential
 from ottla.security.access import Verdict
 from ottla.v1 import (
@@ -81,6 +82,7 @@ VALUES_OF_MESSAGES = {message: value for value, message in MESSAGES_OF_VALUES.it
     groups_pb2.ListGroupsResponse.Group: GroupListing,
     cluster_pb2.KeyIndexStatus: administration.KeyIndexStatus,
     topics_pb2.ArchiveStatus: administration.ArchiveStatus,
+    topics_pb2.MirrorStatus: MirrorStatus,
     topics_pb2.SizeLimitStatus: administration.SizeLimitStatus,
     transactions_pb2.TransactionListing: TransactionListing,
 }

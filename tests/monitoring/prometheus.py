@@ -33,6 +33,7 @@ SIZES = {
     "lossy": 4,
     "alone": 1,
     "queues": 1,
+    "copies": 1,
     "small": 1,
     "busy": 1,
     "broken": 1,

@@ -14,11 +14,13 @@ from ottla.cli.output import ByteCount, print_facts, print_json, print_table, sa
 from ottla.client.admin import consequences
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.cancelling import cancel_before_deletion
+from ottla.client.admin.copies import copy_health_of
 from ottla.client.admin.logs import Count, records_of_topics
 from ottla.client.admin.queue_retention import LIMITS, retention_warning
 from ottla.client.admin.size_limits import percent_used, usage_of
 from ottla.client.admin.sizes import archived_bytes, compaction_of, uploads_behind, with_sizes
 from ottla.client.admin.values import CreatedTopic, NewTopic, PartitionDescription, TopicDescription
+from ottla.config.topic_settings import MIRROR_SOURCE_ID
 from ottla.model.administration import (
     ArchiveStatus,
     CompactionProgress,
@@ -253,8 +255,10 @@ def _facts(topic: TopicDescription, configs: Sequence[ConfigEntry]) -> dict[str,
         "replicas": _replicas(topic),
     }
     for entry in configs:
-        if entry.source is not ConfigSource.DEFAULT_CONFIG:
+        if entry.source is not ConfigSource.DEFAULT_CONFIG and entry.key != MIRROR_SOURCE_ID.key:
             facts[entry.key] = entry.value
+    if health := copy_health_of(topic):
+        facts["copy"] = f"read-only, from {health.source}; {health.detail}"
     if usage := usage_of(topic):
         facts["size limit"] = str(usage)
     return facts
@@ -336,6 +340,7 @@ def _as_document(
                 "archive": each.archive
                 and {**asdict(each.archive), "is_behind": each.archive.is_behind},
                 "size_limit": each.size_limit and asdict(each.size_limit),
+                "mirror": each.mirror and asdict(each.mirror),
             }
             for each in topic.partitions
         ],

@@ -127,4 +127,5 @@ def _completed(topic: str, partition: PartitionDescription, hosted: Hosted) -> P
         size_bytes=found.size_bytes,
         archive=found.archive,
         size_limit=found.size_limit,
+        mirror=found.mirror,
     )

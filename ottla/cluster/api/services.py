@@ -66,6 +66,7 @@ from ottla.model.limits import (
     FETCH_RESPONSE_BYTES_MAX,
     FETCH_WAIT_MAX_MS,
 )
+from ottla.model.mirroring import MirrorStatus
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, TimestampType
 from ottla.runtime.files import Buffer
@@ -471,6 +472,7 @@ class PartitionDescription(Struct, frozen=True):
     """Why it has no leader, if that is for the log that this broker has."""
     archive: ArchiveStatus | None = None
     size_limit: SizeLimitStatus | None = None
+    mirror: MirrorStatus | None = None
 
 
 class TopicDescription(Struct, frozen=True):

@@ -45,11 +45,12 @@ class MirrorWatch:
         if not marks or (len(marks) < MARKS_MAX and now_ms - marks[-1].at_ms >= MARK_INTERVAL_MS):
             marks.append(_Mark(report.source_end_offset, now_ms))
 
-    def status(self, high_watermark: int, now_ms: int) -> MirrorStatus:
+    def status(self, source: str, high_watermark: int, now_ms: int) -> MirrorStatus:
         """Describe the mirror of a partition whose committed records end at ``high_watermark``."""
         lag = max(0, self._source_end_offset - high_watermark)
         marks = self._unreached(high_watermark)
         return MirrorStatus(
+            source=source,
             source_end_offset=self._source_end_offset,
             lag_offsets=lag,
             behind_ms=now_ms - marks[0].at_ms if lag and marks else 0,

@@ -219,6 +219,7 @@ def _described(
         key_index=partition.key_index,
         archive=archive,
         size_limit=size_limit,
+        mirror=partition.mirror_status,
     )
 
 
@@ -242,6 +243,7 @@ def _sampled(
         key_index=partition.key_index,
         archive=archive,
         size_limit=size_limit,
+        mirror=partition.mirror_status,
     )
 
 

@@ -165,6 +165,7 @@ class BrokerTopicsService:
             hosted.size_bytes,
             archive=hosted.archive,
             size_limit=hosted.size_limit,
+            mirror=hosted.mirror,
         )
 
     def _why_nowhere(self) -> StorageError | None:

@@ -124,7 +124,7 @@ async def test_full_copy_rejects_batches_but_accepts_the_report_of_that_problem(
         await leader.copy(second)
     await leader.copy(report=MirrorReport(2, "full"))
 
-    assert leader.partition("copy").mirror.status(1, leader.clock.now_ms()).problem == "full"
+    assert leader.partition("copy").mirror_status.problem == "full"
 
 
 @pytest.mark.parametrize("delay_steps", [0, 1, 7, 100])
@@ -134,7 +134,7 @@ def test_lag_in_time_is_the_age_of_the_oldest_missing_offset(delay_steps):
         now_ms, copied = step * MARK_INTERVAL_MS, max(0, step - delay_steps)
         watch.note(MirrorReport(step), copied, now_ms)
 
-        status = watch.status(copied, now_ms)
+        status = watch.status(SOURCE, copied, now_ms)
 
         assert status.lag_offsets == step - copied
         assert status.behind_ms == max(0, step - copied - 1) * MARK_INTERVAL_MS
@@ -142,10 +142,10 @@ def test_lag_in_time_is_the_age_of_the_oldest_missing_offset(delay_steps):
 
 def test_report_without_the_end_of_the_source_keeps_the_known_lag():
     watch = MirrorWatch(1_000)
-    assert watch.status(0, 61_000).is_silent
+    assert watch.status(SOURCE, 0, 61_000).is_silent
     watch.note(MirrorReport(10), 4, 61_000)
     watch.note(MirrorReport(-1, "unreachable"), 4, 400_000)
 
-    status = watch.status(4, 401_000)
+    status = watch.status(SOURCE, 4, 401_000)
 
     assert (status.lag_offsets, status.is_behind, status.is_silent) == (6, True, False)
