@@ -437,7 +437,7 @@ def _assemble(reader: _Reader, default_log_dir: Path) -> BrokerConfig:
             num_partitions=reader.number("num.partitions"),
             replication_factor=reader.number("default.replication.factor"),
         ),
-        groups=groups_config(reader.number),
+        groups=groups_config(reader.number, reader.text),
         transactions=transactions_config(reader.number),
         scheduled_records_max=reader.number("scheduled.records.max"),
         storage=_storage(reader, default_log_dir / f"broker-{node_id}"),

@@ -18,7 +18,7 @@ from ottla.config.share_settings import (
     share_settings,
 )
 from ottla.config.topic_settings import INT32_MAX
-from ottla.config.values import Number
+from ottla.config.values import Choice, Number
 from ottla.model.limits import (
     CLASSIC_GROUP_MEMBERS_MAX,
     CONSUMER_GROUP_MEMBERS_MAX,
@@ -103,6 +103,15 @@ GROUP_ROWS: Final = (
         default="1000",
         documentation="Minimum time between two partition assignments of a consumer group "
         "(KIP-848), so that members that start together do not each cause one. `ottla up` sets 0.",
+    ),
+    BrokerSetting(
+        key="group.consumer.migration.policy",
+        section=Section.GROUPS,
+        kind=Choice(("bidirectional", "upgrade", "downgrade", "disabled")),
+        default="bidirectional",
+        documentation="How a group with members may change its type: `upgrade` from classic to "
+        "consumer (KIP-848), `downgrade` back, or both. With `disabled`, the two protocols never "
+        "share a group.",
     ),
     BrokerSetting(
         key="offset.metadata.max.bytes",
@@ -199,6 +208,7 @@ class GroupSettings(Struct, frozen=True, kw_only=True):
     consumer_assignors: tuple[str, ...] = ("uniform", "range")
     """The assignors that members may request; the first is the default."""
     consumer_assignment_interval_ms: int = _default("group.consumer.assignment.interval.ms")
+    migration_policy: str = "bidirectional"
 
     share: ShareSettings = ShareSettings()
     """The broker's; :meth:`of_group` leaves them unchanged."""
@@ -235,8 +245,8 @@ class GroupsConfig(Struct, frozen=True, kw_only=True):
     topic_segment_bytes: int
 
 
-def groups_config(number: Callable[[str], int]) -> GroupsConfig:
-    """Build the typed settings; ``number`` returns the value of a key."""
+def groups_config(number: Callable[[str], int], text: Callable[[str], str]) -> GroupsConfig:
+    """Build the typed settings; ``number`` and ``text`` return the value of a key."""
     return GroupsConfig(
         coordinator=GroupSettings(
             initial_rebalance_delay_ms=number("group.initial.rebalance.delay.ms"),
@@ -247,6 +257,7 @@ def groups_config(number: Callable[[str], int]) -> GroupsConfig:
             consumer_heartbeat_interval_ms=number("group.consumer.heartbeat.interval.ms"),
             consumer_group_size_max=number("group.consumer.max.size"),
             consumer_assignment_interval_ms=number("group.consumer.assignment.interval.ms"),
+            migration_policy=text("group.consumer.migration.policy"),
             offset_metadata_characters_max=number("offset.metadata.max.bytes"),
             offsets_retention_ms=number("offsets.retention.minutes") * _MINUTE_MS,
             offsets_retention_check_interval_ms=number("offsets.retention.check.interval.ms"),

@@ -3,8 +3,11 @@
 Records are replayed in order. Records with the same key replace each other, and different keys may
 come in any order (see :meth:`~ottla.coordinator.shard.GroupShard.live_records`). So offsets may
 precede their group, and groups that have only offsets are created at the end. A classic group is a
-single record, of which the last one applies. No coordinator writes a classic group and a consumer
-group with the same id; if the log has both, the consumer group is kept.
+single record, of which the last one applies.
+
+The log has a classic group and a consumer group with the same id only if a conversion was too large
+for one batch, and was interrupted. The classic record is then complete, and the others may not be.
+So the classic group is kept if it has members.
 """
 
 from __future__ import annotations
@@ -135,15 +138,18 @@ class ShardLoading:
     def finish(self, now_ms: int, effects: Effects) -> None:
         """Let the groups begin, now that everything has been read."""
         self._offsets.recount()
-        for group_id, (record, stored) in self._classic.items():
-            if self._groups.consumer(group_id) is None:
-                group = self._groups.make_classic(group_id, now_ms)
-                group.restore(stored, record)
-                group.loaded(now_ms, effects)
-                if stored.members:
-                    self._groups.had_members_at(group_id, min(stored.state_since_ms, now_ms - 1))
         for consumer_group in self._groups.consumers():
             consumer_group.loaded(now_ms)
+        for group_id, (record, stored) in self._classic.items():
+            if (other := self._groups.consumer(group_id)) is not None:
+                if not stored.members:
+                    continue
+                other.dissolve(effects)
+            group = self._groups.make_classic(group_id, now_ms)
+            group.restore(stored, record)
+            group.loaded(now_ms, effects)
+            if stored.members:
+                self._groups.had_members_at(group_id, min(stored.state_since_ms, now_ms - 1))
         for group_id in self._offsets.group_ids:
             if self._groups.get(group_id) is None:
                 self._groups.make_classic(group_id, now_ms)

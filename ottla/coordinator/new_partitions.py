@@ -91,6 +91,12 @@ def _new_partitions(
             yield name, range(known, len(topic.partitions))
 
 
+def _has_classic_consumers(group: Group) -> bool:
+    if isinstance(group, ClassicGroup):
+        return not group.is_empty and group.is_of_consumers
+    return isinstance(group, ConsumerGroup) and group.has_classic_members
+
+
 class NewPartitions:
     """Lets the groups of one shard begin new partitions at their first record."""
 
@@ -174,9 +180,7 @@ class NewPartitions:
         self, group: Group | None, found: Sequence[CommittedOffset]
     ) -> Sequence[CommittedOffset]:
         """Add to what a group has committed the beginnings of topics made while it had members."""
-        if not self._made_ms or not isinstance(group, ClassicGroup):
-            return found
-        if group.is_empty or not group.is_of_consumers:
+        if not self._made_ms or group is None or not _has_classic_consumers(group):
             return found
         since_ms = self._groups.members_since_ms(group.group_id)
         return [

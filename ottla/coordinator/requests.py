@@ -10,7 +10,7 @@ Three kinds of group share the values here:
 * *classic* groups (``JoinGroup``, ``SyncGroup``, ``Heartbeat``, ``LeaveGroup``): members elect a
   leader among them, which assigns; the coordinator carries its assignments and never looks inside;
 * *consumer* groups (``ConsumerHeartbeat``, KIP-848): the coordinator assigns, and sends each member
-  its assignment in heartbeat responses;
+  its assignment in heartbeat responses. They may have classic members too;
 * groups without members, which only have offsets.
 
 Share groups have their own requests, in :mod:`ottla.coordinator.share.requests`.
@@ -358,7 +358,7 @@ class ClassicGroupDescription(Struct, frozen=True, kw_only=True):
 
 
 class DescribeClassicGroup(GroupRequest[ClassicGroupDescription], frozen=True, kw_only=True):
-    """Describe a group. Errors: ``GROUP_ID_NOT_FOUND``, for consumer groups too."""
+    """Describe a group. Errors: ``GROUP_ID_NOT_FOUND``, also if it has no classic members."""
 
 
 class ConsumerMemberDescription(Struct, frozen=True, kw_only=True):
@@ -374,6 +374,8 @@ class ConsumerMemberDescription(Struct, frozen=True, kw_only=True):
     subscribed_topic_regex: str | None
     assignment: Mapping[TopicId, Sequence[int]]
     target_assignment: Mapping[TopicId, Sequence[int]]
+    is_classic: bool = False
+    """It uses the classic protocol."""
 
 
 class ConsumerGroupDescription(Struct, frozen=True, kw_only=True):

@@ -4,12 +4,12 @@
 Request                no such group           a consumer group            a classic group
 =====================  ======================  ==========================  =========================
 ``JoinGroup``          is made, for a member   becomes classic if empty,   joins
-                       without an id           else 23
-``SyncGroup``,         25                      25                          done
+                       without an id           else joins (or 23)
+``SyncGroup``,         25                      done for a classic member   done
 ``Heartbeat``
 ``LeaveGroup``         25 for each member      done                        done
-``ConsumerHeartbeat``  is made, to join        done                        turns consumer if empty,
-                       (epoch 0), else 69                                  to join, else 69
+``ConsumerHeartbeat``  is made, to join        done                        is converted, to join
+                       (epoch 0), else 69                                  (or 69), else 25
 ``CommitOffsets``      is made, without a      done                        done
                        generation, else 69;
                        22 for old clients
@@ -17,12 +17,13 @@ Request                no such group           a consumer group            a cla
 ``DeleteOffsets``      69                      done                        68 if it has members that
                                                                            are no consumers
 ``DeleteGroup``        69                      68 if it has members        68 if it has members
-``Describe...``        69                      as a consumer group,        as a classic group,
-                                               else 69                     else 69
+``Describe...``        69                      as a consumer group; with   as a classic group,
+                                               classic members, as both    else 69
 =====================  ======================  ==========================  =========================
 
 The numbers are Kafka's error codes: 22 ``ILLEGAL_GENERATION``, 23 ``INCONSISTENT_GROUP_PROTOCOL``,
 25 ``UNKNOWN_MEMBER_ID``, 68 ``NON_EMPTY_GROUP``, 69 ``GROUP_ID_NOT_FOUND``.
+:mod:`ottla.coordinator.mixed` decides whether members of both protocols can share a group.
 
 A share group can be deleted like any other. It rejects ``JoinGroup`` with 23; it has no members and
 no committed offsets for the other requests here, or rejects them with 69.
@@ -36,7 +37,7 @@ from typing import Any
 from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.classic import requests as classic_requests
 from ottla.coordinator.classic.group import ClassicGroup
-from ottla.coordinator.classic.joining import ClassicJoining
+from ottla.coordinator.classic.joining import ClassicJoining, check_protocol_count
 from ottla.coordinator.classic.member import PER_MEMBER_BYTES, protocol_bytes
 from ottla.coordinator.classic.subscription import CONSUMER_PROTOCOL_TYPE
 from ottla.coordinator.consumer.group import ConsumerGroup
@@ -45,10 +46,13 @@ from ottla.coordinator.consumer.requests import check_heartbeat
 from ottla.coordinator.effects import Effects, Token
 from ottla.coordinator.group_table import CommittingGroup, Group, GroupTable, share_group_conflict
 from ottla.coordinator.mirrored_commits import mirror_rejections
+from ottla.coordinator.mixed import conversion
+from ottla.coordinator.mixed import requests as mixed_requests
 from ottla.coordinator.new_partitions import NewPartitions
 from ottla.coordinator.offsets import CommittedOffsets
 from ottla.coordinator.request_rules import check_join
 from ottla.coordinator.requests import (
+    ClassicGroupDescription,
     CommitOffsets,
     ConsumerHeartbeat,
     ConsumerJoin,
@@ -113,7 +117,7 @@ class GroupServing:
             case DeleteGroup():
                 self._delete_group(token, request, effects)
             case DescribeClassicGroup():
-                effects.answer(token, classic_requests.describe(self._known_classic(request)))
+                effects.answer(token, self._describe_classic(request))
             case DescribeConsumerGroup():
                 effects.answer(token, self._known_consumer(request).describe())
             case _:
@@ -126,14 +130,9 @@ class GroupServing:
             case JoinGroup():
                 self._join(token, request, now_ms, effects)
             case SyncGroup():
-                group = self._group_of_member(request)
-                assigned = sum(len(member.assignment) for member in group.members)
-                assignments = sum(map(len, request.assignments.values()))
-                self._groups.check_room(request.group_id, assignments - assigned)
-                classic_requests.sync(group, token, request, now_ms, effects)
+                self._sync(token, request, now_ms, effects)
             case Heartbeat():
-                group = self._group_of_member(request)
-                classic_requests.heartbeat(group, token, request, now_ms, effects)
+                self._heartbeat(token, request, now_ms, effects)
             case LeaveGroup():
                 self._leave(token, request, now_ms, effects)
             case ConsumerHeartbeat():
@@ -150,16 +149,8 @@ class GroupServing:
             raise InconsistentGroupProtocolError(share_group_conflict(request.group_id))
         self._groups.check_room(request.group_id, _bytes_more(request, present))
         if isinstance(present, ConsumerGroup) and not present.is_empty:
-            is_shared = any(one.name in CLASSIC_PROTOCOLS for one in request.protocols)
-            is_consumer = request.protocol_type == CONSUMER_PROTOCOL_TYPE
-            if is_shared and is_consumer and present.request_classic():
-                raise CoordinatorLoadInProgressError(
-                    f"Group {request.group_id!r} is switching to the classic protocol; retry."
-                )
-            raise InconsistentGroupProtocolError(
-                f"Group {request.group_id!r} has members that use the new consumer protocol "
-                "(group.protocol=consumer). Use the same protocol, or stop them first."
-            )
+            self._join_consumer_group(token, request, present, now_ms, effects)
+            return
         if not isinstance(present, ClassicGroup):
             if request.member_id:
                 raise _unknown(request, request.member_id)
@@ -167,6 +158,43 @@ class GroupServing:
                 self._groups.bury(present, effects)
             present = self._groups.make_classic(request.group_id, now_ms)
         ClassicJoining(present, token, request, now_ms, effects).join()
+
+    def _join_consumer_group(
+        self, token: Token, request: JoinGroup, group: ConsumerGroup, now_ms: int, effects: Effects
+    ) -> None:
+        check_protocol_count(request.group_id, request.protocol_type, request.protocols)
+        try:
+            conversion.check_classic_join(group, request.protocol_type)
+            effects.answer(token, mixed_requests.join(group, request, now_ms, effects))
+        except InconsistentGroupProtocolError as reason:
+            is_shared = any(one.name in CLASSIC_PROTOCOLS for one in request.protocols)
+            is_consumer = request.protocol_type == CONSUMER_PROTOCOL_TYPE
+            if is_shared and is_consumer and group.request_classic():
+                raise CoordinatorLoadInProgressError(
+                    f"Group {request.group_id!r} is switching to the classic protocol; retry."
+                ) from None
+            raise InconsistentGroupProtocolError(
+                _cannot_mix(request.group_id, GroupType.CONSUMER, reason)
+            ) from None
+
+    def _sync(self, token: Token, request: SyncGroup, now_ms: int, effects: Effects) -> None:
+        group = self._group_of_member(request)
+        if isinstance(group, ConsumerGroup):
+            effects.answer(token, mixed_requests.sync(group, request, now_ms))
+            conversion.downgrade_if_due(self._groups, group, now_ms, effects)
+            return
+        assigned = sum(len(member.assignment) for member in group.members)
+        assignments = sum(map(len, request.assignments.values()))
+        self._groups.check_room(request.group_id, assignments - assigned)
+        classic_requests.sync(group, token, request, now_ms, effects)
+
+    def _heartbeat(self, token: Token, request: Heartbeat, now_ms: int, effects: Effects) -> None:
+        group = self._group_of_member(request)
+        if isinstance(group, ConsumerGroup):
+            mixed_requests.heartbeat(group, request, now_ms)
+            effects.answer(token, None, after_commit=False)
+        else:
+            classic_requests.heartbeat(group, token, request, now_ms, effects)
 
     def _leave(self, token: Token, request: LeaveGroup, now_ms: int, effects: Effects) -> None:
         group = self._groups.get(request.group_id)
@@ -192,22 +220,40 @@ class GroupServing:
         if isinstance(present, ConsumerGroup):
             effects.answer(token, present.heartbeat(request, now_ms, effects))
             return
-        if request.member_epoch != ConsumerJoin.JOIN:
+        if request.member_epoch == ConsumerJoin.JOIN:
+            self._begin_consumer_group(token, request, present, now_ms, effects)
+        elif present is None or present.is_empty:
             raise GroupIdNotFoundError(f"There is no consumer group {request.group_id!r}.")
-        if present is not None and not present.is_empty:
-            raise GroupIdNotFoundError(
-                f"Group {request.group_id!r} has members that use the classic protocol "
-                "(group.protocol=classic). Use the same protocol, or stop them first."
+        else:
+            # It may have been converted since the member was removed. Clients rejoin only for this.
+            raise UnknownMemberIdError(
+                f"Group {request.group_id!r} has no member {request.member_id!r}: rejoin the group."
             )
+
+    def _begin_consumer_group(
+        self,
+        token: Token,
+        request: ConsumerHeartbeat,
+        classic: ClassicGroup | None,
+        now_ms: int,
+        effects: Effects,
+    ) -> None:
         self._groups.check_room(request.group_id, 0)
         group = self._groups.make_consumer(request.group_id, self.image)
-        later = Effects()
-        answer = group.heartbeat(request, now_ms, later)
-        if present is not None:
-            self._groups.bury(present, effects)
+        if_accepted = Effects()
+        if classic is not None and not classic.is_empty:
+            try:
+                conversion.upgrade(classic, group, now_ms, if_accepted)
+            except InconsistentGroupProtocolError as reason:
+                raise GroupIdNotFoundError(
+                    _cannot_mix(request.group_id, GroupType.CLASSIC, reason)
+                ) from None
+        effects.answer(token, group.heartbeat(request, now_ms, if_accepted))
+        effects.records += if_accepted.records
+        if classic is not None:
+            conversion.answer_waiting(classic, group, now_ms, effects)
+            classic.bury(effects)
         self._groups.keep(group)
-        effects.records += later.records
-        effects.answer(token, answer)
 
     # --- Offsets ---
 
@@ -273,9 +319,9 @@ class GroupServing:
         self._groups.forget(group.group_id)
         effects.answer(token, None)
 
-    def _group_of_member(self, request: SyncGroup | Heartbeat) -> ClassicGroup:
-        group = self._groups.classic(request.group_id)
-        if group is None:
+    def _group_of_member(self, request: SyncGroup | Heartbeat) -> CommittingGroup:
+        group = self._groups.get(request.group_id)
+        if group is None or isinstance(group, ShareGroup):
             raise _unknown(request, request.member_id)
         return group
 
@@ -285,13 +331,15 @@ class GroupServing:
             raise GroupIdNotFoundError(share_group_conflict(request.group_id))
         return group
 
-    def _known_classic(self, request: DescribeClassicGroup) -> ClassicGroup:
+    def _describe_classic(self, request: DescribeClassicGroup) -> ClassicGroupDescription:
         group = self._known_committing(request)
-        if not isinstance(group, ClassicGroup):
+        if isinstance(group, ClassicGroup):
+            return classic_requests.describe(group)
+        if not group.has_classic_members:
             raise GroupIdNotFoundError(
                 f"Group {request.group_id!r} is a consumer group, not a classic one."
             )
-        return group
+        return mixed_requests.describe(group)
 
     def _known_consumer(self, request: DescribeConsumerGroup) -> ConsumerGroup:
         group = self._known_committing(request)
@@ -305,6 +353,8 @@ class GroupServing:
 def _bytes_more(request: JoinGroup, group: Group | None) -> int:
     """Return what a member that joins takes more than it does already, roughly."""
     size = PER_MEMBER_BYTES + protocol_bytes(request.protocols)
+    if isinstance(group, ConsumerGroup):
+        return size - group.bytes_of(request.member_id)
     if not isinstance(group, ClassicGroup):
         return size
     member = group.members.get(request.member_id)
@@ -341,6 +391,13 @@ def _unknown(request: GroupRequest[Any], member_id: str) -> UnknownMemberIdError
     return UnknownMemberIdError(
         f"There is no classic group {request.group_id!r}, so member {member_id!r} is unknown: "
         "rejoin the group."
+    )
+
+
+def _cannot_mix(group_id: str, present: GroupType, reason: OttlaError) -> str:
+    return (
+        f"Group {group_id!r} has members with group.protocol={present.value}, and cannot have "
+        f"members of both protocols: {reason}. Use the same protocol, or stop them first."
     )
 
 

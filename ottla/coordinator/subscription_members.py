@@ -1,7 +1,8 @@
 """Members that a broker is on behalf of a subscriber. Their ids name that broker's registration.
 
 So a coordinator sees in the metadata when their broker has died, and need not wait for their
-sessions to expire. They speak both protocols, and switch to the classic one for a classic consumer.
+sessions to expire. They speak both protocols, and switch to the classic one for a classic consumer
+if the group cannot have members of both.
 """
 
 from __future__ import annotations

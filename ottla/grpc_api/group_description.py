@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import struct
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
 from ottla.cluster.api.services import GroupsService
+from ottla.coordinator.classic.consumer_protocol import read_assignment
 from ottla.coordinator.requests import (
     ClassicGroupDescription,
     ConsumerGroupDescription,
@@ -25,17 +25,8 @@ from ottla.model.errors import GroupIdNotFoundError, UnsupportedVersionError
 from ottla.model.ids import TopicId
 from ottla.model.image import ClusterImage
 from ottla.v1 import groups_pb2
-from ottla.wire.codec import read_message
-from ottla.wire.malformed import MalformedError
-from ottla.wire.messages.consumer_protocol_assignment import (
-    ConsumerProtocolAssignment,
-    TopicPartition,
-)
 
 CONSUMER_PROTOCOL: Final = "consumer"
-
-_VERSION: Final = struct.Struct(">h")
-_VERSION_MAX: Final = 3
 
 
 async def described(
@@ -106,6 +97,7 @@ def _consumer_group(
             client_host=member.client_host,
             rack=member.rack_id or "",
             member_epoch=member.member_epoch,
+            is_classic=member.is_classic,
         )
         described_member.subscription.topics.extend(member.subscribed_topic_names)
         described_member.subscription.pattern = member.subscribed_topic_regex or ""
@@ -132,8 +124,8 @@ def _classic_group(
             client_host=member.client_host,
         )
         if group.protocol_type == CONSUMER_PROTOCOL:
-            assigned = _assigned(member.assignment)
-            for topic in assigned:
+            read = read_assignment(member.assignment)
+            for topic in () if read is None else read.assigned_partitions:
                 known = image.topics.get(topic.topic)
                 described_member.assignment.topics.add(
                     topic=topic.topic,
@@ -141,20 +133,6 @@ def _classic_group(
                     partitions=sorted(topic.partitions),
                 )
     return response
-
-
-def _assigned(assignment: bytes) -> list[TopicPartition]:
-    """Return what the leader of a classic group gave a member, as far as it can be read."""
-    if len(assignment) < _VERSION.size:
-        return []
-    (version,) = _VERSION.unpack_from(assignment)
-    kind = ConsumerProtocolAssignment
-    try:
-        # Later versions only add to what earlier ones say.
-        message = read_message(kind, min(max(version, 0), _VERSION_MAX), assignment[2:])
-    except MalformedError:
-        return []
-    return message.assigned_partitions
 
 
 def add_assignment(

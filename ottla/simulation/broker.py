@@ -276,6 +276,8 @@ def _config(machine: Machine) -> BrokerConfig:
             "log.disk.reserve.bytes": "0",
             "offsets.topic.num.partitions": "2",
             "offsets.topic.replication.factor": "3",
+            "group.initial.rebalance.delay.ms": "100",
+            "group.min.session.timeout.ms": "2000",
             "group.consumer.session.timeout.ms": "2000",
             "group.consumer.heartbeat.interval.ms": "200",
             "group.consumer.assignment.interval.ms": "100",

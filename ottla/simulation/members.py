@@ -27,6 +27,7 @@ from ottla.coordinator.requests import (
 from ottla.model.errors import (
     FencedMemberEpochError,
     GroupIdNotFoundError,
+    IllegalGenerationError,
     RetriableError,
     StaleMemberEpochError,
     UnknownMemberIdError,
@@ -48,6 +49,7 @@ SESSION_LEAST_MS: Final = 1_800
 NO_MEMBER: Final = (
     FencedMemberEpochError,
     GroupIdNotFoundError,
+    IllegalGenerationError,
     StaleMemberEpochError,
     UnknownMemberIdError,
 )
@@ -57,10 +59,14 @@ NO_MEMBER: Final = (
 class Group:
     """What all members of a group got as answers."""
 
-    def __init__(self, group_id: str, partitions: Sequence[TopicPartition]) -> None:
+    def __init__(
+        self, group_id: str, partitions: Sequence[TopicPartition], *, is_mixed: bool = False
+    ) -> None:
         """Know of no member yet; ``partitions`` are those of the topics that all subscribe to."""
         self.group_id: Final = group_id
         self.partitions: Final = partitions
+        self.is_mixed: Final = is_mixed
+        """Some members are classic. Epochs then start again when the empty group changes type."""
         self.members: list[Member] = []
         """Those that live."""
         self._owners: dict[tuple[TopicPartition, int], str] = {}
@@ -71,13 +77,15 @@ class Group:
         """Note what a member is given in its epoch."""
         self.members = [each for each in self.members if each.alive]
         for partition in partitions:
-            owner = self._owners.setdefault((partition, member.epoch), member.name)
+            owner = member.name
+            if not self.is_mixed:
+                owner = self._owners.setdefault((partition, member.epoch), member.name)
             others = [
                 other.name
                 for other in self.members
                 if other is not member
                 and partition in other.positions
-                and other.epoch <= member.epoch
+                and (member.is_in_session if self.is_mixed else other.epoch <= member.epoch)
                 and other.is_in_session
             ]
             if owner != member.name or others:
@@ -122,7 +130,7 @@ class Member(CoroutineClient):
         self.epoch = ConsumerJoin.JOIN
         self.positions: dict[TopicPartition, Offset] = {}
         """Of the partitions that it has."""
-        self._id: Final = f"member{self.number}"
+        self._id = f"member{self.number}"
         self._pause_max_ms = pause_max_ms
         self._says_all = True
         """Whether the next heartbeat says everything: the first does, and one after a silence."""
@@ -157,7 +165,7 @@ class Member(CoroutineClient):
         answer = await self._coordinator.ask(lambda services: services.groups.submit(request))
         outcome = answer[0] if isinstance(answer, list | tuple) else answer
         if isinstance(outcome, NO_MEMBER):
-            self._lose_all()
+            self._commit_rejected(outcome)
         elif isinstance(answer, list | tuple) and outcome is None:
             self._has_committed(request)
         else:
@@ -234,11 +242,12 @@ class Member(CoroutineClient):
     async def _find_positions(self, partitions: Sequence[TopicPartition]) -> None:
         """Begin where the group has committed; while a transaction is open, wait for its end."""
         least = {partition: self.group.committed_to(partition) for partition in partitions}
+        member_id, epoch = self._as_reader()
         request = FetchOffsets(
             group_id=self.group.group_id,
             partitions=partitions,
-            member_id=self._id,
-            member_epoch=self.epoch,
+            member_id=member_id,
+            member_epoch=epoch,
             require_stable=True,
         )
 
@@ -259,7 +268,15 @@ class Member(CoroutineClient):
             self.group.found(one.topic_partition, offset, least=least[one.topic_partition])
             self.positions[one.topic_partition] = offset
 
+    def _as_reader(self) -> tuple[str | None, int]:
+        """Return the member id and epoch with which it asks for committed offsets."""
+        return self._id, self.epoch
+
     # --- Commits ---
+
+    def _commit_rejected(self, error: object) -> None:
+        del error
+        self._lose_all()
 
     def _commit_of(self, partition: TopicPartition, offset: Offset) -> CommitOffsets:
         self.group.commits(partition, offset)

@@ -53,6 +53,9 @@ TRANSACTIONS: Final = Profile(
 )
 """Transactions in every seed, and little else: as fast as a usual one without."""
 
+GROUPS: Final = replace(TRANSACTIONS, members=1.0, transactions=1 / 2, classic_members=3 / 5)
+"""Members change their protocol when they restart, so that groups are converted both ways."""
+
 COMPACTION: Final = replace(
     TRANSACTIONS,
     weights={**WEIGHTS, "long absence": 12, "wrong files": 6, "restored backup": 4},
@@ -295,6 +298,7 @@ DEGRADED: Final = replace(
 PROFILES: Final = {
     "usual": USUAL,
     "transactions": TRANSACTIONS,
+    "groups": GROUPS,
     "compaction": COMPACTION,
     "wrong-files": WRONG_FILES,
     "queues": QUEUES,

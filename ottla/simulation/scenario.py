@@ -119,6 +119,8 @@ class Profile:
     """How likely groups commit offsets."""
     members: float = 1 / 3
     """How likely a group has members."""
+    classic_members: float = 0.0
+    """How likely each start of a group's member uses the classic protocol."""
     transactions: float = 1 / 3
     """How likely there are transactions, and a group that processes what they write."""
     compaction: float = 1 / 4
@@ -397,6 +399,7 @@ class Scenario:
     def _start_clients(self) -> None:
         world, profile = self.world, self._profile
         site = Site(
+            classic_members=self._profile.classic_members,
             world=world,
             network=self.network,
             brokers=[int(machine.id) for machine in self.machines],

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 
 from ottla.model.ids import Offset, TopicPartition
 from ottla.simulation.applications import Application
+from ottla.simulation.classic_members import ClassicMember, ClassicProcessor
 from ottla.simulation.clients import SimulatedConsumer
 from ottla.simulation.history import History
 from ottla.simulation.members import Group, Member, Processor
@@ -54,6 +55,16 @@ class Site:
     """How likely the producers of a workload use the second version of transactions."""
     safe_producers: float
     """How likely a producer of transfers is never killed, so that it keeps its epoch for long."""
+    classic_members: float
+    """How likely each start of a group's member uses the classic protocol."""
+
+    def group(self, group_id: str, partitions: Sequence[TopicPartition]) -> Group:
+        """Return a new group."""
+        return Group(group_id, partitions, is_mixed=self.classic_members > 0)
+
+    def starts_classic(self) -> bool:
+        """Draw whether a member uses the classic protocol."""
+        return self.classic_members > 0 and self.world.chance(self.classic_members)
 
 
 class GroupWorkload:
@@ -113,10 +124,11 @@ def committing_group(
 ) -> GroupWorkload:
     """Make a group whose members commit offsets."""
     world = where.world
-    group = Group(group_id, partitions)
+    group = where.group(group_id, partitions)
 
     def member() -> Member:
-        return Member(
+        kind = ClassicMember if where.starts_classic() else Member
+        return kind(
             world,
             where.network,
             next(where.numbers),
@@ -153,7 +165,7 @@ class TransactionWorkload:
         ]
         self.groups: list[GroupWorkload] = []
         if processed:
-            group = Group("processors", transfers)
+            group = where.group("processors", transfers)
             members = [
                 Application(world, partial(self._processing, group, processed, number))
                 for number in range(2)
@@ -192,7 +204,8 @@ class TransactionWorkload:
 
     def _processing(self, group: Group, output: Sequence[TopicPartition], number: int) -> Processor:
         where = self._where
-        return Processor(
+        kind = ClassicProcessor if where.starts_classic() else Processor
+        return kind(
             where.world,
             where.network,
             next(where.numbers),

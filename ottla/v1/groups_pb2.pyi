@@ -252,7 +252,7 @@ class DescribeGroupRequest(_message.Message):
 class DescribeGroupResponse(_message.Message):
     __slots__ = ("group_id", "type", "state", "protocol_type", "assignor", "epoch", "members", "coordinator_id", "history")
     class Member(_message.Message):
-        __slots__ = ("member_id", "instance_id", "client_id", "client_host", "rack", "member_epoch", "subscription", "assignment", "target")
+        __slots__ = ("member_id", "instance_id", "client_id", "client_host", "rack", "member_epoch", "subscription", "assignment", "target", "is_classic")
         MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
         INSTANCE_ID_FIELD_NUMBER: _ClassVar[int]
         CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
@@ -262,6 +262,7 @@ class DescribeGroupResponse(_message.Message):
         SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
         ASSIGNMENT_FIELD_NUMBER: _ClassVar[int]
         TARGET_FIELD_NUMBER: _ClassVar[int]
+        IS_CLASSIC_FIELD_NUMBER: _ClassVar[int]
         member_id: str
         instance_id: str
         client_id: str
@@ -271,7 +272,8 @@ class DescribeGroupResponse(_message.Message):
         subscription: GroupSubscription
         assignment: GroupAssignment
         target: GroupAssignment
-        def __init__(self, member_id: _Optional[str] = ..., instance_id: _Optional[str] = ..., client_id: _Optional[str] = ..., client_host: _Optional[str] = ..., rack: _Optional[str] = ..., member_epoch: _Optional[int] = ..., subscription: _Optional[_Union[GroupSubscription, _Mapping]] = ..., assignment: _Optional[_Union[GroupAssignment, _Mapping]] = ..., target: _Optional[_Union[GroupAssignment, _Mapping]] = ...) -> None: ...
+        is_classic: bool
+        def __init__(self, member_id: _Optional[str] = ..., instance_id: _Optional[str] = ..., client_id: _Optional[str] = ..., client_host: _Optional[str] = ..., rack: _Optional[str] = ..., member_epoch: _Optional[int] = ..., subscription: _Optional[_Union[GroupSubscription, _Mapping]] = ..., assignment: _Optional[_Union[GroupAssignment, _Mapping]] = ..., target: _Optional[_Union[GroupAssignment, _Mapping]] = ..., is_classic: _Optional[bool] = ...) -> None: ...
     class History(_message.Message):
         __slots__ = ("age_ms", "records")
         AGE_MS_FIELD_NUMBER: _ClassVar[int]

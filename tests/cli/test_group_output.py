@@ -71,6 +71,10 @@ def test_partitions_of_several_topics_are_sorted() -> None:
     assert group_work.partitions_text(partitions) == "logs 0; web 0-1"
 
 
+def test_classic_member_of_a_consumer_group_is_marked() -> None:
+    assert group_work._name_of(a_member(is_classic=True)) == "id-1 (classic)"
+
+
 def test_member_that_reads_nothing_says_so_and_what_it_will_read() -> None:
     assert group_work._reads(a_member()) == "nothing"
     assert group_work._reads(a_member(target=frozenset({WEB_0}))) == "nothing (soon: web 0)"

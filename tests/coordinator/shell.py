@@ -128,11 +128,11 @@ class Shell:
             self.answers[answer.token] = answer.value
 
     def _new_shard(self) -> GroupShard:
-        shard = GroupShard(self.settings, new_member_id=self._new_member_id)
+        shard = GroupShard(self.settings, new_member_id=self.new_member_id)
         shard.image_changed(self.image, self.now_ms)
         return shard
 
-    def _new_member_id(self, prefix: str) -> str:
+    def new_member_id(self, prefix: str) -> str:
         self._ids += 1
         return f"{prefix}-{self._ids}"
 

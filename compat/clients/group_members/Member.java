@@ -23,6 +23,8 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 public final class Member {
   private static final String PACKAGE = "org.apache.kafka.clients.consumer.";
   private static volatile boolean stopping = false;
+  // The client itself rejects commits while it rejoins; they are repeated on revocation.
+  private static final Map<TopicPartition, OffsetAndMetadata> UNCOMMITTED = new HashMap<>();
 
   private Member() {}
 
@@ -72,17 +74,23 @@ public final class Member {
     return settings;
   }
 
-  private static final class Listener implements ConsumerRebalanceListener {
+  private record Listener(KafkaConsumer<String, String> consumer)
+      implements ConsumerRebalanceListener {
     @Override
     public void onPartitionsAssigned(Collection<TopicPartition> partitions) {}
 
     @Override
     public void onPartitionsRevoked(Collection<TopicPartition> partitions) {
+      if (!UNCOMMITTED.isEmpty()) {
+        commit(consumer, new HashMap<>(UNCOMMITTED));
+        UNCOMMITTED.keySet().removeAll(partitions);
+      }
       tell("revoked", partitions(partitions.stream().map(TopicPartition::partition).toList()));
     }
 
     @Override
     public void onPartitionsLost(Collection<TopicPartition> partitions) {
+      UNCOMMITTED.clear();
       tell("lost", partitions(partitions.stream().map(TopicPartition::partition).toList()));
     }
   }
@@ -93,7 +101,9 @@ public final class Member {
     done.forEach((place, offset) -> plain.put("\"" + place.partition() + "\"", offset.offset()));
     String offsets = ", \"offsets\": " + plain.toString().replace('=', ':');
     try {
+      UNCOMMITTED.putAll(done);
       consumer.commitSync(done);
+      UNCOMMITTED.keySet().removeAll(done.keySet());
       tell("committed", offsets);
     } catch (KafkaException error) {
       tell("not committed", offsets + why(error));
@@ -115,7 +125,7 @@ public final class Member {
                 }));
     Set<Integer> told = null;
     try (KafkaConsumer<String, String> consumer = new KafkaConsumer<>(settings(arguments))) {
-      consumer.subscribe(Set.of(arguments[2]), new Listener());
+      consumer.subscribe(Set.of(arguments[2]), new Listener(consumer));
       while (!stopping) {
         Map<TopicPartition, OffsetAndMetadata> done = new HashMap<>();
         for (ConsumerRecord<String, String> record : consumer.poll(Duration.ofMillis(100))) {

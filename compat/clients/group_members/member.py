@@ -35,6 +35,7 @@ def commit() -> None:
         results = consumer.commit(offsets=asked, asynchronous=False)
     except KafkaException as error:
         tell("not committed", offsets=offsets, why=str(error.args[0]))
+        pending.update(offsets)  # A classic group rejects commits while it rebalances.
         return
     bad = {one.partition: str(one.error) for one in results if one.error}
     if bad:
@@ -45,6 +46,8 @@ def commit() -> None:
 def revoked(_consumer: Consumer, partitions: list[TopicPartition]) -> None:
     tell("revoked", partitions=[one.partition for one in partitions])
     commit()
+    for one in partitions:
+        pending.pop(one.partition, None)
 
 
 def lost(_consumer: Consumer, partitions: list[TopicPartition]) -> None:

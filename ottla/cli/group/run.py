@@ -159,7 +159,8 @@ def _facts(group: GroupDescription) -> dict[str, object]:
 
 
 def _name_of(member: GroupMemberDescription) -> str:
-    return f"{member.instance_id} ({member.member_id})" if member.instance_id else member.member_id
+    name = f"{member.instance_id} ({member.member_id})" if member.instance_id else member.member_id
+    return f"{name} (classic)" if member.is_classic else name
 
 
 def _reads(member: GroupMemberDescription) -> str:

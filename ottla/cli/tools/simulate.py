@@ -29,7 +29,7 @@ def _as_seeds(context: click.Context, parameter: click.Parameter, value: str) ->
 @click.option(
     "--profile",
     metavar="NAME",
-    help="The mix of clients and faults: usual (the default), transactions, compaction, "
+    help="The mix of clients and faults: usual (the default), transactions, groups, compaction, "
     "wrong-files, queues, restarts, schemas, moves, backups, voters, archive, disasters, "
     "overload, crowds, keys, clocks, full-disks or degraded.",
 )

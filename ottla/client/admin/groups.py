@@ -49,6 +49,8 @@ class GroupMemberDescription:
     assignment: frozenset[TopicPartition]
     target: frozenset[TopicPartition]
     """The member's target assignment; empty in classic groups."""
+    is_classic: bool = False
+    """In a group of type ``consumer``: this member uses the classic protocol."""
 
     @property
     def address(self) -> str:

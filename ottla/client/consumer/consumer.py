@@ -122,7 +122,7 @@ class Consumer:
             UnknownTopicOrPartitionError: a topic does not exist.
             AccessDeniedError: a broker rejected this client's credentials.
             ClientClosedError: the consumer was stopped; create a new one.
-            GroupIdNotFoundError: the group has members that use the classic protocol.
+            GroupIdNotFoundError: the group has classic members, and cannot be converted.
             GroupMaxSizeReachedError: the group is full.
             UnreleasedInstanceIdError: another consumer is active with ``group_instance_id``.
             InvalidRegularExpressionError: the subscription pattern is invalid.

@@ -9,25 +9,20 @@ owner; that member revokes it and rejoins, and the next generation assigns it (K
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Final, NamedTuple, TypeVar
+from typing import NamedTuple
 
+from ottla.coordinator.classic.consumer_protocol import (
+    read_assignment,
+    read_subscription,
+    write_assignment,
+    write_subscription,
+)
 from ottla.coordinator.consumer.assignors.assignor import MemberToAssign
 from ottla.coordinator.consumer.assignors.range import assign_ranges
 from ottla.coordinator.requests import JoinedMember
 from ottla.model.ids import TopicId
 from ottla.model.image import TopicImage
-from ottla.wire.codec import read_message, write_message
-from ottla.wire.malformed import MalformedError
-from ottla.wire.messages.consumer_protocol_assignment import (
-    ConsumerProtocolAssignment,
-    TopicPartition,
-)
 from ottla.wire.messages.consumer_protocol_subscription import ConsumerProtocolSubscription
-
-M = TypeVar("M", ConsumerProtocolAssignment, ConsumerProtocolSubscription)
-
-_VERSION_BYTES: Final = 2
-_OWNED_SINCE_VERSION: Final = 1
 
 
 class Assignments(NamedTuple):
@@ -39,12 +34,13 @@ class Assignments(NamedTuple):
 
 def subscription_to(topic: str) -> bytes:
     """Return a member's metadata."""
-    return _written(ConsumerProtocolSubscription(topics=[topic]))
+    return write_subscription([topic])
 
 
 def partitions_in(assignment: bytes, topic: str) -> tuple[int, ...]:
     """Return the partitions of a topic in a member's assignment; none if it is malformed."""
-    assigned = _read(ConsumerProtocolAssignment, assignment).assigned_partitions
+    read = read_assignment(assignment)
+    assigned = () if read is None else read.assigned_partitions
     return tuple(number for each in assigned if each.topic == topic for number in each.partitions)
 
 
@@ -59,7 +55,7 @@ def assign(members: Sequence[JoinedMember], topics: Mapping[str, TopicImage]) ->
     owners: dict[tuple[str, int], str] = {}
     to_assign: dict[str, MemberToAssign] = {}
     for member in members:
-        subscription = _read(ConsumerProtocolSubscription, member.metadata)
+        subscription = read_subscription(member.metadata) or ConsumerProtocolSubscription()
         names |= dict.fromkeys(subscription.topics)
         for owned in subscription.owned_partitions:
             owners |= {(owned.topic, number): member.member_id for number in owned.partitions}
@@ -72,22 +68,9 @@ def assign(members: Sequence[JoinedMember], topics: Mapping[str, TopicImage]) ->
     counts = {topic_id: len(topic.partitions) for topic_id, topic in known.items()}
     by_member = {}
     for member_id, target in assign_ranges(to_assign, counts).items():
-        assigned = []
+        assigned = {}
         for topic_id, numbers in target.items():
             name = known[topic_id].name
-            free = [n for n in sorted(numbers) if owners.get((name, n), member_id) == member_id]
-            assigned.append(TopicPartition(topic=name, partitions=free))
-        by_member[member_id] = _written(ConsumerProtocolAssignment(assigned_partitions=assigned))
+            assigned[name] = [n for n in numbers if owners.get((name, n), member_id) == member_id]
+        by_member[member_id] = write_assignment(assigned)
     return Assignments(by_member, tuple(names))
-
-
-def _written(message: ConsumerProtocolAssignment | ConsumerProtocolSubscription) -> bytes:
-    return bytes(_VERSION_BYTES) + write_message(message, 0)
-
-
-def _read(kind: type[M], content: bytes) -> M:
-    version = min(int.from_bytes(content[:_VERSION_BYTES]), _OWNED_SINCE_VERSION)
-    try:
-        return read_message(kind, version, content[_VERSION_BYTES:])
-    except MalformedError:
-        return kind()

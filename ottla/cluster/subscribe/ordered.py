@@ -1,6 +1,6 @@
 """A subscription in a consumer group; :mod:`~ottla.cluster.subscribe.progress` decides.
 
-It uses the consumer protocol, and the classic one in a group that has or awaits classic members.
+It uses the consumer protocol, or the classic one in a group that cannot have members of both.
 """
 
 from __future__ import annotations

@@ -113,6 +113,8 @@ class ClassicGroup:
         self._initial_delay_ms = 0
         self._initial_rest_ms = 0
         self._more_came = False
+        self._lacks_leader = False
+        """It was a consumer group before: no member watches the topics for new partitions."""
 
     def __repr__(self) -> str:
         return f"<ClassicGroup {self.group_id!r} {self.state.value} {self.generation_id}>"
@@ -431,6 +433,7 @@ class ClassicGroup:
         if len(self.members):
             self.state = ClassicState.STABLE
             self.protocol_name = stored.protocol_name or ""
+            self._lacks_leader = stored.leader_id is None
             if stored.leader_id is not None and stored.leader_id in self.members:
                 self.members.leader_id = stored.leader_id
         self.note_topics()
@@ -439,8 +442,8 @@ class ClassicGroup:
         """Begin to coordinate: members have a session's time to send a heartbeat."""
         for member in self.members:
             self.is_alive(member, now_ms)
-        if len(self.members) > self.size_max:
-            # The first that come back stay; all can commit what it has done.
+        if self._lacks_leader or len(self.members) > self.size_max:
+            # Of too many, the first that come back stay; all can commit what they have done.
             self._prepare(now_ms, effects)
 
     def store(self, effects: Effects) -> None:
@@ -463,8 +466,7 @@ class ClassicGroup:
             self.store(effects)
 
     def bury(self, effects: Effects) -> None:
-        """Let the log forget a group that is empty and has no offsets."""
-        assert self.is_empty, self
+        """Let the log forget a group that is empty, or that a consumer group has replaced."""
         if self.stored is not None:
             effects.records.append(group_tombstone(self.group_id))
             self.stored = None

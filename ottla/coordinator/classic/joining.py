@@ -64,9 +64,6 @@ class ClassicJoining:
         self._token = token
         self._request = request
         self._protocols = without_repetition(request.protocols)
-        # The first versions of the request have no timeout of its own for rebalances.
-        timeout_ms = request.rebalance_timeout_ms
-        self._rebalance_timeout_ms = request.session_timeout_ms if timeout_ms < 0 else timeout_ms
         self._now_ms = now_ms
         self._effects = effects
 
@@ -78,7 +75,7 @@ class ClassicJoining:
         request = self._request
         known = self._known()
         self._check_room(known)
-        check_protocols(self._group, request.protocol_type, self._protocols)
+        _check_protocols(self._group, request.protocol_type, self._protocols)
         if request.member_id:
             if request.member_id in self._members.pending and request.group_instance_id is None:
                 self._add(request.member_id)
@@ -133,19 +130,8 @@ class ClassicJoining:
         raise MemberIdRequiredError(message, member_id)
 
     def _add(self, member_id: str) -> None:
-        request, group = self._request, self._group
-        member = ClassicMember(
-            member_id=member_id,
-            group_instance_id=request.group_instance_id,
-            client_id=request.client_id,
-            client_host=request.client_host,
-            session_timeout_ms=request.session_timeout_ms,
-            rebalance_timeout_ms=self._rebalance_timeout_ms,
-            protocols=self._protocols,
-            is_new=True,
-            can_come_back=bool(request.member_id) or request.group_instance_id is not None,
-        )
-        group.add(member, request.protocol_type)
+        member = joining_member(self._request, member_id)
+        self._group.add(member, self._request.protocol_type)
         self._await(member)
 
     # --- As a known member ---
@@ -216,7 +202,7 @@ class ClassicJoining:
     def _note(self, member: ClassicMember) -> None:
         request = self._request
         self._members.change(
-            member, self._protocols, request.session_timeout_ms, self._rebalance_timeout_ms
+            member, self._protocols, request.session_timeout_ms, _rebalance_timeout_ms(request)
         )
 
     def _await(self, member: ClassicMember) -> None:
@@ -224,15 +210,42 @@ class ClassicJoining:
         self._group.rebalance(self._now_ms, self._effects)
 
 
-def check_protocols(
-    group: ClassicGroup, protocol_type: str, protocols: Sequence[MemberProtocol]
+def joining_member(request: JoinGroup, member_id: str) -> ClassicMember:
+    """Return the new member that a request describes."""
+    return ClassicMember(
+        member_id=member_id,
+        group_instance_id=request.group_instance_id,
+        client_id=request.client_id,
+        client_host=request.client_host,
+        session_timeout_ms=request.session_timeout_ms,
+        rebalance_timeout_ms=_rebalance_timeout_ms(request),
+        protocols=without_repetition(request.protocols),
+        is_new=True,
+        can_come_back=bool(request.member_id) or request.group_instance_id is not None,
+    )
+
+
+def check_protocol_count(
+    group_id: str, protocol_type: str, protocols: Sequence[MemberProtocol]
 ) -> None:
-    """Raise if a member with these protocols cannot be in a group."""
+    """Raise if a member with these protocols cannot be in any group."""
     if not protocol_type or not protocols or len(protocols) > CLASSIC_PROTOCOLS_PER_MEMBER_MAX:
         raise InconsistentGroupProtocolError(
-            f"A member that joins group {group.group_id!r} must specify a protocol type and 1 to "
+            f"A member that joins group {group_id!r} must specify a protocol type and 1 to "
             f"{CLASSIC_PROTOCOLS_PER_MEMBER_MAX} protocols."
         )
+
+
+def _rebalance_timeout_ms(request: JoinGroup) -> int:
+    # The first versions of the request have no timeout of its own for rebalances.
+    timeout_ms = request.rebalance_timeout_ms
+    return request.session_timeout_ms if timeout_ms < 0 else timeout_ms
+
+
+def _check_protocols(
+    group: ClassicGroup, protocol_type: str, protocols: Sequence[MemberProtocol]
+) -> None:
+    check_protocol_count(group.group_id, protocol_type, protocols)
     if group.is_empty:
         return
     if group.protocol_type != protocol_type or not group.members.know_one_of(protocols):

@@ -25,6 +25,8 @@ assignment.
 
 The group's state is in its records, so a new coordinator continues with the members' current
 epochs, and no partition moves. Only the timeouts restart.
+
+Some members may use the classic protocol; :mod:`ottla.coordinator.mixed` serves them.
 """
 
 from __future__ import annotations
@@ -54,10 +56,12 @@ from ottla.coordinator.requests import (
 from ottla.coordinator.subscription_members import is_subscriber
 from ottla.model.errors import (
     GroupMaxSizeReachedError,
+    IllegalGenerationError,
     InconsistentGroupProtocolError,
     InvalidRequestError,
     OttlaError,
     StaleMemberEpochError,
+    UnknownMemberIdError,
     UnknownTopicOrPartitionError,
     UnreleasedInstanceIdError,
     UnsupportedVersionError,
@@ -83,7 +87,7 @@ class ConsumerGroup:
     ) -> None:
         """Make a new group; ``new_member_id`` gets a prefix."""
         self.group_id = group_id
-        self._new_member_id = new_member_id
+        self.new_member_id = new_member_id
         self._state = ConsumerGroupState(group_id, settings, image)
         self._members = self._state.members
         self._awaits_classic = False
@@ -107,6 +111,16 @@ class ConsumerGroup:
         if all(one.current.is_reconciled_to(epoch) for one in self._members):
             return "Stable"
         return "Reconciling"
+
+    @property
+    def shared(self) -> ConsumerGroupState:
+        """The state, which members of both protocols share."""
+        return self._state
+
+    @property
+    def has_classic_members(self) -> bool:
+        """Some of its members use the classic protocol."""
+        return self._members.classic_count > 0
 
     @property
     def is_empty(self) -> bool:
@@ -158,7 +172,7 @@ class ConsumerGroup:
             )
         member = self._members.get(request.member_id)
         if member is not None and self._is_quiet(member) and member.changes_nothing(request):
-            self._state.begin_session(member.member_id, now_ms)
+            self._state.begin_session(member, now_ms)
             if member.quiet_answer is None:
                 member.quiet_answer = self._answer(member, with_assignment=False)
             return member.quiet_answer
@@ -220,14 +234,14 @@ class ConsumerGroup:
 
         Raises:
             UnknownMemberIdError: the committer is no member.
-            StaleMemberEpochError: its epoch is ahead.
+            StaleMemberEpochError: its epoch is ahead (``IllegalGenerationError`` if it is classic).
             UnsupportedVersionError: it could not understand an error about epochs.
         """
         epoch = request.generation_or_member_epoch
         if epoch <= NO_GENERATION and (not self._members or request.is_of_no_member):
             return [None] * len(request.offsets)
         member = self._members.known(request.member_id)
-        if not request.understands_stale_epochs:
+        if not request.understands_stale_epochs and member.profile.classic is None:
             raise UnsupportedVersionError(
                 "a member of a consumer group must commit offsets with OffsetCommit 9 or later"
             )
@@ -291,7 +305,7 @@ class ConsumerGroup:
         state = self._state
         deadlines = (
             state.sessions.deadline_ms(),
-            state.revocations.deadline_ms(),
+            state.steps.deadline_ms(),
             state.division_due_ms,
             state.topics_due_ms,
         )
@@ -301,7 +315,7 @@ class ConsumerGroup:
         """Take out members that were silent or slow, look at topics, and divide."""
         state = self._state
         late: dict[str, ConsumerMember] = {}
-        for timers in (state.sessions, state.revocations):
+        for timers in (state.sessions, state.steps):
             while (member_id := timers.pop_due(now_ms)) is not None:
                 late[member_id] = self._members.known(member_id)
         state.take_out(late.values(), now_ms, effects)
@@ -332,6 +346,12 @@ class ConsumerGroup:
         assert not self._members, self
         return group_tombstones(self.group_id)
 
+    def dissolve(self, effects: Effects) -> None:
+        """Let the log forget the group with its members, which a classic group has taken over."""
+        for member in self._members:
+            self._state.forget(member, effects)
+        effects.records += self.tombstones()
+
     # --- Heartbeats -----------------------------------------------------------------------
 
     def _is_quiet(self, member: ConsumerMember) -> bool:
@@ -351,63 +371,51 @@ class ConsumerGroup:
     ) -> ConsumerHeartbeatResult:
         owned = _owned(request)
         before = self._find(request, owned)
-        old_profile = MemberProfile() if before is None else before.profile
+        old_profile = MemberProfile()
+        if before is not None and before.profile.classic is None:
+            old_profile = before.profile
         profile = old_profile.updated(request)
         self._check_new_expression(old_profile, profile)
         # Nothing is raised from here on.
-        state = self._state
-        assignor, members = state.assignor, len(self._members)
-        member = self._settle(request, before, profile, effects)
-        topics_changed = state.change_access(member, request.access)
-        resubscribed = topics_changed or not old_profile.subscribes_alike(profile)
-        if len(self._members) != members or resubscribed or state.assignor != assignor:
-            state.raise_epoch(now_ms, effects)
-        state.divide_if_due(now_ms, effects)
-        updated = member.current
-        current = state.next_assignment(member, owned=owned, subscription_changed=resubscribed)
-        state.move_on(member, current, now_ms, effects)
-        state.begin_session(member.member_id, now_ms)
+        earlier = CurrentAssignment() if before is None else before.current
+        member = self._state.update(
+            before,
+            request.member_id or self.new_member_id(request.client_id),
+            profile,
+            owned=owned,
+            access=request.access,
+            now_ms=now_ms,
+            effects=effects,
+        )
         return self._answer(
             member,
             with_assignment=(
-                request.member_epoch != updated.member_epoch
+                request.member_epoch != earlier.member_epoch
                 or _is_full(request)
-                or _are_others(updated, current)
+                or _are_others(earlier, member.current)
             ),
         )
-
-    def _settle(
-        self,
-        request: ConsumerHeartbeat,
-        before: ConsumerMember | None,
-        profile: MemberProfile,
-        effects: Effects,
-    ) -> ConsumerMember:
-        """Return the member of a heartbeat, changed by it."""
-        member_id = request.member_id or self._new_member_id(request.client_id)
-        if before is None:
-            return self._state.take_in(member_id, profile, effects)
-        if before.current.member_epoch == ConsumerJoin.LEAVE_FOR_A_WHILE:
-            return self._state.take_over(before, member_id, profile, effects)
-        self._state.change_profile(before, profile, effects)
-        return before
 
     def _find(self, request: ConsumerHeartbeat, owned: Partitions | None) -> ConsumerMember | None:
         """Return the member that speaks, or whose place it takes; ``None`` if it is new."""
         joins = request.member_epoch == ConsumerJoin.JOIN
         instance_id = request.group_instance_id
         if not joins:
-            if instance_id is None:
-                member = self._members.known(request.member_id)
-            else:
-                member = self._members.known_static(instance_id, request.member_id)
+            member = self._members.identified(request.member_id, instance_id)
+            if member.profile.classic is not None:
+                raise UnknownMemberIdError(
+                    f"member {member.member_id!r} of group {self.group_id!r} uses the classic "
+                    "protocol; join with another member id"
+                )
             check_epoch(member, request.member_epoch, owned)
             return member
         holder = None if instance_id is None else self._members.static(instance_id)
         if holder is None:
-            self._check_room(request.member_id)
+            self.check_room(request.member_id)
             return self._members.get(request.member_id)
-        if holder.current.member_epoch != ConsumerJoin.LEAVE_FOR_A_WHILE:
+        has_left = holder.current.member_epoch == ConsumerJoin.LEAVE_FOR_A_WHILE
+        # A static member of the classic protocol stops without leaving.
+        if not has_left and holder.profile.classic is None:
             raise UnreleasedInstanceIdError(
                 f"group instance id {instance_id!r} of group {self.group_id!r} belongs to member "
                 f"{holder.member_id!r}, which has not left; {request.member_id!r} must wait until "
@@ -415,7 +423,8 @@ class ConsumerGroup:
             )
         return holder
 
-    def _check_room(self, member_id: str) -> None:
+    def check_room(self, member_id: str) -> None:
+        """Raise :exc:`GroupMaxSizeReachedError` if the group is full, unless this is a member."""
         most = min(self._state.settings.consumer_group_size_max, CONSUMER_GROUP_MEMBERS_MAX)
         if len(self._members) >= most and self._members.get(member_id) is None:
             raise GroupMaxSizeReachedError(
@@ -440,11 +449,7 @@ class ConsumerGroup:
     def _leave(
         self, request: ConsumerHeartbeat, now_ms: int, effects: Effects
     ) -> ConsumerHeartbeatResult:
-        instance_id = request.group_instance_id
-        if instance_id is None:
-            member = self._members.known(request.member_id)
-        else:
-            member = self._members.known_static(instance_id, request.member_id)
+        member = self._members.identified(request.member_id, request.group_instance_id)
         if request.member_epoch == ConsumerJoin.LEAVE_FOR_A_WHILE:
             self._state.pause(member, effects)
         else:
@@ -517,7 +522,12 @@ def _are_others(before: CurrentAssignment, after: CurrentAssignment) -> bool:
     )
 
 
-def _stale(member: ConsumerMember, epoch: int) -> StaleMemberEpochError:
+def _stale(member: ConsumerMember, epoch: int) -> OttlaError:
+    if member.profile.classic is not None:
+        return IllegalGenerationError(
+            f"member {member.member_id!r} sent generation {epoch}, but its current generation is "
+            f"{member.current.member_epoch}; rejoin the group"
+        )
     return StaleMemberEpochError(
         f"member {member.member_id!r} sent epoch {epoch}, but its current epoch is "
         f"{member.current.member_epoch}; the response to its next heartbeat has the current epoch"

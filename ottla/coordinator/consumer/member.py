@@ -8,12 +8,14 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from ottla.coordinator.classic.member import protocol_bytes
 from ottla.coordinator.consumer.assignment import as_lists
 from ottla.coordinator.consumer.current_assignment import CurrentAssignment
 from ottla.coordinator.requests import (
     ConsumerHeartbeat,
     ConsumerHeartbeatResult,
     ConsumerMemberDescription,
+    MemberProtocol,
     TopicAccess,
 )
 from ottla.model.ids import TopicId
@@ -28,6 +30,14 @@ _NEVER: Final = -1
 """Of rebalance timeouts: no member sends it, but a record may have it."""
 
 
+class ClassicProfile(Struct, frozen=True, kw_only=True):
+    """What only a member of the classic protocol has (:mod:`ottla.coordinator.mixed`)."""
+
+    session_timeout_ms: int
+    protocols: tuple[MemberProtocol, ...]
+    """The one preferred first, no name twice."""
+
+
 class MemberProfile(Struct, frozen=True, kw_only=True):
     """What the heartbeats of a member have set."""
 
@@ -40,6 +50,7 @@ class MemberProfile(Struct, frozen=True, kw_only=True):
     """Empty: it subscribes by names alone."""
     rebalance_timeout_ms: int = _NEVER
     server_assignor: str | None = None
+    classic: ClassicProfile | None = None
 
     def updated(self, request: ConsumerHeartbeat) -> MemberProfile:
         """Return the profile after a heartbeat; the same object if it changes nothing."""
@@ -69,7 +80,8 @@ class MemberProfile(Struct, frozen=True, kw_only=True):
             self.topic_expression,
         )
         names = sum(map(len, self.topic_names)) + _PER_NAME_BYTES * len(self.topic_names)
-        return _PER_MEMBER_BYTES + sum(map(len, texts)) + names
+        protocols = 0 if self.classic is None else protocol_bytes(self.classic.protocols)
+        return _PER_MEMBER_BYTES + sum(map(len, texts)) + names + protocols
 
     def subscribes_alike(self, other: MemberProfile) -> bool:
         """Return whether both subscribe to the same, in the same words."""
@@ -127,6 +139,7 @@ class ConsumerMember(Struct):
         profile = self.profile
         return (
             request.member_epoch == self.current.member_epoch > 0
+            and profile.classic is None
             and request.owned is None
             and request.subscribed_topic_names is None
             and request.subscribed_topic_regex is None
@@ -155,4 +168,5 @@ class ConsumerMember(Struct):
             subscribed_topic_regex=self.profile.topic_expression or None,
             assignment=assignment,
             target_assignment=as_lists(self.target),
+            is_classic=self.profile.classic is not None,
         )

@@ -6,13 +6,14 @@ partitions that it has yet to revoke. No partition has two owners.
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections import Counter, deque
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from ottla.coordinator.consumer.assignment import Partitions
 from ottla.coordinator.consumer.current_assignment import CurrentAssignment
 from ottla.coordinator.consumer.member import ConsumerMember, MemberProfile
+from ottla.coordinator.requests import MemberProtocol
 from ottla.model.errors import (
     FencedInstanceIdError,
     FencedMemberEpochError,
@@ -24,6 +25,10 @@ from ottla.model.ids import TopicId
 _PER_PARTITION_BYTES: Final = 250
 """What a partition takes that a member has: an entry each in its assignment, in its target and in
 the table of owners."""
+
+EXPECTED_MEMBERS_MAX: Final = 1_000
+"""Classic members that were given an id and have not joined with it (KIP-394). Beyond that, the
+oldest is forgotten, and has to ask for another id."""
 
 
 class ConsumerMembers:
@@ -38,6 +43,12 @@ class ConsumerMembers:
         self._owners: dict[TopicId, dict[int, str]] = {}
         self._assignors: Counter[str] = Counter()
         """How many members ask for each."""
+        self._protocols: Counter[str] = Counter()
+        """How many classic members support each."""
+        self._expected: deque[int] = deque(maxlen=EXPECTED_MEMBERS_MAX)
+        """Hashes of member ids, whose length a client can choose."""
+        self.classic_count = 0
+        """How many members use the classic protocol."""
         self.bytes_held = 0
         """What the members take in memory, roughly."""
 
@@ -86,6 +97,32 @@ class ConsumerMembers:
             )
         return member
 
+    def identified(self, member_id: str, group_instance_id: str | None) -> ConsumerMember:
+        """Return the member that a request names. Raises as :meth:`known_static`."""
+        if group_instance_id is None:
+            return self.known(member_id)
+        return self.known_static(group_instance_id, member_id)
+
+    def expect(self, member_id: str) -> None:
+        """Expect a classic member to join with an id that it was given."""
+        self._expected.append(hash(member_id))
+
+    def was_expected(self, member_id: str) -> bool:
+        """Return whether a member was expected; it is no longer."""
+        if hash(member_id) not in self._expected:
+            return False
+        self._expected.remove(hash(member_id))
+        return True
+
+    def know_one_of(self, protocols: Iterable[MemberProtocol]) -> bool:
+        """Return whether all classic members support one of these protocols."""
+        return any(self._protocols[one.name] == self.classic_count for one in protocols)
+
+    def common_protocol(self) -> str | None:
+        """Return a protocol that all classic members support."""
+        counts = self._protocols.items()
+        return next((name for name, count in counts if count == self.classic_count), None)
+
     def preferred_assignor(self, choice: Sequence[str]) -> str:
         """Return the assignor that most members ask for; the first one there is if none does."""
         return max(choice, key=lambda name: (self._assignors[name], -choice.index(name)))
@@ -127,6 +164,9 @@ class ConsumerMembers:
             self._static[member.profile.group_instance_id] = member.member_id
         if member.profile.server_assignor is not None:
             self._assignors[member.profile.server_assignor] += 1
+        if member.profile.classic is not None:
+            self.classic_count += 1
+            self._protocols += Counter(one.name for one in member.profile.classic.protocols)
 
     def _discount_profile(self, member: ConsumerMember) -> None:
         self.bytes_held -= member.profile.bytes_held
@@ -135,6 +175,9 @@ class ConsumerMembers:
             del self._static[instance_id]
         if member.profile.server_assignor is not None:
             self._assignors[member.profile.server_assignor] -= 1
+        if member.profile.classic is not None:
+            self.classic_count -= 1
+            self._protocols -= Counter(one.name for one in member.profile.classic.protocols)
 
     def _own(self, member: ConsumerMember) -> None:
         for assigned in (member.current.assigned, member.current.pending_revocation):

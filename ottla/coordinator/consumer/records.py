@@ -15,11 +15,14 @@ from typing import Final, TypeVar
 
 from ottla.coordinator.consumer.assignment import Assigned, Partitions
 from ottla.coordinator.consumer.current_assignment import CurrentAssignment, MemberState
-from ottla.coordinator.consumer.member import MemberProfile
+from ottla.coordinator.consumer.member import ClassicProfile, MemberProfile
 from ottla.coordinator.effects import GroupRecord
+from ottla.coordinator.requests import MemberProtocol
 from ottla.model.ids import TopicId
 from ottla.model.limits import CONSUMER_SUBSCRIPTION_BYTES_MAX
 from ottla.wire.group_records import (
+    ClassicMemberMetadata,
+    ClassicProtocol,
     ConsumerGroupCurrentMemberAssignmentKey,
     ConsumerGroupCurrentMemberAssignmentValue,
     ConsumerGroupMemberMetadataKey,
@@ -74,6 +77,14 @@ def profile_record(group_id: str, member_id: str, profile: MemberProfile) -> Gro
         rebalance_timeout_ms=profile.rebalance_timeout_ms,
         server_assignor=profile.server_assignor,
     )
+    if profile.classic is not None:
+        value.classic_member_metadata = ClassicMemberMetadata(
+            session_timeout_ms=profile.classic.session_timeout_ms,
+            supported_protocols=[
+                ClassicProtocol(name=one.name, metadata=one.metadata)
+                for one in profile.classic.protocols
+            ],
+        )
     key = ConsumerGroupMemberMetadataKey(group_id=group_id, member_id=member_id)
     return _record(key, value)
 
@@ -250,6 +261,19 @@ def _read_profile(value: RecordValue | None) -> MemberProfile | None:
         topic_expression=value.subscribed_topic_regex or "",
         rebalance_timeout_ms=value.rebalance_timeout_ms,
         server_assignor=value.server_assignor,
+        classic=_read_classic(value.classic_member_metadata),
+    )
+
+
+def _read_classic(value: ClassicMemberMetadata | None) -> ClassicProfile | None:
+    if value is None or not value.supported_protocols:
+        return None
+    return ClassicProfile(
+        session_timeout_ms=value.session_timeout_ms,
+        protocols=tuple(
+            MemberProtocol(name=one.name, metadata=bytes(one.metadata))
+            for one in value.supported_protocols
+        ),
     )
 
 

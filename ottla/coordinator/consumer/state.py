@@ -48,8 +48,8 @@ class ConsumerGroupState:
         self.members = ConsumerMembers(group_id)
         self.subscriptions = Subscriptions(image)
         self.sessions: Timers[str] = Timers()
-        self.revocations: Timers[str] = Timers()
-        """When members must have given back what they have to."""
+        self.steps: Timers[str] = Timers()
+        """When members must have revoked partitions; classic ones, also rejoined or synced."""
         self.division_due_ms: int | None = None
         self.topics_due_ms: int | None = None
         """When the image is to be looked at, which has changed."""
@@ -73,7 +73,57 @@ class ConsumerGroupState:
 
     # --- Members --------------------------------------------------------------------------
 
-    def take_in(self, member_id: str, profile: MemberProfile, effects: Effects) -> ConsumerMember:
+    def update(
+        self,
+        before: ConsumerMember | None,
+        member_id: str,
+        profile: MemberProfile,
+        *,
+        owned: Partitions | None,
+        access: TopicAccess | None = None,
+        now_ms: int,
+        effects: Effects,
+    ) -> ConsumerMember:
+        """Take what a member reports, and move it one step towards its target.
+
+        ``before`` is the member itself, or the one whose place it takes; ``None`` if it is new.
+        """
+        assignor, members = self.assignor, len(self.members)
+        old_profile = MemberProfile() if before is None else before.profile
+        if before is None:
+            member = self._take_in(member_id, profile, effects)
+        elif (
+            before.member_id != member_id
+            or before.current.member_epoch == ConsumerJoin.LEAVE_FOR_A_WHILE
+        ):
+            member = self._take_over(before, member_id, profile, effects)
+        else:
+            member = before
+            self._change_profile(member, profile, effects)
+        topics_changed = self._change_access(member, access)
+        resubscribed = topics_changed or not old_profile.subscribes_alike(profile)
+        if len(self.members) != members or resubscribed or self.assignor != assignor:
+            self.raise_epoch(now_ms, effects)
+        self.divide_if_due(now_ms, effects)
+        current = self.next_assignment(member, owned=owned, subscription_changed=resubscribed)
+        if current is not member.current:
+            self._change_current(member, current, effects)
+            self._follow_revocation(member, now_ms)
+        self.begin_session(member, now_ms)
+        return member
+
+    def adopt(
+        self, members: Iterable[ConsumerMember], epoch: int, now_ms: int, effects: Effects
+    ) -> None:
+        """Begin with the members of a classic group, whose generation is ``epoch``."""
+        assert not self.group_epoch, self.group_id
+        self.group_epoch = self.assignment_epoch = epoch
+        for member in members:
+            self._add(member, effects)
+            self.begin_session(member, now_ms)
+        self.raise_epoch(now_ms, effects)
+
+    def _take_in(self, member_id: str, profile: MemberProfile, effects: Effects) -> ConsumerMember:
         """Take in a new member, which has nothing and is in no epoch yet."""
         member = ConsumerMember(member_id=member_id, profile=profile)
         self.members.add(member)
@@ -81,7 +131,7 @@ class ConsumerGroupState:
         effects.records.append(records.profile_record(self.group_id, member_id, profile))
         return member
 
-    def take_over(
+    def _take_over(
         self, before: ConsumerMember, member_id: str, profile: MemberProfile, effects: Effects
     ) -> ConsumerMember:
         """Put a static member that has come back into the place that it left."""
@@ -96,20 +146,23 @@ class ConsumerGroupState:
             target=before.target,
             topic_filter=before.topic_filter,
         )
-        self.members.add(member)
-        self._subscribe(profile, effects)
-        effects.records += (
-            records.profile_record(self.group_id, member_id, profile),
-            records.target_record(self.group_id, member_id, member.target),
-            records.current_record(self.group_id, member_id, member.current),
-        )
+        self._add(member, effects)
         return member
 
-    def change_profile(
+    def _add(self, member: ConsumerMember, effects: Effects) -> None:
+        self.members.add(member)
+        self._subscribe(member.profile, effects)
+        effects.records += (
+            records.profile_record(self.group_id, member.member_id, member.profile),
+            records.target_record(self.group_id, member.member_id, member.target),
+            records.current_record(self.group_id, member.member_id, member.current),
+        )
+
+    def _change_profile(
         self, member: ConsumerMember, profile: MemberProfile, effects: Effects
     ) -> None:
         """Store a member's profile."""
-        if profile is member.profile:
+        if profile == member.profile:
             return
         if not profile.subscribes_alike(member.profile):
             # The new one first: an expression that stays is not forgotten in between.
@@ -118,7 +171,7 @@ class ConsumerGroupState:
         self.members.change_profile(member, profile)
         effects.records.append(records.profile_record(self.group_id, member.member_id, profile))
 
-    def change_access(self, member: ConsumerMember, access: TopicAccess | None) -> bool:
+    def _change_access(self, member: ConsumerMember, access: TopicAccess | None) -> bool:
         """Store a member's rights; return whether they change the topics that it subscribes to."""
         if access == member.topic_filter.access:
             return False
@@ -134,7 +187,7 @@ class ConsumerGroupState:
             # What it was to give back it has given back by stopping.
             assigned=member.current.assigned,
         )
-        self.revocations.cancel(member.member_id)
+        self.steps.cancel(member.member_id)
         self._change_current(member, current, effects)
 
     def take_out(self, leaving: Iterable[ConsumerMember], now_ms: int, effects: Effects) -> None:
@@ -155,15 +208,22 @@ class ConsumerGroupState:
     def forget(self, member: ConsumerMember, effects: Effects) -> None:
         """Take a member out without dividing what it had."""
         self.sessions.cancel(member.member_id)
-        self.revocations.cancel(member.member_id)
+        self.steps.cancel(member.member_id)
         self.members.remove(member)
         effects.records += records.member_tombstones(self.group_id, member.member_id)
         self._unsubscribe(member.profile, effects)
         self.revision += 1
 
-    def begin_session(self, member_id: str, now_ms: int) -> None:
+    def begin_session(self, member: ConsumerMember, now_ms: int) -> None:
         """Let a member be out if it is silent from now on."""
-        self.sessions.set(member_id, now_ms + self.settings.consumer_session_timeout_ms)
+        classic, timeout_ms = member.profile.classic, self.settings.consumer_session_timeout_ms
+        if classic is not None:
+            timeout_ms = classic.session_timeout_ms
+        self.sessions.set(member.member_id, now_ms + timeout_ms)
+
+    def await_step(self, member: ConsumerMember, now_ms: int) -> None:
+        """Let a member be out unless it takes its next step within its rebalance timeout."""
+        self.steps.set(member.member_id, now_ms + max(member.profile.rebalance_timeout_ms, 0))
 
     # --- Epochs and targets ---------------------------------------------------------------
 
@@ -212,14 +272,6 @@ class ConsumerGroupState:
             member.current, goal, owned=owned, subscription_changed=subscription_changed
         )
 
-    def move_on(
-        self, member: ConsumerMember, current: CurrentAssignment, now_ms: int, effects: Effects
-    ) -> None:
-        """Give a member its :meth:`next_assignment`."""
-        if current is not member.current:
-            self._change_current(member, current, effects)
-            self._follow_revocation(member, now_ms)
-
     def _plan_division(self, now_ms: int) -> None:
         if self.group_epoch == self.assignment_epoch:
             self.division_due_ms = None
@@ -237,11 +289,10 @@ class ConsumerGroupState:
         self.revision += 1
 
     def _follow_revocation(self, member: ConsumerMember, now_ms: int) -> None:
-        if member.current.state is not MemberState.UNREVOKED_PARTITIONS:
-            self.revocations.cancel(member.member_id)
-            return
-        timeout_ms = max(member.profile.rebalance_timeout_ms, 0)
-        self.revocations.set(member.member_id, now_ms + timeout_ms)
+        if member.current.state is MemberState.UNREVOKED_PARTITIONS:
+            self.await_step(member, now_ms)
+        else:
+            self.steps.cancel(member.member_id)
 
     # --- Topics ---------------------------------------------------------------------------
 
@@ -300,7 +351,7 @@ class ConsumerGroupState:
             )
             self.members.add(member)
             self.subscriptions.add(profile)
-            self.begin_session(member_id, now_ms)
+            self.begin_session(member, now_ms)
             self._follow_revocation(member, now_ms)
         self._expire_orphans(now_ms)
         if self.members:

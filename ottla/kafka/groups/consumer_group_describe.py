@@ -29,8 +29,9 @@ from ottla.wire.messages.consumer_group_describe import (
     TopicPartitions,
 )
 
+_CLASSIC: Final = 0
 _CONSUMER: Final = 1
-"""The type of a member that speaks the protocol of consumer groups."""
+"""The types of members, by the protocol that they speak."""
 
 
 class ConsumerGroupDescribeHandler:
@@ -90,7 +91,7 @@ class ConsumerGroupDescribeHandler:
                     subscribed_topic_regex=member.subscribed_topic_regex,
                     assignment=self._assignment(member.assignment),
                     target_assignment=self._assignment(member.target_assignment),
-                    member_type=_CONSUMER,
+                    member_type=_CLASSIC if member.is_classic else _CONSUMER,
                 )
                 for member in group.members
             ],
