@@ -28,12 +28,8 @@ from ottla.backup.selection import Selection
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.session import session_of
 from ottla.client.admin.values import CreatedTopic, NewTopic
-from ottla.config.topic_settings import (
-    RESTORE_INCOMPLETE,
-    RESTORE_REPLACES,
-    TopicSettings,
-    resolve_topic_settings,
-)
+from ottla.config.resolved_settings import TopicSettings, resolve_topic_settings
+from ottla.config.topic_settings import RESTORE_INCOMPLETE, RESTORE_REPLACES
 from ottla.grpc_common.fields import field_start
 from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource
 from ottla.model.errors import (

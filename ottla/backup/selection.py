@@ -14,14 +14,9 @@ from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.metadata import decode_metadata
 from ottla.backup.store import BackupStore
 from ottla.config.key_index_rules import ExistingTopic, check_key_index, missing_defaults
+from ottla.config.resolved_settings import TopicSettings, resolve_topic_settings
 from ottla.config.settings import SETTINGS
-from ottla.config.topic_settings import (
-    RESTORE_REPLACES,
-    TopicSettings,
-    canonical_values,
-    key_ttl_ms,
-    resolve_topic_settings,
-)
+from ottla.config.topic_settings import RESTORE_REPLACES, canonical_values, key_ttl_ms
 from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS, INTERNAL_TOPICS, TRANSACTION_STATE
 from ottla.model.wording import counted, duration, named

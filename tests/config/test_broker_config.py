@@ -14,8 +14,9 @@ from ottla.config.broker_config import (
 )
 from ottla.config.broker_setting import Section
 from ottla.config.inert_settings import RENAMED
+from ottla.config.resolved_settings import resolve_topic_settings
 from ottla.config.settings import SETTINGS, SPELLINGS, UNIT_ROWS
-from ottla.config.topic_settings import TOPIC_SETTINGS, resolve_topic_settings
+from ottla.config.topic_settings import TOPIC_SETTINGS
 from ottla.model.ids import BrokerId
 
 DATA = Path("/data")

@@ -8,17 +8,15 @@ from typing import get_type_hints
 import pytest
 from msgspec.structs import fields
 
+from ottla.config.resolved_settings import RESOLVED_SETTINGS, TopicSettings, resolve_topic_settings
 from ottla.config.topic_settings import (
     INERT_SETTINGS,
-    RESOLVED_SETTINGS,
     TOPIC_SETTINGS,
     SettingType,
     TopicSetting,
-    TopicSettings,
     canonical_value,
     canonical_values,
     effective_value,
-    resolve_topic_settings,
     topic_setting,
 )
 from ottla.model.errors import InvalidConfigError

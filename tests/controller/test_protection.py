@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from ottla.config.topic_settings import resolve_topic_settings
+from ottla.config.resolved_settings import resolve_topic_settings
 from ottla.controller.export import exported_snapshot
 from ottla.controller.requests import (
     AlterBrokerConfigs,

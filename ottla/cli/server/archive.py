@@ -19,8 +19,8 @@ from uuid import uuid4
 from ottla.cli.failure import CommandError
 from ottla.config.archive_settings import ARCHIVE_EMBEDDED, ARCHIVE_LOCATION
 from ottla.config.broker_config import BrokerConfig
+from ottla.config.resolved_settings import resolve_topic_settings
 from ottla.config.sources import Found
-from ottla.config.topic_settings import resolve_topic_settings
 from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB
 from ottla.model.store_location import parse_location
