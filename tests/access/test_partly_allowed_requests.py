@@ -223,7 +223,7 @@ async def test_creation_by_the_right_on_the_cluster_is_logged_with_its_topic(eve
     inner = Service(create_topics=lambda topics, **_: topics)
 
     await AuthorizedTopicsService(inner, cluster.authorizer, cluster).create_topics(
-        [SimpleNamespace(name="web")], validate_only=False, timeout_ms=0
+        [SimpleNamespace(name="web", configs={})], validate_only=False, timeout_ms=0
     )
 
     logged = [(each["operation"], each["resource"]) for each in events("access.change_allowed")]
