@@ -55,7 +55,15 @@ def clamped(offsets: Offsets, ends: Mapping[TopicPartition, int]) -> Offsets:
 class OffsetCopier:
     """Commits the offsets that have changed since its last pass."""
 
-    def __init__(self, source: Source, target: Target, *, fresh_s: float | None = FRESH_S) -> None:
+    def __init__(
+        self,
+        source: Source,
+        target: Target,
+        warn: Callable[[str], None],
+        *,
+        fresh_s: float | None = FRESH_S,
+    ) -> None:
+        self._warn = warn
         self._source = source
         self._target = target
         self._fresh_s = fresh_s
@@ -93,5 +101,9 @@ class OffsetCopier:
         if beyond := [each for each in offsets if offsets[each].offset > ends.get(each, -1)]:
             ends |= {each: its.stop for each, its in (await self._target.bounds(beyond)).items()}
         if wanted := clamped(offsets, ends):
-            await self._target.commit(group, copy, wanted)
+            if not await self._target.commit(group, copy, wanted):
+                self._warn(
+                    f"group {group} has moved to this cluster, so it keeps its own offsets in "
+                    f"{copy.name}"
+                )
             self._committed[group, copy.topic_id] = wanted

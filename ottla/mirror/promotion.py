@@ -27,7 +27,6 @@ from ottla.mirror.survey import Survey, survey
 from ottla.mirror.target import Copy, Target
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
-from ottla.model.replacing import replace
 
 STANDSTILL_S: Final = FRESH_S + 0.5
 
@@ -74,14 +73,14 @@ async def promote(
             copying.cancel()
         earlier = {each.copy.name: each for each in found.topics}
         found = await survey(target, source, copies)
-    topics = [_with_problems(each, mirror.follower) for each in found.topics]
+    topics = found.topics
     blockers = [text for each in topics for text in each.blockers(earlier.get(each.copy.name))]
     if blockers and not force:
         return Promotion(blockers=blockers)
 
     async def copy_offsets() -> None:
         current = {each.copy.name: each.copy for each in topics if each.copy.name in names}
-        await OffsetCopier(source, target, fresh_s=None).copy(current, lambda _: True)
+        await OffsetCopier(source, target, warn, fresh_s=None).copy(current, lambda _: True)
 
     last_steps = (copy_schemas, copy_offsets, mirror.follower.move_starts) if names else ()
     for step in filter(None, last_steps):
@@ -126,17 +125,6 @@ def _missing(follower: Follower, partition: TopicPartition, goal: int) -> int:
         return max(0, goal - cursor.copied_end)
     topic = follower.topics.get(partition.topic)
     return 0 if topic and topic.copy.origin.stop_of(partition.partition) else goal + 1
-
-
-def _with_problems(status: TopicStatus, follower: Follower) -> TopicStatus:
-    """Add why the draining has failed."""
-    followed = follower.topics.get(status.copy.name)
-    problems = followed.problems if followed else {}
-    partitions = [
-        replace(each, problem=each.problem or problems.get(each.partition.partition, ""))
-        for each in status.partitions
-    ]
-    return replace(status, partitions=partitions)
 
 
 async def _late_writes(source: Source, topics: Sequence[TopicStatus]) -> list[str]:

@@ -54,7 +54,7 @@ class Mirror:
         self._warned: set[str] = set()
         self._warned_since_ms = target.connections.now_ms()
         self._tasks = asyncio.TaskGroup()
-        self._offsets = OffsetCopier(source, target)
+        self._offsets = OffsetCopier(source, target, self.warn_once)
         self.follower: Final = Follower(
             source,
             target,

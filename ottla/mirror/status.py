@@ -13,6 +13,7 @@ from ottla.mirror.origin import Stop
 from ottla.mirror.source import Bounds
 from ottla.mirror.target import Copy
 from ottla.model.ids import TopicPartition
+from ottla.model.mirroring import MirrorStatus
 from ottla.model.wording import counted, named
 
 MISSING_AT_SOURCE: Final = (
@@ -47,14 +48,15 @@ class PartitionStatus(Struct, frozen=True, kw_only=True):
     """``None`` if the source's partition is unavailable, or is another log by now."""
     stop: Stop | None = None
     problem: str = ""
-    """Why ``source`` is missing, or what the mirror has last reported."""
-    reported_lag: int | None = None
+    """Why ``source`` is missing."""
+    report: MirrorStatus | None = None
 
     @property
     def lag(self) -> int | None:
         """Offsets that are not yet copied; without the source, as last reported."""
         if self.source is None or self.copied_end is None:
-            return self.reported_lag
+            is_reported = self.report is not None and self.report.source_end_offset >= 0
+            return self.report.lag_offsets if self.report and is_reported else None
         begin = self.copied_end or self.source.start
         return max(0, self.source.end - begin)
 
@@ -122,6 +124,15 @@ class TopicStatus(Struct, frozen=True, kw_only=True):
         return None if None in lags else sum(filter(None, lags))
 
     @property
+    def report_age_ms(self) -> int | None:
+        """How long ago a mirror last reported on any partition, as far as the leaders know."""
+        reports = filter(None, (each.report for each in self.partitions))
+        return min(
+            (each.report_age_ms for each in reports if each.problem or each.source_end_offset >= 0),
+            default=None,
+        )
+
+    @property
     def warnings(self) -> list[str]:
         """What users should know, though it blocks nothing."""
         return [MISSED_TOMBSTONES] if self.copy.origin.may_lack_tombstones else []
@@ -174,4 +185,5 @@ def _reasons(status: PartitionStatus, before: Bounds | None) -> Iterator[str]:
     elif source.stable_end < source.end:
         yield "a transaction is open at the source; end it, or wait for its timeout"
     elif status.copied_end < source.end:
-        yield "not yet completely copied" + (f" ({status.problem})" if status.problem else "")
+        problem = status.report and status.report.problem
+        yield f"not yet completely copied ({problem or 'or producers are still writing'})"

@@ -22,6 +22,7 @@ from ottla.mirror.status import (
 from ottla.mirror.target import UNKNOWN_OFFSET, Copy, Target
 from ottla.model.errors import GroupIdNotFoundError, OttlaError, Result
 from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
 from ottla.runtime.bounded_map import for_each
 
 
@@ -36,6 +37,19 @@ class Survey(Struct, frozen=True):
 
 async def survey(target: Target, source: Source, copies: Sequence[Copy]) -> Survey:
     """Compare copies with their source, or else return what this cluster knows."""
+    found = await _compare(target, source, copies)
+    reports = await target.reports([each.name for each in copies])
+    topics = [
+        replace(
+            topic,
+            partitions=[replace(p, report=reports.get(p.partition)) for p in topic.partitions],
+        )
+        for topic in found.topics
+    ]
+    return replace(found, topics=topics)
+
+
+async def _compare(target: Target, source: Source, copies: Sequence[Copy]) -> Survey:
     partitions = list(chain.from_iterable(each.partitions for each in copies))
     ends = {each: offsets.stop for each, offsets in (await target.bounds(partitions)).items()}
     # After the ends: a mirror may have reached them under a later epoch.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -13,22 +13,21 @@ from msgspec import Struct
 from ottla.backup.batches import records_in
 from ottla.backup.leaders import Leaders
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.logs import Logs
+from ottla.client.admin.logs import Logs, describe_existing
+from ottla.client.admin.sizes import with_sizes
 from ottla.client.admin.values import NewTopic
 from ottla.client.backoff import Retries
 from ottla.client.coordinators import GroupCoordinator
 from ottla.client.group_offsets import Committer, OffsetAndMetadata, commit_offsets
-from ottla.config.mirroring import MIRROR_SOURCE, MIRROR_SOURCE_ID, MIRROR_SOURCE_PARTITIONS
+from ottla.config.topic_settings import MIRROR_SOURCE, MIRROR_SOURCE_ID, MIRROR_SOURCE_PARTITIONS
 from ottla.grpc_common.fields import field_start
 from ottla.mirror.origin import Origin
 from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource
 from ottla.model.errors import GroupIdNotFoundError, NonEmptyGroupError, OttlaError
 from ottla.model.ids import TopicPartition
+from ottla.model.mirroring import PROBLEM_CHARACTERS_MAX, MirrorStatus
 from ottla.record.batch import RecordBatch
 from ottla.v1.backups_pb2 import MirrorReport, RestoreBatchesRequest, RestoreBatchesResponse
-
-PROBLEM_CHARACTERS_MAX: Final = 1_000
-"""What a broker accepts in a report."""
 
 UNKNOWN_OFFSET: Final = -1
 
@@ -161,12 +160,21 @@ class Target:
         logs = await Logs.of(self.admin, (each.topic for each in wanted))
         return await logs.bounds(each for each in wanted if each in logs)
 
+    async def reports(self, names: Sequence[str]) -> dict[TopicPartition, MirrorStatus]:
+        """Return what the leaders have last heard from a mirror."""
+        return {
+            TopicPartition(topic.name, each.partition): each.mirror
+            for topic in await with_sizes(self.admin, await describe_existing(self.admin, names))
+            for each in topic.partitions
+            if each.mirror is not None
+        }
+
     # --- Groups ---
 
     async def commit(
         self, group: str, copy: Copy, offsets: Mapping[TopicPartition, OffsetAndMetadata]
-    ) -> None:
-        """Commit a group's offsets in one copy, unless the group has moved here."""
+    ) -> bool:
+        """Commit a group's offsets in one copy. Return false if the group has moved here."""
         session = self._leaders.session
         coordinator = GroupCoordinator(
             group, session.connections, session.metadata, session.settings
@@ -175,14 +183,15 @@ class Target:
         retries = Retries(session.connections, session.settings.request_timeout_ms)
         while True:
             try:
-                with suppress(NonEmptyGroupError):
-                    await commit_offsets(
-                        coordinator, offsets, Committer(), topic_ids=topic_ids, is_mirrored=True
-                    )
+                await commit_offsets(
+                    coordinator, offsets, Committer(), topic_ids=topic_ids, is_mirrored=True
+                )
+            except NonEmptyGroupError:
+                return False
             except OttlaError as error:  # The coordinator may not have the new topic yet.
                 await retries.wait_or_raise(error)
             else:
-                return
+                return True
 
     async def topics_read_by(self, group: str) -> set[str]:
         """Return the topics that a group's members are assigned in this cluster."""

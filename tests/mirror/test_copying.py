@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from ottla.mirror import copier
+from ottla.mirror.copier import FETCH_BYTES_MAX
 from ottla.mirror.groups import OffsetCopier
 from ottla.mirror.origin import Stop
 from ottla.mirror.preflight import preflight
@@ -15,6 +15,7 @@ from ottla.model.administration import ConfigResource
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import MIB
+from tests.mirror.fake_source import FakeSource
 from tests.polling import until
 
 WEB = TopicPartition("web", 0)
@@ -152,9 +153,9 @@ async def test_fetching_pauses_while_the_copy_accepts_nothing(move):
 
     move.target = Stalled(move.new.admin)
     async with move.mirror():
-        await until(lambda: move.old.fetched_bytes > copier.FETCH_BYTES_MAX)
+        await until(lambda: move.old.fetched_bytes > FETCH_BYTES_MAX)
         await move.status("web")  # time for more fetches
-        assert move.old.fetched_bytes <= 2 * copier.FETCH_BYTES_MAX
+        assert move.old.fetched_bytes <= 2 * FETCH_BYTES_MAX
         is_open.set()
         await move.caught_up("web")
 
@@ -179,7 +180,8 @@ async def test_missed_tombstones_are_stated(move, lasts_ms, is_stated):
 
 
 async def copy_offsets(move):
-    await OffsetCopier(move.old, move.target, fresh_s=None).copy(await move.copies(), bool)
+    copier = OffsetCopier(move.old, move.target, move.warnings.append, fresh_s=None)
+    await copier.copy(await move.copies(), bool)
 
 
 async def test_offset_is_copied_up_to_the_end_of_the_copy(move):
@@ -207,7 +209,24 @@ async def test_group_that_has_moved_keeps_its_offset(move):
     await copy_offsets(move)
 
     assert await move.committed("billing") == {"web": 2}
+    await move.warned("group billing has moved")
     assert (await move.status("web")).groups["billing"].state is GroupState.MOVED
+
+
+async def test_running_mirror_abandons_offsets_that_a_promotion_may_have_overtaken(move):
+    class Slow(FakeSource):
+        async def offsets(self, group, *, is_stable):
+            await asyncio.sleep(0.02)
+            return await super().offsets(group, is_stable=is_stable)
+
+    move.old = Slow()
+    move.old.create("web").write(b"a")
+    move.old.commit("billing", "web", 1)
+    await move.copy("web")
+
+    await OffsetCopier(move.old, move.target, print, fresh_s=0.01).copy(await move.copies(), bool)
+
+    assert await move.new.admin.list_groups() == []
 
 
 # --- Promotion ---
@@ -278,7 +297,7 @@ async def test_lost_source_is_promoted_only_by_force(move):
     assert not (await move.promote()).promoted
     outcome = await move.promote(force=True)
 
-    assert "beyond the copy's end" in outcome.losses[0]
+    assert "beyond the copy's end (the last reported lag was" in outcome.losses[0]
     assert not await move.copies()
 
 

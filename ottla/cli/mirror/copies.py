@@ -20,7 +20,7 @@ from ottla.mirror.status import GroupState, TopicStatus
 from ottla.mirror.survey import Survey, survey
 from ottla.mirror.target import Copy, Target
 from ottla.model.errors import UnknownTopicOrPartitionError
-from ottla.model.wording import named
+from ottla.model.wording import duration, named
 
 
 async def _copies_by_source(target: Target, names: Sequence[str]) -> list[list[Copy]]:
@@ -99,11 +99,14 @@ def _print_status(topics: Sequence[TopicStatus], groups: dict[str, str]) -> None
             len(each.partitions),
             sum(partition.stop is not None for partition in each.partitions),
             "unknown" if each.lag is None else each.lag,
+            "none" if each.report_age_ms is None else f"{duration(each.report_age_ms)} ago",
             "blocked" if each.blockers() else "ready",
         )
         for each in topics
     ]
-    print_table(("topic", "source", "partitions", "stopped", "lag", "promotion"), rows)
+    print_table(
+        ("topic", "source", "partitions", "stopped", "lag", "last report", "promotion"), rows
+    )
     if groups:
         print()
         print_table(("group", "state"), [(printable(g), state) for g, state in groups.items()])
@@ -123,6 +126,7 @@ def _as_json(topic: TopicStatus) -> dict[str, object]:
         "topic": topic.copy.name,
         "source": topic.copy.address,
         "lag": topic.lag,
+        "report_age_ms": topic.report_age_ms,
         "partitions": [
             {
                 "partition": each.partition.partition,

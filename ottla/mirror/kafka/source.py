@@ -149,16 +149,16 @@ class KafkaSource:
     # --- Partitions ---
 
     async def bounds(self, places: Sequence[Place]) -> dict[Place, Result[Bounds]]:
-        # In this order, so that start <= stable_end <= end although all three move.
+        # In this order, only an open transaction can put the stable end before the end.
         starts = await self._offsets(places, _EARLIEST, _READ_UNCOMMITTED)
         places = [each for each in places if isinstance(starts[each], int)]
-        stable_ends = await self._offsets(places, _LATEST, _READ_COMMITTED)
         ends = await self._offsets(places, _LATEST, _READ_UNCOMMITTED)
+        stable_ends = await self._offsets(places, _LATEST, _READ_COMMITTED)
         found: dict[Place, Result[Bounds]] = {}
         for place, start in starts.items():
             match start, stable_ends.get(place), ends.get(place):
                 case int(first), int(stable_end), int(end):
-                    found[place] = Bounds(first, stable_end, end)
+                    found[place] = Bounds(first, stable_end, max(stable_end, end))
                 case outcomes:
                     found[place] = next(each for each in outcomes if isinstance(each, OttlaError))
         return found
