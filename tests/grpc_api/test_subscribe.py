@@ -22,8 +22,8 @@ SETTINGS = {
 
 
 @pytest.fixture
-async def broker():
-    running = await RunningBroker(**SETTINGS).start()
+async def broker(request):
+    running = await RunningBroker(**SETTINGS, **getattr(request, "param", {})).start()
     await running.create_topic()
     yield running
     await running.end()
@@ -113,7 +113,15 @@ async def test_large_records_come_in_responses_that_fit_a_default_channel(broker
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@pytest.mark.parametrize(
+    ("broker", "protocol"),
+    [
+        ({}, "classic"),
+        ({"group.consumer.migration.policy": "disabled"}, "classic"),
+        ({}, "consumer"),
+    ],
+    indirect=["broker"],
+)
 async def test_a_subscriber_shares_its_group_with_a_kafka_consumer(broker, protocol):
     confluent_kafka = pytest.importorskip("confluent_kafka")
     stream = await subscribe(broker, group="g")
