@@ -17,7 +17,7 @@ PYTEST := $(PY) -m pytest -q --no-skips
 # If pytest found its plugins itself, it would rewrite the assertions in all of ottla, which is one.
 PLUGINS := --disable-plugin-autoload -p asyncio -p timeout -p xdist -p hypothesispytest -p ottla.testing.plugin
 # These have targets of their own.
-APART := browser buckets comparison containers deploy eventsourcing monitoring servers streams tidy
+APART := browser buckets comparison containers deploy eventsourcing migration monitoring servers streams tidy
 IN_TESTS := $(APART:%=--ignore=tests/%) tests
 
 # Tests start hundreds of processes. Where images set this, each would compile the package anew.
@@ -118,6 +118,10 @@ containers: $(READY) ## docker-compose.yml as it is, plain and with TLS, and a b
 deploy: $(READY)     ## the Helm chart in a real API server, and docs/servers.md over SSH under systemd; needs root, Debian and micromamba
 	@scripts/setup-deploy || [ $$? = 77 ]
 	@$(PYTEST) tests/deploy
+
+.PHONY: migration
+migration: $(READY)  ## docs/migration.md from Apache Kafka 4 and 3, under load and with kills; needs Java and Maven; ONLY=kafka-4
+	@$(PYTEST) tests/migration -k "$(ONLY)"
 
 .PHONY: buckets seaweedfs
 buckets: $(READY)    ## backups and the archive in SeaweedFS and Azurite; needs micromamba and npm
@@ -283,6 +287,10 @@ bench-keys: $(BENCH) ## reads by key and conditional appends beside etcd and NAT
 .PHONY: bench-tables
 bench-tables: $(READY) ## topics to Arrow, pandas and SQL, beside confluent-kafka; ONLY=rates,formats,memory ROUNDS=3 SCALE=1
 	@$(PY) -m benchmarks.tables $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SCALE),--scale $(SCALE))
+
+.PHONY: bench-mirror
+bench-mirror: $(READY) ## ottla mirror beside MirrorMaker 2, from Apache Kafka, near and far; needs root, Java and Maven; SCALE=1
+	@$(PY) -m benchmarks.mirror $(if $(SCALE),--scale $(SCALE))
 
 .PHONY: bench-compare
 bench-compare: $(BENCH) ## two versions in turns; BASE=COMMIT|DIRECTORY NEW=. ONLY=waiting,lone ROUNDS=3 BASE_PYTHON= NEW_PYTHON=

@@ -1,0 +1,95 @@
+"""Types the commands of docs/migration.md into a shell, with real addresses for its examples."""
+
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+from tests.migration.applications import PATIENCE_S, eventually
+from tests.migration.source import PASSWORD, STORE_PASSWORD
+
+PAGE = (Path(__file__).resolve().parents[2] / "docs" / "migration.md").read_text()
+
+
+def blocks(language):
+    return re.findall(rf"```{language}\n(.*?)```", PAGE, re.DOTALL)
+
+
+def commands():
+    return [line.split("  #")[0].strip() for block in blocks("sh") for line in block.splitlines()]
+
+
+def on_page(words):
+    """Return the page's first command with these words."""
+    return next(command for command in commands() if words in command)
+
+
+class Terminal:
+    """Its directory keeps a ``transcript`` of all commands and their output."""
+
+    def __init__(self, directory, source, environment, registry=""):
+        self.transcript = directory / "transcript"
+        self._directory = directory
+        self._examples = {
+            "kafka.example:9092": source.bootstrap,
+            "https://registry.example:8081": registry,
+        }
+        path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
+        self._environment = {**os.environ, "PATH": path, **environment}
+        self._exports = []
+        self._started = []
+
+    def log_in_to_source(self):
+        """Write the page's file of settings, and name it as the page does."""
+        (settings,) = blocks("properties")
+        filled = settings.replace("STORE_PASSWORD", STORE_PASSWORD).replace("PASSWORD", PASSWORD)
+        (self._directory / "source.properties").write_text(filled)
+        self._exports.append(on_page("export OTTLA_SOURCE_CONFIG"))
+
+    def run(self, command, status=0):
+        """Return standard output, or with another status than 0, standard error too."""
+        with self._launch(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+            try:
+                output, errors = process.communicate(timeout=2 * PATIENCE_S)
+            finally:
+                process.kill()
+        self._note(output + errors)
+        assert process.returncode == status, output + errors
+        return output + errors if status else output
+
+    def start(self, command):
+        with self.transcript.open("a") as output:
+            self._started.append(self._launch(command, stdout=output, stderr=output))
+        return self._started[-1]
+
+    def status(self):
+        return json.loads(self.run("ottla mirror status --json"))
+
+    def wait_for_group(self, group, state):
+        def states():
+            return {each["group"]: each["state"] for each in self.status()["groups"]}
+
+        eventually(lambda: states().get(group) == state, states)
+
+    def close(self):
+        for process in self._started:
+            process.send_signal(signal.SIGTERM)
+            try:
+                process.wait(PATIENCE_S)
+            finally:
+                process.kill()
+
+    def _launch(self, command, **streams):
+        for example, real in self._examples.items():
+            command = command.replace(example, real)
+        self._note(f"$ {command}\n")
+        script = ["sh", "-c", "\n".join([*self._exports, f"exec {command}"])]
+        where = {"cwd": self._directory, "env": self._environment}
+        return subprocess.Popen(script, stdin=subprocess.DEVNULL, text=True, **where, **streams)
+
+    def _note(self, text):
+        with self.transcript.open("a") as file:
+            file.write(text)
