@@ -14,7 +14,7 @@ from typing import Final
 
 from ottla.mirror.copier import Copier, Cursor
 from ottla.mirror.errors import MirrorError
-from ottla.mirror.origin import Origin, Stop, stop_at
+from ottla.mirror.origin import DEFAULT_OPTIONS, Options, Origin, Stop, stop_at
 from ottla.mirror.settings import CopySettings, settings_of_copy
 from ottla.mirror.source import Place, Source, SourceCluster, SourceTopic
 from ottla.mirror.status import MISSED_TOMBSTONES, MISSING_AT_SOURCE, why_not_written
@@ -44,7 +44,7 @@ class Followed:
     def __init__(self, copy: Copy) -> None:
         self.copy = copy
         """With all that is known, which may be more than is saved."""
-        self.saved = copy
+        self.saved = copy.origin
         self.settings: CopySettings | None = None
         self.saved_settings: Mapping[str, str] = {}
         self.complete_ms: dict[int, int] = {}
@@ -99,14 +99,14 @@ class Follower:
         tasks: asyncio.TaskGroup,
         *,
         is_selected: Callable[[str], bool],
-        registry: str,
+        options: Options | None,
         warn: Callable[[str], None],
         advance: Callable[[int, int], None],
     ) -> None:
         self._source = source
         self._target = target
         self._is_selected = is_selected
-        self._registry = registry
+        self._options = options
         self._wall_ms = target.connections.wall_ms
         self._warn = warn
         self._settings_read_ms = 0
@@ -147,11 +147,11 @@ class Follower:
                 del self.topics[name]
             else:
                 topic.copy = replace(
-                    topic.copy,
+                    stored,
                     partition_count=max(stored.partition_count, topic.copy.partition_count),
-                    origin=topic.copy.origin.merged(stored.origin),
+                    origin=stored.origin.merged(topic.copy.origin),
                 )
-                topic.saved = replace(topic.saved, origin=stored.origin)
+                topic.saved = stored.origin
 
     async def _follow_topics(
         self, cluster: SourceCluster, existing: Mapping[str, Copy | None]
@@ -160,9 +160,7 @@ class Follower:
             if name in self.topics:
                 continue
             if copy is not None and copy.origin.cluster_id == cluster.cluster_id:
-                self.topics[name] = topic = Followed(copy)
-                origin = replace(copy.origin, registry=self._registry or copy.origin.registry)
-                topic.copy = replace(copy, address=self._source.address, origin=origin)
+                self.topics[name] = Followed(await self._with_own_options(copy))
             elif name in cluster.topics:
                 self._warn(why_not_written(name, copy))
         names = [
@@ -189,6 +187,19 @@ class Follower:
 
         await for_each(names, follow, at_once=REQUESTS_AT_ONCE)
 
+    async def _with_own_options(self, copy: Copy) -> Copy:
+        """Store them once, so that two mirrors with different ones do not take turns."""
+        if self._options is None:
+            return copy
+        origin = replace(copy.origin, options=self._options)
+        wanted = replace(copy, address=self._source.address, origin=origin)
+        try:
+            if wanted != copy:
+                await self._target.save(wanted, {})
+        except OttlaError as error:
+            self._warn(f"cannot change the settings of {copy.name}: {error}")
+        return wanted
+
     async def _follow(
         self, cluster: SourceCluster, original: SourceTopic, settings: CopySettings | None
     ) -> None:
@@ -198,7 +209,7 @@ class Follower:
             origin = Origin(
                 cluster_id=cluster.cluster_id,
                 topic_id=original.topic_id,
-                registry=self._registry,
+                options=self._options or DEFAULT_OPTIONS,
                 complete_ms=self._wall_ms(),
             )
             address = self._source.address
@@ -245,7 +256,7 @@ class Follower:
         for cursor in cursors:
             name, number = cursor.place.partition
             topic = self.topics[name]
-            if topic.saved.origin.epoch_of(number) == cursor.place.leader_epoch:
+            if topic.saved.epoch_of(number) == cursor.place.leader_epoch:
                 topic.problems.pop(number, None)
                 saved.append(cursor)
         self.copier.start(saved)
@@ -299,9 +310,9 @@ class Follower:
         copy, wanted = topic.copy, topic.settings.copied if topic.settings else {}
         changed = dict(wanted.items() - topic.saved_settings.items())
         try:
-            if (copy.address, copy.origin) != (topic.saved.address, topic.saved.origin):
+            if copy.origin != topic.saved:
                 await self._target.save(copy, {})
-                topic.saved = copy
+                topic.saved = copy.origin
             if changed:  # On its own, so that a rejected setting does not stop the copying.
                 await self._target.save(copy, changed)
                 topic.saved_settings = wanted

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from typing import Final, TypeAlias
 from uuid import UUID
@@ -33,12 +33,20 @@ RECOMMIT_MS: Final = 10 * 60_000
 Offsets: TypeAlias = Mapping[TopicPartition, OffsetAndMetadata]
 
 
-def by_copy(offsets: Offsets, copies: Mapping[str, Copy]) -> dict[str, Offsets]:
+def selected(groups: Iterable[str], copies: Mapping[str, Copy]) -> list[str]:
+    """Return the groups whose offsets are copied for any of the copies."""
+    options = {copy.origin.options for copy in copies.values()}
+    return sorted(group for group in groups if any(each.has_group(group) for each in options))
+
+
+def by_copy(group: str, offsets: Offsets, copies: Mapping[str, Copy]) -> dict[str, Offsets]:
     """Sort a group's offsets by topic. In a stopped partition they may mean other records."""
     found: dict[str, dict[TopicPartition, OffsetAndMetadata]] = defaultdict(dict)
     for partition, committed in offsets.items():
         copy = copies.get(partition.topic)
-        if copy is not None and copy.origin.stop_of(partition.partition) is None:
+        if copy is None or not copy.origin.options.has_group(group):
+            continue
+        if copy.origin.stop_of(partition.partition) is None:
             found[partition.topic][partition] = committed
     return dict(found)
 
@@ -71,7 +79,7 @@ class OffsetCopier:
         """By group and copy."""
         self._cleared_ms = target.connections.now_ms()
 
-    async def copy(self, copies: Mapping[str, Copy], is_selected: Callable[[str], bool]) -> None:
+    async def copy(self, copies: Mapping[str, Copy]) -> None:
         """Make one pass. Raises the first error after all other groups are done."""
         if (now_ms := self._target.connections.now_ms()) - self._cleared_ms > RECOMMIT_MS:
             self._committed, self._cleared_ms = {}, now_ms
@@ -84,12 +92,12 @@ class OffsetCopier:
                 with suppress(TimeoutError):
                     async with asyncio.timeout(self._fresh_s):
                         offsets = await self._source.offsets(group, is_stable=not groups[group])
-                        for name, its in by_copy(offsets, copies).items():
+                        for name, its in by_copy(group, offsets, copies).items():
                             await self._commit(group, copies[name], its, ends)
             except OttlaError as error:
                 errors.append(MirrorError(f"cannot copy the offsets of group {group}: {error}"))
 
-        await for_each(filter(is_selected, groups), copy_group, at_once=GROUPS_AT_ONCE)
+        await for_each(selected(groups, copies), copy_group, at_once=GROUPS_AT_ONCE)
         if errors:
             raise errors[0]
 

@@ -7,6 +7,7 @@ If that is before the copy's end, the source has lost records that the copy has.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from enum import Enum
 from itertools import zip_longest
@@ -51,13 +52,28 @@ _CAUSES: Final = {
 }
 
 
+class Options(Struct, frozen=True, omit_defaults=True):
+    """Those of the mirror that was started last. A promotion has the same."""
+
+    registry: str = ""
+    """The URL of the source's schema registry."""
+    groups: tuple[str, ...] = ()
+    """Expressions for whole names; none for all groups."""
+
+    def has_group(self, name: str) -> bool:
+        """Whether a group's offsets are copied."""
+        return not self.groups or any(re.fullmatch(each, name) for each in self.groups)
+
+
+DEFAULT_OPTIONS: Final = Options()
+
+
 class Origin(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The value of ``mirror.source.id``. It is in the metadata log, so it changes rarely."""
 
     cluster_id: str
     topic_id: UUID
-    registry: str = ""
-    """The URL of the source's schema registry."""
+    options: Options = DEFAULT_OPTIONS
     epochs: tuple[int, ...] = ()
     """By partition; see the module."""
     stops: Mapping[Stop, tuple[int, ...]] = {}

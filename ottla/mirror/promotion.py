@@ -62,12 +62,12 @@ async def promote(
     # Only topics that the source still has are followed, so none is created or taken over.
     names = [t.copy.name for t in found.topics if any(p.source for p in t.partitions)]
     selection = Selection([re.compile(re.escape(name)) for name in names])
-    mirror = Mirror(target, source, selection, warn=warn, advance=advance)
+    mirror = Mirror(target, source, selection, options=None, warn=warn, advance=advance)
     failures: list[str] = []
     earlier: Mapping[str, TopicStatus] = {}
     if names:
         async with asyncio.TaskGroup() as tasks:
-            copying = tasks.create_task(mirror.run(copies_offsets=False))
+            copying = tasks.create_task(mirror.run())
             await _drain(mirror.follower, found)
             await asyncio.sleep(standstill_s)
             copying.cancel()
@@ -80,7 +80,7 @@ async def promote(
 
     async def copy_offsets() -> None:
         current = {each.copy.name: each.copy for each in topics if each.copy.name in names}
-        await OffsetCopier(source, target, warn, fresh_s=None).copy(current, lambda _: True)
+        await OffsetCopier(source, target, warn, fresh_s=None).copy(current)
 
     last_steps = (copy_schemas, copy_offsets, mirror.follower.move_starts) if names else ()
     for step in filter(None, last_steps):

@@ -13,6 +13,7 @@ from typing import Final, NoReturn
 
 from ottla.mirror.following import REQUESTS_AT_ONCE, Follower
 from ottla.mirror.groups import OffsetCopier
+from ottla.mirror.origin import DEFAULT_OPTIONS, Options
 from ottla.mirror.settings import Selection
 from ottla.mirror.source import Source
 from ottla.mirror.target import Target
@@ -36,7 +37,11 @@ WARNING_INTERVAL_MS: Final = 10 * 60_000
 
 
 class Mirror:
-    """See the module. ``advance`` gets the records and bytes of each append."""
+    """See the module. ``advance`` gets the records and bytes of each append.
+
+    A mirror without ``options`` is that of a promotion: it keeps those that the copies have, and
+    leaves the groups' offsets to its caller.
+    """
 
     def __init__(
         self,
@@ -44,12 +49,12 @@ class Mirror:
         source: Source,
         selection: Selection,
         *,
-        registry: str = "",
+        options: Options | None = DEFAULT_OPTIONS,
         warn: Callable[[str], None],
         advance: Callable[[int, int], None] = lambda _records, _size_bytes: None,
     ) -> None:
         self._target = target
-        self._selection = selection
+        self._options = options
         self._warn = warn
         self._warned: set[str] = set()
         self._warned_since_ms = target.connections.now_ms()
@@ -60,17 +65,17 @@ class Mirror:
             target,
             self._tasks,
             is_selected=selection.has_topic,
-            registry=registry,
+            options=options,
             warn=self.warn_once,
             advance=advance,
         )
 
-    async def run(self, *, copies_offsets: bool = True) -> NoReturn:
+    async def run(self) -> NoReturn:
         """Copy until the task is cancelled."""
         async with self._tasks as tasks:
             tasks.create_task(self.repeat(self._report, REPORT_INTERVAL_S))
             tasks.create_task(self.repeat(self.follower.move_starts, STEP_INTERVAL_S))
-            if copies_offsets:
+            if self._options is not None:
                 tasks.create_task(self.repeat(self._copy_offsets, OFFSETS_INTERVAL_S))
             await self._follow()
         raise AssertionError  # A task group ends only with the exception of a task.
@@ -83,6 +88,8 @@ class Mirror:
                 await work()
             except OttlaError as error:
                 self.warn_once(str(error))
+                if (task := asyncio.current_task()) is not None and task.cancelling():
+                    raise asyncio.CancelledError from error  # Its clean-up has failed.
 
     def warn_once(self, text: str) -> None:
         """Announce a problem, unless that was done recently."""
@@ -112,7 +119,7 @@ class Mirror:
 
     async def _copy_offsets(self) -> None:
         if copies := {name: topic.copy for name, topic in self.follower.topics.items()}:
-            await self._offsets.copy(copies, self._selection.has_group)
+            await self._offsets.copy(copies)
 
     async def _report(self) -> None:
         follower = self.follower

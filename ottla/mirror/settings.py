@@ -1,4 +1,4 @@
-"""Chooses the topics and groups to copy, and the settings of a copy. No I/O."""
+"""Chooses the topics to copy, and the settings of a copy. No I/O."""
 
 from __future__ import annotations
 
@@ -45,20 +45,15 @@ _OF_THE_CLUSTER: Final = ARCHIVE_KEYS | {
 
 
 class Selection(Struct, frozen=True):
-    """Expressions for whole names. Without any, everything is selected."""
+    """Expressions for whole names. Without any, every topic is selected."""
 
     topics: Sequence[re.Pattern[str]] = ()
-    groups: Sequence[re.Pattern[str]] = ()
 
     def has_topic(self, name: str) -> bool:
         """Whether a topic is copied. One of the source's services must be named exactly."""
         if _OF_THE_SOURCE.fullmatch(name):
             return any(each.pattern in {name, re.escape(name)} for each in self.topics)
         return not self.topics or any(each.fullmatch(name) for each in self.topics)
-
-    def has_group(self, name: str) -> bool:
-        """Whether a group's offsets are copied."""
-        return not self.groups or any(each.fullmatch(name) for each in self.groups)
 
 
 class CopySettings(Struct, frozen=True):

@@ -8,7 +8,7 @@ from itertools import chain
 
 from msgspec import Struct
 
-from ottla.mirror.groups import GROUPS_AT_ONCE, by_copy
+from ottla.mirror.groups import GROUPS_AT_ONCE, by_copy, selected
 from ottla.mirror.origin import Stop, stop_at
 from ottla.mirror.settings import Selection
 from ottla.mirror.source import Bounds, Place, Source, SourceCluster
@@ -156,7 +156,8 @@ async def _groups(
     states: dict[str, dict[str, GroupStatus]] = {}
 
     async def compare(group: str) -> None:
-        offsets = by_copy(await source.offsets(group, is_stable=not groups[group]), by_name)
+        committed_there = await source.offsets(group, is_stable=not groups[group])
+        offsets = by_copy(group, committed_there, by_name)
         if not offsets:
             return
         here: dict[TopicPartition, int] = {}
@@ -171,5 +172,5 @@ async def _groups(
             )
             states.setdefault(name, {})[group] = GroupStatus(state, at_source)
 
-    await for_each(sorted(groups), compare, at_once=GROUPS_AT_ONCE)
+    await for_each(selected(groups, by_name), compare, at_once=GROUPS_AT_ONCE)
     return states

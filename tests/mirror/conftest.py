@@ -21,8 +21,10 @@ class Move:
         self.target, self.warnings = Target(new.admin), []
 
     @asynccontextmanager
-    async def mirror(self, selection=None):
-        mirror = Mirror(self.target, self.old, selection or Selection(), warn=self.warnings.append)
+    async def mirror(self, selection=None, **more):
+        mirror = Mirror(
+            self.target, self.old, selection or Selection(), warn=self.warnings.append, **more
+        )
         task = asyncio.create_task(mirror.run())
         try:
             yield mirror

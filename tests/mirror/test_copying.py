@@ -7,7 +7,7 @@ import pytest
 
 from ottla.mirror.copier import FETCH_BYTES_MAX
 from ottla.mirror.groups import OffsetCopier
-from ottla.mirror.origin import Stop
+from ottla.mirror.origin import Options, Stop
 from ottla.mirror.preflight import preflight
 from ottla.mirror.settings import Selection
 from ottla.mirror.status import GroupState
@@ -181,7 +181,7 @@ async def test_missed_tombstones_are_stated(move, lasts_ms, is_stated):
 
 async def copy_offsets(move):
     copier = OffsetCopier(move.old, move.target, move.warnings.append, fresh_s=None)
-    await copier.copy(await move.copies(), bool)
+    await copier.copy(await move.copies())
 
 
 async def test_offset_is_copied_up_to_the_end_of_the_copy(move):
@@ -224,7 +224,7 @@ async def test_running_mirror_abandons_offsets_that_a_promotion_may_have_overtak
     move.old.commit("billing", "web", 1)
     await move.copy("web")
 
-    await OffsetCopier(move.old, move.target, print, fresh_s=0.01).copy(await move.copies(), bool)
+    await OffsetCopier(move.old, move.target, print, fresh_s=0.01).copy(await move.copies())
 
     assert await move.new.admin.list_groups() == []
 
@@ -287,6 +287,20 @@ async def test_promotion_names_every_blocker_and_promotes_nothing(move):
         "group billing has members",
     ]
     assert len(await move.copies()) == 3
+
+
+async def test_promotion_ignores_the_groups_that_the_last_mirror_left_out(move):
+    (log := move.old.create("web")).write(b"a")
+    await move.copy("web")
+    log.write(b"b")
+    async with move.mirror(options=Options(groups=("bill.*",))):
+        await move.caught_up("web")
+    for group in ("billing", "monitoring"):
+        move.old.commit(group, "web", 1)
+    move.old.active.add("monitoring")
+
+    assert (await move.promote()).promoted
+    assert [each.group_id for each in await move.new.admin.list_groups()] == ["billing"]
 
 
 async def test_lost_source_is_promoted_only_by_force(move):

@@ -74,7 +74,7 @@ def mirror() -> None:
     metavar="REGEX",
     multiple=True,
     callback=_patterns,
-    help="Copy only these groups' offsets until the promotion; repeatable.  [default: all]",
+    help="Copy only these groups' offsets; repeatable.  [default: all]",
 )
 @click.option(
     "--schemas-from",
@@ -101,9 +101,11 @@ def run(
     command continues, on any machine.
     """
     from ottla.cli.mirror import running  # noqa: PLC0415 -- brings gRPC along
+    from ottla.mirror.origin import Options  # noqa: PLC0415
     from ottla.mirror.settings import Selection  # noqa: PLC0415
 
-    running.run(connection, address, config, Selection(topics, groups), registry, check=check)
+    options = Options(registry, tuple(each.pattern for each in groups))
+    running.run(connection, address, config, Selection(topics), options, check=check)
 
 
 @mirror.command

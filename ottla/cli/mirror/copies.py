@@ -156,7 +156,7 @@ def promote_copies(
 
     async def promote_together(target: Target, copies: Sequence[Copy]) -> Promotion:
         async def copy_schemas() -> None:
-            for url in sorted({each.origin.registry for each in copies} - {""}):
+            for url in sorted({each.origin.options.registry for each in copies} - {""}):
                 await Schemas(connection, url, warn).copy()
 
         with (

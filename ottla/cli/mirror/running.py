@@ -15,6 +15,7 @@ from ottla.cli.mirror.sources import Schemas, open_source
 from ottla.cli.output import printable, say
 from ottla.cli.status_line import StatusLine
 from ottla.client.admin.admin import Admin
+from ottla.mirror.origin import Options
 from ottla.mirror.preflight import preflight
 from ottla.mirror.running import Mirror
 from ottla.mirror.settings import Selection
@@ -69,7 +70,7 @@ def run(
     address: str | None,
     config: Path | None,
     selection: Selection,
-    registry: str,
+    options: Options,
     *,
     check: bool,
 ) -> None:
@@ -85,11 +86,12 @@ def run(
                     target,
                     source,
                     selection,
-                    registry=registry,
+                    options=options,
                     warn=warn,
                     advance=progress.advance,
                 )
-                schemas = Schemas(connection, registry, mirror.warn_once) if registry else None
+                url = options.registry
+                schemas = Schemas(connection, url, mirror.warn_once) if url else None
                 await _begin(target, source, selection, mirror, schemas, check=check)
                 if check:
                     return
