@@ -5,7 +5,7 @@ into frozen values, one small class per area, or rejects it with *all* its probl
 an operator does not need five starts to find five mistakes.
 
 Topic defaults remain text here (:attr:`BrokerConfig.values`).
-:func:`~ottla.config.topic_settings.resolve_topic_settings` converts them to numbers, together with
+:func:`~.resolved_settings.resolve_topic_settings` converts them to numbers, together with
 each topic's own settings.
 """
 
@@ -207,7 +207,7 @@ class BrokerConfig(Struct, frozen=True, kw_only=True):
     diagnostics: DiagnosticsConfig
     values: Mapping[str, str]
     """What was set, by key in canonical form; a key that is missing has its default. This is the
-    ``broker_configs`` of :func:`~ottla.config.topic_settings.resolve_topic_settings`. Secrets are
+    ``broker_configs`` of :func:`~.resolved_settings.resolve_topic_settings`. Secrets are
     hidden here."""
 
     @property

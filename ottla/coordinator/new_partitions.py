@@ -27,6 +27,7 @@ from itertools import pairwise
 from operator import attrgetter
 from typing import Final
 
+from ottla.config.mirroring import is_mirrored
 from ottla.coordinator.classic.group import ClassicGroup
 from ottla.coordinator.consumer.group import ConsumerGroup
 from ottla.coordinator.effects import Effects, GroupRecord
@@ -161,20 +162,23 @@ class NewPartitions:
         self._see(highest, timestamp_ms)
         self._unstored_checks += len(new) * len(self._groups)
         for group in self._groups:
-            begun = [
-                OffsetToCommit(
-                    topic_partition=topic_partition,
-                    topic_id=image.topics[name].topic_id,
-                    offset=_FIRST_OFFSET,
-                )
-                for name, numbers in new.items()
-                if self._is_read(group, name)
-                for topic_partition in (TopicPartition(name, number) for number in numbers)
-                if self._offsets.current(group.group_id, topic_partition, image) is None
-            ]
-            if begun:
-                request = CommitOffsets(group_id=group.group_id, offsets=begun)
-                self._offsets.commit(request, (), image, timestamp_ms, effects)
+            for name, numbers in new.items():
+                if self._is_read(group, name):
+                    request = self._first_offsets(group.group_id, name, numbers, image)
+                    self._offsets.commit(request, (), image, timestamp_ms, effects)
+
+    def _first_offsets(
+        self, group_id: str, name: str, numbers: range, image: ClusterImage
+    ) -> CommitOffsets:
+        topic = image.topics[name]
+        begun = [
+            OffsetToCommit(topic_partition=each, topic_id=topic.topic_id, offset=_FIRST_OFFSET)
+            for each in (TopicPartition(name, number) for number in numbers)
+            if self._offsets.current(group_id, each, image) is None
+        ]
+        # These are not the group's own commits, so they do not mean that it has moved to a copy.
+        is_copy = is_mirrored(topic.configs)
+        return CommitOffsets(group_id=group_id, offsets=begun, is_mirrored=is_copy)
 
     def complete(
         self, group: Group | None, found: Sequence[CommittedOffset]

@@ -28,7 +28,7 @@ class RestoreRequest(Struct, frozen=True):
     topic_id: bytes
     partition: int
     batches: bytes | memoryview
-    mirror: MirrorReport | None
+    mirror: MirrorReport | None = None
 
     @classmethod
     def parse(cls, message: bytes) -> RestoreRequest:

@@ -12,9 +12,9 @@ from ottla.model.mirroring import MirrorStatus
 from ottla.model.wording import counted
 
 _REMEDIES: Final = {
-    MirrorState.SILENT: "Start `ottla mirror run` again before the source expires records that "
-    "are not copied, or promote the copy.",
-    MirrorState.STOPPED: "Run `ottla mirror status`, which shows each partition and its remedy.",
+    MirrorState.SILENT: "Start the mirror again before the source expires records that are not "
+    "copied, or promote the copy.",
+    MirrorState.STOPPED: "Remove that cause. Until then, consumers of the copy get no new records.",
     MirrorState.BEHIND: "During the first copying, wait. If the lag grows, divide the topics among "
     "several mirrors, or raise the quotas that limit this one.",
 }

@@ -10,14 +10,18 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.replacing import replace
-from tests.coordinator.shell import Member, Shell, commit_of, stable
+from tests.coordinator.shell import NOBODY_LEADS, Member, Shell, commit_of, image_of, stable
 
 
-def with_copies(*names):
-    shell = Shell()
-    shell.make_topics(t=2, other=2)
+def with_copies(*names, shell=None, partitions=2):
+    shell = shell or Shell()
+    shell.image = image_of({"t": 1, "other": 2})
     topics = {
-        name: replace(topic, configs={"mirror.source": "old"} if name in names else {})
+        name: replace(
+            topic,
+            partitions=(NOBODY_LEADS,) * partitions,
+            configs={"mirror.source": "old"} if name in names else {},
+        )
         for name, topic in shell.image.topics.items()
     }
     shell.image = replace(shell.image, topics=topics)
@@ -47,6 +51,16 @@ def test_mirror_commits_until_the_first_own_commit_for_the_topic_also_after_a_re
         if draw.random() < 0.3:
             shell.reload()
         assert shell.committed("g") == expected
+
+
+def test_first_offset_of_a_new_partition_does_not_count_as_a_move():
+    shell = with_copies("t")
+    shell.commit("g", "t", 7, is_mirrored=True)
+
+    with_copies("t", shell=shell, partitions=3)
+    shell.commit("g", "t", 8, is_mirrored=True)
+
+    assert shell.committed("g") == {("t", 0): 8, ("t", 2): 0}
 
 
 def test_member_stops_the_mirror_only_for_the_topics_that_it_reads():
