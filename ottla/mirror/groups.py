@@ -115,3 +115,7 @@ class OffsetCopier:
                     f"{copy.name}"
                 )
             self._committed[group, copy.topic_id] = wanted
+        if missing := [
+            p for p in offsets.keys() - ends.keys() if p.partition < copy.partition_count
+        ]:
+            raise MirrorError(f"{min(missing)} is unavailable; check this cluster's brokers")

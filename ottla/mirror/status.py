@@ -139,16 +139,17 @@ class TopicStatus(Struct, frozen=True, kw_only=True):
 
     def blockers(self, earlier: TopicStatus | None = None) -> list[str]:
         """Return why a promotion would lose something. An ``earlier`` status shows what moves."""
-        before = {each.partition: each.source for each in earlier.partitions} if earlier else {}
+        earlier = earlier or self
+        before = {each.partition: each.source for each in earlier.partitions}
         by_reason: dict[str, list[TopicPartition]] = defaultdict(list)
         for each in self.partitions:
             for reason in _reasons(each, before.get(each.partition)):
                 by_reason[reason].append(each.partition)
         found = [f"{named(partitions)}: {reason}" for reason, partitions in by_reason.items()]
-        if self.groups_problem:
-            found.append(f"the groups' offsets cannot be compared: {self.groups_problem}")
+        if problem := self.groups_problem or earlier.groups_problem:
+            return [*found, f"the groups' offsets cannot be compared: {problem}"]
         for name, group in self.groups.items():
-            was = earlier.groups.get(name) if earlier and not earlier.groups_problem else group
+            was = earlier.groups.get(name)
             if group.state is GroupState.ACTIVE:
                 found.append(f"group {name} has members at the source; stop them")
             elif was is None or was.offsets != group.offsets:  # Flink's consumers are no members.
@@ -180,7 +181,9 @@ def _reasons(status: PartitionStatus, before: Bounds | None) -> Iterator[str]:
         yield status.problem
     elif status.copied_end is None:
         yield "the copy's partition is unavailable or not yet created"
-    elif before is not None and before.end != source.end:
+    elif before is None:
+        yield "it was not available at the source when the promotion began"
+    elif before.end != source.end:
         yield "producers are writing at the source; stop them"
     elif source.stable_end < source.end:
         yield "a transaction is open at the source; end it, or wait for its timeout"

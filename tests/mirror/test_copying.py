@@ -303,6 +303,19 @@ async def test_promotion_ignores_the_groups_that_the_last_mirror_left_out(move):
     assert [each.group_id for each in await move.new.admin.list_groups()] == ["billing"]
 
 
+async def test_partition_that_was_not_seen_to_stand_still_blocks_the_promotion(move):
+    move.old.create("web")
+    await move.copy("web")
+    move.old.is_down = True
+    earlier = await move.status("web")
+    move.old.is_down = False
+
+    partition, groups = (await move.status("web")).blockers(earlier)
+
+    assert "not available at the source when the promotion began" in partition
+    assert "cannot be compared" in groups
+
+
 async def test_lost_source_is_promoted_only_by_force(move):
     move.old.create("web").write(b"a")
     await move.copy("web")
