@@ -122,6 +122,14 @@ groups:
         annotations:
           summary: "A group lags by more than ten minutes."
           description: "See `ottla group lag GROUP`; restart or add members, or delete an unused group."
+      - alert: OttlaGroupMissedRecords
+        expr: '(sum by (job, group, topic) (ottla_group_missed_records{job=~"ottla.*"}) or 0 * sum by (job, group, topic) (ottla_group_lag_records{job=~"ottla.*"})) > 0'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Records were deleted before a group read them."
+          description: "See missed records (docs/groups.md#missed-records); raise the topic's retention."
       - alert: OttlaGroupRebalancing
         expr: 'max by (job, group) (ottla_group_state{job=~"ottla.*", state=~"PreparingRebalance|CompletingRebalance|Assigning|Reconciling"}) > 0'
         for: 10m
@@ -138,6 +146,14 @@ groups:
         annotations:
           summary: "A queue has an unfinished record that is more than 15 minutes old."
           description: "See `ottla queue describe QUEUE`; add workers, or find the job that hangs."
+      - alert: OttlaQueueMissedRecords
+        expr: 'sum by (job, group) (rate(ottla_share_deleted_records_total{job=~"ottla.*"}[5m])) > 0'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Records were deleted before a queue or share group finished them."
+          description: "Add workers, or keep unfinished records (docs/queues.md#retention)."
       - alert: OttlaDeadLetters
         expr: 'sum by (job, group) (rate(ottla_share_dead_letters_total{job=~"ottla.*"}[5m])) > 0'
         for: 1m

@@ -13,6 +13,7 @@ from typing import Final
 from monitoring_backups import BACKUP_SIGNALS
 from monitoring_degradation import DEGRADATION_SIGNALS, ONLY_DEMOTED_LAG, demoted_for
 from monitoring_mirrors import MIRROR_SIGNALS
+from monitoring_missed_records import GROUP_MISSED_RECORDS, QUEUE_MISSED_RECORDS
 from monitoring_size_limits import SIZE_LIMIT_SIGNALS
 from monitoring_types import CRITICAL, WARNING, Alert, Signal
 
@@ -275,6 +276,7 @@ ROWS: Final = {
             "{{group}} {{topic}}",
             is_ranked=True,
         ),
+        GROUP_MISSED_RECORDS,
         Signal("Groups by state", "sum by (job, state) (ottla_groups{$job})", "{{state}}"),
         Signal(
             "Rebalancing groups",
@@ -317,6 +319,7 @@ ROWS: Final = {
             "{{group}} {{state}}",
             is_ranked=True,
         ),
+        QUEUE_MISSED_RECORDS,
         Signal(
             "Dead letters",
             _rate("ottla_share_dead_letters_total{$job}", "group"),

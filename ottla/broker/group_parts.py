@@ -16,6 +16,7 @@ from ottla.cluster.controller.lease import Lease
 from ottla.cluster.coordinator.coordinator_topic import CoordinatorTopic, CoordinatorTopicConfig
 from ottla.cluster.coordinator.lags import Measure
 from ottla.cluster.coordinator.log import GroupLogContext
+from ottla.cluster.coordinator.loss_watch import LossWatch
 from ottla.cluster.coordinator.pending import WaitingRequests
 from ottla.cluster.coordinator.service import BrokerGroupsService
 from ottla.cluster.coordinator.shard import ShardContext
@@ -88,10 +89,13 @@ def groups_service(
     lease: Lease,
     verifier: TransactionVerifier,
     measure: Measure,
+    losses: LossWatch,
 ) -> BrokerGroupsService:
     """Return the service that both servers call."""
     topic = offsets_topic(config, metadata=metadata, topics=topics)
-    return BrokerGroupsService(shards, metadata, topic, lease, verifier, measure=measure)
+    return BrokerGroupsService(
+        shards, metadata, topic, lease, verifier, measure=measure, losses=losses
+    )
 
 
 class ShareStateParts(NamedTuple):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import islice
 from types import MappingProxyType
@@ -14,7 +15,10 @@ from ottla.client.rpc import error_from_message
 from ottla.model.errors import InvalidRequestError, OttlaError, UnstableOffsetCommitError
 from ottla.model.ids import NO_OFFSET, TopicPartition
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
+from ottla.model.missed_records import Loss
 from ottla.v1 import groups_pb2
+
+_log = logging.getLogger(__name__)
 
 Item = TypeVar("Item")
 
@@ -75,6 +79,7 @@ async def commit_offsets(
     transaction: groups_pb2.CommitOffsetsRequest.Transaction | None = None,
     topic_ids: Mapping[TopicPartition, bytes] = MappingProxyType({}),
     forces: bool = False,
+    is_reset: bool = False,
     is_mirrored: bool = False,
 ) -> None:
     """Commit; raises the first error. What was committed before it stays.
@@ -91,6 +96,7 @@ async def commit_offsets(
             member_epoch=committer.member_epoch,
             transaction=transaction,
             force=forces,
+            reset=is_reset,
             mirrored=is_mirrored,
         )
         for partition, committed in piece:
@@ -124,15 +130,31 @@ async def committed_offsets(
     return committed
 
 
+async def offsets_and_losses(
+    coordinator: GroupCoordinator,
+) -> dict[TopicPartition, tuple[int, Loss]]:
+    """Return all committed offsets, with what the coordinator remembers of missed records."""
+    request = groups_pb2.FetchOffsetsRequest(group_id=coordinator.group_id)
+    return {
+        partition: (
+            each.offset,
+            Loss(each.missed_records, range(each.offset, each.offset + each.accounted_offsets)),
+        )
+        for partition, each in (await _answers(coordinator, request)).items()
+        if each.offset != NO_OFFSET
+    }
+
+
 async def stable_offsets(
     coordinator: GroupCoordinator,
     partitions: Iterable[TopicPartition] | None,
     *,
-    verifies_epochs: bool = False,
+    reset_policy: str | None = None,
 ) -> dict[TopicPartition, OffsetAndMetadata | None]:
     """Return what :func:`committed_offsets` does, after transactions that are about to change it.
 
-    With ``verifies_epochs``, the caller checks for a truncation; otherwise the coordinator does.
+    A consumer that resumes there passes its ``reset_policy``, and checks for a truncation itself.
+    It gets ``None`` for a deleted offset after which it is to start at the end of the log.
     Raises :exc:`UnstableOffsetCommitError` if one is still open after ``request_timeout_ms``.
     """
     committed: dict[TopicPartition, OffsetAndMetadata | None] = {}
@@ -144,7 +166,7 @@ async def stable_offsets(
         while True:
             try:
                 committed |= await _fetch_offsets(
-                    coordinator, piece, require_stable=True, verifies_epochs=verifies_epochs
+                    coordinator, piece, require_stable=True, reset_policy=reset_policy
                 )
                 break
             except UnstableOffsetCommitError:
@@ -159,23 +181,26 @@ async def _fetch_offsets(
     partitions: Sequence[TopicPartition],
     *,
     require_stable: bool,
-    verifies_epochs: bool = False,
+    reset_policy: str | None = None,
 ) -> dict[TopicPartition, OffsetAndMetadata | None]:
     request = groups_pb2.FetchOffsetsRequest(
         group_id=coordinator.group_id,
         require_stable=require_stable,
-        verifies_epochs=verifies_epochs,
+        verifies_epochs=reset_policy is not None,
+        resumes=reset_policy is not None,
     )
     for partition in partitions:
         request.partitions.add(topic=partition.topic, partition=partition.partition)
-    response = await coordinator.call(lambda connection: connection.groups.FetchOffsets, request)
     committed: dict[TopicPartition, OffsetAndMetadata | None] = {}
-    for answer in response.partitions:
-        if answer.HasField("error"):
-            raise error_from_message(answer.error)
-        committed[TopicPartition(answer.topic, answer.partition)] = (
+    for partition, answer in (await _answers(coordinator, request)).items():
+        skips = answer.out_of_range and reset_policy == "latest"
+        if skips:
+            _log.warning(
+                "offset %d of %s was deleted; skipping to the end", answer.offset, partition
+            )
+        committed[partition] = (
             None
-            if answer.offset == NO_OFFSET
+            if answer.offset == NO_OFFSET or skips
             else OffsetAndMetadata(
                 answer.offset,
                 answer.leader_epoch if answer.HasField("leader_epoch") else None,
@@ -183,6 +208,16 @@ async def _fetch_offsets(
             )
         )
     return committed
+
+
+async def _answers(
+    coordinator: GroupCoordinator, request: groups_pb2.FetchOffsetsRequest
+) -> dict[TopicPartition, groups_pb2.FetchOffsetsResponse.Partition]:
+    response = await coordinator.call(lambda connection: connection.groups.FetchOffsets, request)
+    for answer in response.partitions:
+        if answer.HasField("error"):
+            raise error_from_message(answer.error)
+    return {TopicPartition(each.topic, each.partition): each for each in response.partitions}
 
 
 async def delete_offsets(

@@ -542,8 +542,8 @@ class ConsumerSettings(SchemaSettings):
     """Where to start without a position, or when the position no longer exists: at the end of the
     log (``latest``), at its start (``earliest``), or nowhere (``none`` raises an error). Existing
     records are not skipped: if unread records were deleted, ``latest`` continues at the first
-    remaining one, and partitions that are added while a topic is consumed are read from their
-    start.
+    remaining one (see ``resume.at.log.start``), and partitions that are added while a topic is
+    consumed are read from their start.
     """
 
     isolation_level: Literal["read_uncommitted", "read_committed"] = "read_uncommitted"

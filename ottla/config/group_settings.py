@@ -11,6 +11,7 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.config.broker_setting import BrokerSetting, Section
+from ottla.config.resume_settings import RESUME_ROW
 from ottla.config.share_settings import (
     OF_ONE_SHARE_GROUP,
     ShareSettings,
@@ -113,6 +114,7 @@ GROUP_ROWS: Final = (
         "consumer (KIP-848), `downgrade` back, or both. With `disabled`, the two protocols never "
         "share a group.",
     ),
+    RESUME_ROW,
     BrokerSetting(
         key="offset.metadata.max.bytes",
         section=Section.GROUPS,
@@ -178,6 +180,7 @@ OF_ONE_GROUP: Final[Mapping[str, BrokerSetting]] = {
         "group.consumer.assignment.interval.ms",
         "group.consumer.heartbeat.interval.ms",
         "group.consumer.session.timeout.ms",
+        RESUME_ROW.key,
     }
 } | dict(OF_ONE_SHARE_GROUP)
 """The settings of one group, by key, each with the row that applies if it is not set."""

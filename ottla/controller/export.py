@@ -11,6 +11,7 @@ from collections.abc import Iterator
 
 from ottla.config.demotion_settings import DEMOTION_ENABLE
 from ottla.config.mirroring import MIRROR_KEYS
+from ottla.config.resume_settings import RESUME_AT_LOG_START, RESUME_ROW
 from ottla.config.topic_settings import (
     ARCHIVE_KEYS,
     DELETION_PROTECTION,
@@ -36,6 +37,7 @@ from ottla.model.metadata_levels import (
     KEY_INDEXES,
     METADATA_FEATURE,
     MIRRORED_TOPICS,
+    MISSED_RECORDS,
     PROTECTED_TOPICS,
     REPLACED_TOPICS,
     SIZE_LIMITS,
@@ -103,6 +105,8 @@ def _features_of(image: ClusterImage) -> Iterator[tuple[int, str]]:
     if DEMOTION_ENABLE in defaults:
         yield DEMOTIONS, f"the setting {DEMOTION_ENABLE}"
     group_keys = {key for configs in image.group_configs.values() for key in configs}
+    if RESUME_AT_LOG_START in group_keys or RESUME_ROW.key in defaults:
+        yield MISSED_RECORDS, f"the setting {RESUME_ROW.key}"
     if KEEP_UNFINISHED in group_keys:
         yield KEPT_JOBS, KEEP_UNFINISHED
     if not group_keys.isdisjoint(AUTHOR_KEYS.values()):

@@ -29,6 +29,7 @@ from msgspec import Struct, field
 
 from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_OFFSET, LeaderEpoch, Offset, TopicId, TopicPartition
+from ottla.model.missed_records import Loss
 from ottla.model.transactions import ProducerIdentity
 
 Answer_co = TypeVar("Answer_co", covariant=True)
@@ -262,6 +263,8 @@ class CommitOffsets(GroupRequest["Sequence[OttlaError | None]"], frozen=True, kw
     """The offsets count once it is committed. Who writes in a transaction need not be a member."""
     is_forced: bool = False
     """Commit despite members. If they read one of these topics, they are all removed first."""
+    is_reset: bool = False
+    """An operator chooses the position, so the group has missed nothing in these partitions."""
     is_mirrored: bool = False
     """A mirror commits for the group; see :mod:`ottla.coordinator.mirrored_commits`."""
 
@@ -287,6 +290,12 @@ class CommittedOffset(Struct, frozen=True, kw_only=True):
     error: OttlaError | None = None
     log_epoch: LeaderEpoch = NO_LEADER_EPOCH
     """See :mod:`ottla.cluster.coordinator.diverged_offsets`."""
+    resume_offset: Offset | None = None
+    """For a consumer that resumes: the log's start, if the offset was deleted."""
+    is_out_of_range: bool = False
+    """Instead of that, without ``resume.at.log.start``: the consumer's policy decides."""
+    loss: Loss = Loss()
+    """In a list of all offsets: what the coordinator remembers."""
 
 
 class FetchOffsets(GroupRequest["Sequence[CommittedOffset]"], frozen=True, kw_only=True):
@@ -304,6 +313,8 @@ class FetchOffsets(GroupRequest["Sequence[CommittedOffset]"], frozen=True, kw_on
     """Refuse partitions that an open transaction has offsets for: ``UNSTABLE_OFFSET_COMMIT``."""
     verifies_epochs: bool = False
     """The client detects a truncation itself, for offsets that have a leader epoch (KIP-320)."""
+    resumes: bool = False
+    """A consumer is about to read there, so ask the leaders whether the offsets still exist."""
 
 
 class DeleteOffsets(GroupRequest["Sequence[OttlaError | None]"], frozen=True, kw_only=True):

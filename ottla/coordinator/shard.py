@@ -36,10 +36,18 @@ from ottla.coordinator.effects import Effects, GroupRecord, Token
 from ottla.coordinator.expiry import EXPIRED_OFFSETS_PER_TICK_MAX, ExpirySweep, expiry_of
 from ottla.coordinator.group_table import GroupTable
 from ottla.coordinator.loading import ShardLoading
+from ottla.coordinator.losses import Losses, UpdateLosses
 from ottla.coordinator.new_partitions import SEEN_KEY, NewPartitions, TopicGrowth
 from ottla.coordinator.offsets import CommittedOffsets
 from ottla.coordinator.request_rules import check_group_id
-from ottla.coordinator.requests import GroupListing, GroupRequest, GroupSummary, ListGroups
+from ottla.coordinator.requests import (
+    DeleteGroup,
+    DeleteOffsets,
+    GroupListing,
+    GroupRequest,
+    GroupSummary,
+    ListGroups,
+)
 from ottla.coordinator.serving import GroupServing, listing, summary
 from ottla.coordinator.share.group import ShareGroup
 from ottla.coordinator.share.requests import ShareRequest
@@ -48,7 +56,9 @@ from ottla.coordinator.stored_time import ClockReading
 from ottla.model.errors import OttlaError
 from ottla.model.ids import ProducerId, TopicId, TopicPartition
 from ottla.model.image import ClusterImage
+from ottla.model.missed_records import Loss
 from ottla.model.transactions import ProducerIdentity
+from ottla.wire.missed_records import MISSED_KEY_PREFIX
 
 
 class GroupShard:
@@ -73,6 +83,7 @@ class GroupShard:
         self._image = ClusterImage(cluster_id="")
         self._offsets = CommittedOffsets(settings.offset_metadata_characters_max)
         self._groups = GroupTable(settings, self._offsets, new_member_id)
+        self._losses = Losses(self._offsets)
         self._growth = growth or TopicGrowth()
         self._new_partitions = NewPartitions(self._groups, self._offsets)
         self._shares = ShareServing(self._groups)
@@ -98,6 +109,8 @@ class GroupShard:
         assert self._loading is not None, self
         if key == SEEN_KEY and value is not None:
             self._new_partitions.replay(value)
+        elif key[:2] == MISSED_KEY_PREFIX:
+            self._losses.replay(key, value)
         else:
             self._loading.replay(key, value, self._image)
 
@@ -132,6 +145,7 @@ class GroupShard:
         """
         yield from self._groups.records()
         yield from self._offsets.records()
+        yield from self._losses.records()
         yield from self._shares.records()
         yield from self._new_partitions.records()
 
@@ -141,7 +155,7 @@ class GroupShard:
         """Take note of topics that came, grew or went, and of other settings of groups."""
         effects = Effects()
         before, self._image = self._image, image
-        self._serving.image = image
+        self._serving.image = self._losses.image = image
         if before.topic_names is not image.topic_names:
             for topic_id in before.topic_names.keys() - image.topic_names.keys():
                 name = before.topic_names[topic_id]
@@ -170,8 +184,13 @@ class GroupShard:
             check_group_id(request)
             if isinstance(request, ShareRequest):
                 effects.answer(token, self._shares.serve(request, now_ms, effects))
+            elif isinstance(request, UpdateLosses):
+                self._losses.update(request, self._groups.time.timestamp_ms(now_ms), effects)
+                effects.answer(token, None)
             else:
                 self._serving.serve(token, request, now_ms, effects)
+                if isinstance(request, DeleteGroup | DeleteOffsets):
+                    self._expire_losses(request.group_id, now_ms, effects)
         except OttlaError as error:
             effects.answer(token, error, after_commit=False)
         self._waiting[token] = request.group_id
@@ -272,7 +291,19 @@ class GroupShard:
         """Yield all that a group has committed; ask nothing in between."""
         return self._offsets.offsets(group_id)
 
+    def committed_offset(self, group_id: str, topic_partition: TopicPartition) -> int | None:
+        """Return what a group has committed for the present topic of that name."""
+        stored = self._offsets.current(group_id, topic_partition, self._image)
+        return None if stored is None else stored.offset
+
+    def losses(self, group_id: str, now_ms: int) -> dict[TopicPartition, Loss]:
+        """Return what is remembered of the records that a group has missed."""
+        return self._losses.of_group(group_id, self._groups.time.timestamp_ms(now_ms))
+
     # --- Inside ---
+
+    def _expire_losses(self, group_id: str, now_ms: int, effects: Effects) -> None:
+        self._losses.expire(group_id, self._groups.time.timestamp_ms(now_ms), effects)
 
     def _correct_timestamps(self, effects: Effects) -> None:
         count = 0
@@ -298,6 +329,7 @@ class GroupShard:
         expiry = expiry_of(group, since_ms, retention_ms, self._groups.time, now_ms)
         if expiry is not None:
             self._offsets.expire(group_id, expiry, effects)
+        self._expire_losses(group_id, now_ms, effects)
         expected = isinstance(group, ClassicGroup) and group.members.pending
         if group.is_empty and not expected and not self._offsets.has_any(group_id):
             self._groups.bury(group, effects)

@@ -103,6 +103,7 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
                     ],
                     transaction=_transaction_in(request),
                     is_forced=request.force,
+                    is_reset=request.reset,
                     is_mirrored=request.mirrored,
                 )
             )
@@ -129,6 +130,7 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
                     or None,
                     require_stable=request.require_stable,
                     verifies_epochs=request.verifies_epochs,
+                    resumes=request.resumes,
                 )
             )
             response = groups_pb2.FetchOffsetsResponse()
@@ -139,6 +141,9 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
                     offset=one.offset,
                     metadata=one.metadata,
                     commit_timestamp_ms=one.commit_timestamp_ms,
+                    out_of_range=one.is_out_of_range,
+                    missed_records=one.loss.records,
+                    accounted_offsets=one.loss.first_unaccounted(one.offset) - one.offset,
                 )
                 if one.leader_epoch != NO_LEADER_EPOCH:
                     answer.leader_epoch = one.leader_epoch

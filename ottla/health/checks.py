@@ -76,6 +76,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     cluster_checks.check_versions,
     client_checks.check_groups,
     client_checks.check_backlogs,
+    client_checks.check_missed_records,
     client_checks.check_queues,
     client_checks.check_transactions,
     connector_checks.check_worker,

@@ -10,11 +10,15 @@ from ottla.health.commands import about
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding, Severity
 from ottla.model.metadata_levels import KEPT_JOBS
+from ottla.model.missed_records import missed_text
 from ottla.model.queues import KEEP_UNFINISHED
 from ottla.model.wording import counted, duration, named, plural
 
 QUEUE_AGE_MAX_S: Final = 900
 """Longer than the default attempts of a record take, so that retries alone are not reported."""
+
+MISSING_GROUPS_SHOWN: Final = 10
+"""Groups with missed records that get a finding each; abandoned groups can be many."""
 
 
 def check_groups(facts: Facts) -> Iterator[Finding]:
@@ -78,6 +82,24 @@ def check_backlogs(facts: Facts) -> Iterator[Finding]:
             remedy="Start the consumers, or delete a group that is no longer used.",
             command=about(empty[0], "ottla group lag NAME"),
             group=empty[0],
+        )
+
+
+def check_missed_records(facts: Facts) -> Iterator[Finding]:
+    """Find groups whose records were deleted before they read them, the largest losses first."""
+    names = sorted(facts.missed, key=lambda name: -sum(facts.missed[name].values()))
+    for name in names[:MISSING_GROUPS_SHOWN]:
+        problem = f"Group {name} has missed {missed_text(facts.missed[name])}."
+        if name == names[0] and (others := names[MISSING_GROUPS_SHOWN:]):
+            problem += f" So have {named(others)}."
+        yield Finding(
+            severity=Severity.WARNING,
+            check="groups",
+            problem=problem,
+            remedy="Keep the topic's records longer, or the group's lag shorter. This finding ends "
+            "a day after the group has resumed, or when its offsets are reset.",
+            command=about(name, "ottla group lag NAME"),
+            group=name,
         )
 
 

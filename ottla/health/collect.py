@@ -128,10 +128,7 @@ class Collector:
             self._seen("rules and quotas", self._unmatchable()),
             self._seen("queues", self._queues(topics or ())),
         )
-        group_ids = {
-            *(lag.group.group_id for lag, _ in groups),
-            *(q.name for q in queues or ()),
-        }
+        group_ids = {lag.group.group_id for lag, _ in groups} | {q.name for q in queues or ()}
         of_groups = await self._settings("groups", [*map(ConfigResource.group, sorted(group_ids))])
         # Seeing connectors takes the same right as describing the quorum.
         connect = None if quorum is None else await self._connect(topics or (), broker_settings)
@@ -159,6 +156,7 @@ class Collector:
                 for lag, seen in groups
                 if seen.rebalancing_ms
             },
+            missed={lag.group.group_id: lag.missed for lag, _ in groups if lag.missed},
             unread=_unread([lag for lag, _ in groups]),
             has_all_readers=self._has_all_readers and queues is not None,
             transactions=tuple(transactions),

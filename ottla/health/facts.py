@@ -100,6 +100,8 @@ class Facts:
     """For how long groups were watched that did not finish to rebalance meanwhile."""
     backlogs: Mapping[str, Backlog] = field(default_factory=dict)
     """By group."""
+    missed: Mapping[str, Mapping[TopicPartition, int]] = field(default_factory=dict)
+    """By group, upper bounds of the records that were deleted before it read them."""
     unread: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
     """By topic, the lag of each group that has one."""
     has_all_readers: bool = True

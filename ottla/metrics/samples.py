@@ -54,6 +54,7 @@ class GroupLagSample(NamedTuple):
     records: int
     seconds: int | None
     """``None``: not known."""
+    missed_records: int = 0
 
 
 class GroupSample(NamedTuple):

@@ -257,6 +257,17 @@ def _lag_gauges(sample: GroupsSample) -> Iterable[Metric]:
             if lag.seconds is not None
         ),
     )
+    yield Metric(
+        "ottla_group_missed_records",
+        "Records that were deleted before a group read them; an upper bound. Counted until a day "
+        "after the group has moved on, or until a reset. Absent if there are none.",
+        ("group", "topic", "partition"),
+        (
+            ((lag.group, lag.topic, str(lag.partition)), lag.missed_records)
+            for lag in sample.lags
+            if lag.missed_records
+        ),
+    )
     yield single(
         "ottla_group_lags_left_out",
         "Lag series omitted, entirely or from the lag in seconds, because there are too many or "

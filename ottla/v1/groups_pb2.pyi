@@ -86,7 +86,7 @@ class GroupHeartbeatResponse(_message.Message):
     def __init__(self, member_id: _Optional[str] = ..., member_epoch: _Optional[int] = ..., heartbeat_interval_ms: _Optional[int] = ..., assignment: _Optional[_Union[GroupAssignment, _Mapping]] = ...) -> None: ...
 
 class CommitOffsetsRequest(_message.Message):
-    __slots__ = ("group_id", "member_id", "member_epoch", "partitions", "transaction", "force", "mirrored")
+    __slots__ = ("group_id", "member_id", "member_epoch", "partitions", "transaction", "force", "mirrored", "reset")
     class Partition(_message.Message):
         __slots__ = ("topic", "partition", "offset", "leader_epoch", "metadata", "topic_id")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -118,6 +118,7 @@ class CommitOffsetsRequest(_message.Message):
     TRANSACTION_FIELD_NUMBER: _ClassVar[int]
     FORCE_FIELD_NUMBER: _ClassVar[int]
     MIRRORED_FIELD_NUMBER: _ClassVar[int]
+    RESET_FIELD_NUMBER: _ClassVar[int]
     group_id: str
     member_id: str
     member_epoch: int
@@ -125,7 +126,8 @@ class CommitOffsetsRequest(_message.Message):
     transaction: CommitOffsetsRequest.Transaction
     force: bool
     mirrored: bool
-    def __init__(self, group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., member_epoch: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[CommitOffsetsRequest.Partition, _Mapping]]] = ..., transaction: _Optional[_Union[CommitOffsetsRequest.Transaction, _Mapping]] = ..., force: _Optional[bool] = ..., mirrored: _Optional[bool] = ...) -> None: ...
+    reset: bool
+    def __init__(self, group_id: _Optional[str] = ..., member_id: _Optional[str] = ..., member_epoch: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[CommitOffsetsRequest.Partition, _Mapping]]] = ..., transaction: _Optional[_Union[CommitOffsetsRequest.Transaction, _Mapping]] = ..., force: _Optional[bool] = ..., mirrored: _Optional[bool] = ..., reset: _Optional[bool] = ...) -> None: ...
 
 class CommitOffsetsResponse(_message.Message):
     __slots__ = ("partitions",)
@@ -143,7 +145,7 @@ class CommitOffsetsResponse(_message.Message):
     def __init__(self, partitions: _Optional[_Iterable[_Union[CommitOffsetsResponse.Partition, _Mapping]]] = ...) -> None: ...
 
 class FetchOffsetsRequest(_message.Message):
-    __slots__ = ("group_id", "partitions", "require_stable", "verifies_epochs")
+    __slots__ = ("group_id", "partitions", "require_stable", "verifies_epochs", "resumes")
     class Partition(_message.Message):
         __slots__ = ("topic", "partition")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -155,16 +157,18 @@ class FetchOffsetsRequest(_message.Message):
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     REQUIRE_STABLE_FIELD_NUMBER: _ClassVar[int]
     VERIFIES_EPOCHS_FIELD_NUMBER: _ClassVar[int]
+    RESUMES_FIELD_NUMBER: _ClassVar[int]
     group_id: str
     partitions: _containers.RepeatedCompositeFieldContainer[FetchOffsetsRequest.Partition]
     require_stable: bool
     verifies_epochs: bool
-    def __init__(self, group_id: _Optional[str] = ..., partitions: _Optional[_Iterable[_Union[FetchOffsetsRequest.Partition, _Mapping]]] = ..., require_stable: _Optional[bool] = ..., verifies_epochs: _Optional[bool] = ...) -> None: ...
+    resumes: bool
+    def __init__(self, group_id: _Optional[str] = ..., partitions: _Optional[_Iterable[_Union[FetchOffsetsRequest.Partition, _Mapping]]] = ..., require_stable: _Optional[bool] = ..., verifies_epochs: _Optional[bool] = ..., resumes: _Optional[bool] = ...) -> None: ...
 
 class FetchOffsetsResponse(_message.Message):
     __slots__ = ("partitions",)
     class Partition(_message.Message):
-        __slots__ = ("topic", "partition", "offset", "leader_epoch", "metadata", "error", "commit_timestamp_ms")
+        __slots__ = ("topic", "partition", "offset", "leader_epoch", "metadata", "error", "commit_timestamp_ms", "out_of_range", "missed_records", "accounted_offsets")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -172,6 +176,9 @@ class FetchOffsetsResponse(_message.Message):
         METADATA_FIELD_NUMBER: _ClassVar[int]
         ERROR_FIELD_NUMBER: _ClassVar[int]
         COMMIT_TIMESTAMP_MS_FIELD_NUMBER: _ClassVar[int]
+        OUT_OF_RANGE_FIELD_NUMBER: _ClassVar[int]
+        MISSED_RECORDS_FIELD_NUMBER: _ClassVar[int]
+        ACCOUNTED_OFFSETS_FIELD_NUMBER: _ClassVar[int]
         topic: str
         partition: int
         offset: int
@@ -179,7 +186,10 @@ class FetchOffsetsResponse(_message.Message):
         metadata: str
         error: _types_pb2.Error
         commit_timestamp_ms: int
-        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., metadata: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., commit_timestamp_ms: _Optional[int] = ...) -> None: ...
+        out_of_range: bool
+        missed_records: int
+        accounted_offsets: int
+        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., metadata: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., commit_timestamp_ms: _Optional[int] = ..., out_of_range: _Optional[bool] = ..., missed_records: _Optional[int] = ..., accounted_offsets: _Optional[int] = ...) -> None: ...
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     partitions: _containers.RepeatedCompositeFieldContainer[FetchOffsetsResponse.Partition]
     def __init__(self, partitions: _Optional[_Iterable[_Union[FetchOffsetsResponse.Partition, _Mapping]]] = ...) -> None: ...

@@ -15,7 +15,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13ottla/v1/lags.proto\x12\x08ottla.v1\"\xc8\x01\n\x12MeasureLagsRequest\x12\x38\n\tpositions\x18\x01 \x03(\x0b\x32%.ottla.v1.MeasureLagsRequest.Position\x12\x11\n\tbroker_id\x18\x02 \x01(\x05\x1a\x65\n\x08Position\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x0e\n\x06offset\x18\x03 \x01(\x03\x12\x16\n\tlog_epoch\x18\x04 \x01(\x05H\x00\x88\x01\x01\x42\x0c\n\n_log_epoch\"\xbd\x01\n\x13MeasureLagsResponse\x12/\n\x04lags\x18\x01 \x03(\x0b\x32!.ottla.v1.MeasureLagsResponse.Lag\x1au\n\x03Lag\x12\x14\n\x07records\x18\x01 \x01(\x03H\x00\x88\x01\x01\x12\x14\n\x07seconds\x18\x02 \x01(\x03H\x01\x88\x01\x01\x12\x19\n\x0cvalid_offset\x18\x03 \x01(\x03H\x02\x88\x01\x01\x42\n\n\x08_recordsB\n\n\x08_secondsB\x0f\n\r_valid_offset2R\n\x04Lags\x12J\n\x0bMeasureLags\x12\x1c.ottla.v1.MeasureLagsRequest\x1a\x1d.ottla.v1.MeasureLagsResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13ottla/v1/lags.proto\x12\x08ottla.v1\"\xc8\x01\n\x12MeasureLagsRequest\x12\x38\n\tpositions\x18\x01 \x03(\x0b\x32%.ottla.v1.MeasureLagsRequest.Position\x12\x11\n\tbroker_id\x18\x02 \x01(\x05\x1a\x65\n\x08Position\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x0e\n\x06offset\x18\x03 \x01(\x03\x12\x16\n\tlog_epoch\x18\x04 \x01(\x05H\x00\x88\x01\x01\x42\x0c\n\n_log_epoch\"\x98\x02\n\x13MeasureLagsResponse\x12/\n\x04lags\x18\x01 \x03(\x0b\x32!.ottla.v1.MeasureLagsResponse.Lag\x1a\xcf\x01\n\x03Lag\x12\x14\n\x07records\x18\x01 \x01(\x03H\x00\x88\x01\x01\x12\x14\n\x07seconds\x18\x02 \x01(\x03H\x01\x88\x01\x01\x12\x19\n\x0cvalid_offset\x18\x03 \x01(\x03H\x02\x88\x01\x01\x12\x19\n\x0cstart_offset\x18\x04 \x01(\x03H\x03\x88\x01\x01\x12\x1a\n\rstable_offset\x18\x05 \x01(\x03H\x04\x88\x01\x01\x42\n\n\x08_recordsB\n\n\x08_secondsB\x0f\n\r_valid_offsetB\x0f\n\r_start_offsetB\x10\n\x0e_stable_offset2R\n\x04Lags\x12J\n\x0bMeasureLags\x12\x1c.ottla.v1.MeasureLagsRequest\x1a\x1d.ottla.v1.MeasureLagsResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -27,9 +27,9 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_MEASURELAGSREQUEST_POSITION']._serialized_start=133
   _globals['_MEASURELAGSREQUEST_POSITION']._serialized_end=234
   _globals['_MEASURELAGSRESPONSE']._serialized_start=237
-  _globals['_MEASURELAGSRESPONSE']._serialized_end=426
-  _globals['_MEASURELAGSRESPONSE_LAG']._serialized_start=309
-  _globals['_MEASURELAGSRESPONSE_LAG']._serialized_end=426
-  _globals['_LAGS']._serialized_start=428
-  _globals['_LAGS']._serialized_end=510
+  _globals['_MEASURELAGSRESPONSE']._serialized_end=517
+  _globals['_MEASURELAGSRESPONSE_LAG']._serialized_start=310
+  _globals['_MEASURELAGSRESPONSE_LAG']._serialized_end=517
+  _globals['_LAGS']._serialized_start=519
+  _globals['_LAGS']._serialized_end=601
 # @@protoc_insertion_point(module_scope)

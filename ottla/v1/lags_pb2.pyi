@@ -28,14 +28,18 @@ class MeasureLagsRequest(_message.Message):
 class MeasureLagsResponse(_message.Message):
     __slots__ = ("lags",)
     class Lag(_message.Message):
-        __slots__ = ("records", "seconds", "valid_offset")
+        __slots__ = ("records", "seconds", "valid_offset", "start_offset", "stable_offset")
         RECORDS_FIELD_NUMBER: _ClassVar[int]
         SECONDS_FIELD_NUMBER: _ClassVar[int]
         VALID_OFFSET_FIELD_NUMBER: _ClassVar[int]
+        START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+        STABLE_OFFSET_FIELD_NUMBER: _ClassVar[int]
         records: int
         seconds: int
         valid_offset: int
-        def __init__(self, records: _Optional[int] = ..., seconds: _Optional[int] = ..., valid_offset: _Optional[int] = ...) -> None: ...
+        start_offset: int
+        stable_offset: int
+        def __init__(self, records: _Optional[int] = ..., seconds: _Optional[int] = ..., valid_offset: _Optional[int] = ..., start_offset: _Optional[int] = ..., stable_offset: _Optional[int] = ...) -> None: ...
     LAGS_FIELD_NUMBER: _ClassVar[int]
     lags: _containers.RepeatedCompositeFieldContainer[MeasureLagsResponse.Lag]
     def __init__(self, lags: _Optional[_Iterable[_Union[MeasureLagsResponse.Lag, _Mapping]]] = ...) -> None: ...

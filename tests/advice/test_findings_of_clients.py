@@ -68,6 +68,23 @@ def test_group_without_members_is_shown_and_catches_up(user, address):
         user.run("consume", "old", "--group", "late", "--max", 1)
 
 
+def test_missed_records_are_shown_until_a_reset(user, address):
+    send(address, "brief")
+    user.run("group", "reset-offsets", "absent", "--topic", "brief", "--to-earliest", "--yes")
+    with Admin(address) as admin:
+        admin.delete_records({TopicPartition("brief", 0): 1})
+
+    with user.resolving(
+        "health/client_checks.py:check_missed_records",
+        "group lag",
+        "missed up to 1 record",
+        changes={"absent"},
+    ) as advice:
+        assert "brief" in advice.follow()
+        assert "up to 1 record" in user.run("group", "describe", "absent")
+        user.run("group", "reset-offsets", "absent", "--to-earliest", "--yes")
+
+
 def test_group_that_commits_nothing_is_shown_and_commits(user, address):
     send(address, "poison", age_ms=HOUR_MS)
     options = {"auto_offset_reset": "earliest", "enable_auto_commit": False}

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from ottla.client import ConfigChange, ConfigResource, NewTopic
+from ottla.client import ConfigChange, ConfigResource, NewTopic, TopicPartition
 from ottla.client.blocking import Admin, Producer, Worker
 from tests.monitoring.brokers import broker_of
 
@@ -51,6 +51,23 @@ def test_dead_letters_are_reported_when_written_and_when_stuck(job, address, adm
         with job.causing("OttlaDeadLettersStuck", 'group="bad"'):
             admin.delete_topics(["dlq.bad"])
             producer.send_and_wait("bad", b"x")
+
+
+def test_records_that_a_group_has_missed_are_reported(job, admin, producer):
+    producer.send_and_wait("brief", b"x")
+    admin.alter_group_offsets("absent", {TopicPartition("brief", 0): 0})
+
+    with job.causing("OttlaGroupMissedRecords", 'group="absent"'):
+        admin.delete_records({TopicPartition("brief", 0): 1})
+
+
+def test_jobs_that_were_deleted_unfinished_are_reported(job, address, admin, producer):
+    with Worker("lost", lambda _: None, bootstrap_servers=address):
+        job.wait_for('ottla_share_deleted_records_total{job="$job", group="lost"}')
+    producer.send_and_wait("lost", b"x", partition=0)
+
+    with job.causing("OttlaQueueMissedRecords", 'group="lost"'):
+        admin.delete_records({TopicPartition("lost", 0): 1})
 
 
 def test_scheduled_record_that_its_topic_rejects_is_reported(job, admin, producer):

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 import click
 
-from ottla.cli.arguments import AtTime, Beginning, End
+from ottla.cli.arguments import AtTime, Beginning, End, parse_settings
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.options import (
     json_option,
@@ -56,6 +56,26 @@ def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> 
     from ottla.cli.group import run as group_work  # noqa: PLC0415 -- brings gRPC along
 
     group_work.describe(connection, names, as_json=as_json)
+
+
+@group.command
+@click.argument("name")
+@click.option(
+    "--config",
+    "configs",
+    metavar="KEY=VALUE",
+    multiple=True,
+    callback=lambda _context, _parameter, texts: parse_settings(texts),
+    help="Setting of the group, e.g. resume.at.log.start=false; can be repeated.",
+)
+@connection_options
+def alter(name: str, *, configs: Mapping[str, str], connection: Connection) -> None:
+    """Change the settings of a group, which need not exist yet."""
+    if not configs:
+        raise click.UsageError("specify a setting with --config")
+    from ottla.cli.group import run as group_work  # noqa: PLC0415 -- brings gRPC along
+
+    group_work.alter(connection, name, configs)
 
 
 @group.command

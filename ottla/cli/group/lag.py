@@ -15,6 +15,7 @@ from ottla.client.admin import lags
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupMemberDescription
 from ottla.model.errors import GroupIdNotFoundError, OttlaError
+from ottla.model.missed_records import missed_text
 from ottla.model.wording import named
 
 
@@ -104,6 +105,8 @@ def _explain(groups: Iterable[lags.GroupLag]) -> None:
         if missing := lag.unavailable:
             partitions = named([each.topic_partition for each in missing])
             say(f"the lag of group {name} leaves out {partitions}: {missing[0].error}")
+        if lag.missed:
+            say(f"group {name} has missed {missed_text(lag.missed)}")
         if not lag.is_exact:
             say(f"the lag of group {name} is an upper bound: part of it is counted in offsets")
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import asdict
 
 from ottla.cli.admin_call import with_admin
@@ -12,10 +14,13 @@ from ottla.cli.failure import CommandError
 from ottla.cli.output import print_facts, print_json, print_table, say
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
+from ottla.client.admin.lags import COORDINATOR_TIMEOUT_S, GroupLag, lags_of_groups
 from ottla.client.admin.resets import static_member_advice
 from ottla.client.errors import PartialFailureError
-from ottla.model.errors import GroupIdNotFoundError, NonEmptyGroupError
+from ottla.model.administration import ConfigChange, ConfigResource
+from ottla.model.errors import GroupIdNotFoundError, NonEmptyGroupError, OttlaError
 from ottla.model.ids import TopicPartition
+from ottla.model.missed_records import missed_text
 from ottla.model.wording import counted, plural
 
 
@@ -35,17 +40,26 @@ def list_(
 def describe(connection: Connection, names: Sequence[str], *, as_json: bool) -> None:
     """Describe groups."""
 
-    async def call(admin: Admin) -> list[GroupDescription]:
-        return [await admin.describe_group(name) for name in names]
+    async def call(admin: Admin) -> list[tuple[GroupDescription, Mapping[TopicPartition, int]]]:
+        groups = [await admin.describe_group(name) for name in names]
+        lags: Mapping[str, object] = {}
+        with suppress(OttlaError, TimeoutError):  # The members are shown without any leader, too.
+            lags = await asyncio.wait_for(lags_of_groups(admin, names), COORDINATOR_TIMEOUT_S)
+        return [
+            (group, lag.missed if isinstance(lag := lags.get(name), GroupLag) else {})
+            for name, group in zip(names, groups, strict=True)
+        ]
 
     groups = with_admin(connection, call)
     if as_json:
-        print_json([_as_document(each) for each in groups])
+        print_json(
+            [_as_document(each) | {"missed_records": sum(its.values())} for each, its in groups]
+        )
         return
-    for index, each in enumerate(groups):
+    for index, (each, missed) in enumerate(groups):
         if index:
             print()
-        print_facts(_facts(each))
+        print_facts(_facts(each) | ({"missed": missed_text(missed)} if missed else {}))
         if each.members:
             print_table(
                 ("member", "client", "host", "reads"),
@@ -54,6 +68,13 @@ def describe(connection: Connection, names: Sequence[str], *, as_json: bool) -> 
                     for member in each.members
                 ],
             )
+
+
+def alter(connection: Connection, name: str, configs: Mapping[str, str]) -> None:
+    """Change the settings of a group."""
+    changes = {ConfigResource.group(name): [ConfigChange(*each) for each in configs.items()]}
+    with_admin(connection, lambda admin: admin.alter_configs(changes))
+    print(f"altered group {name}")
 
 
 def delete(connection: Connection, names: Sequence[str], *, if_exists: bool) -> None:

@@ -124,7 +124,10 @@ class GroupAdmin(SessionOwner):
         Raises UnknownMemberIdError while the group has members.
         """
         await commit_offsets(
-            _coordinator(self._usable(), group_id), offsets_to_commit(offsets), Committer()
+            _coordinator(self._usable(), group_id),
+            offsets_to_commit(offsets),
+            Committer(),
+            is_reset=True,
         )
 
     async def delete_group_offsets(

@@ -16,9 +16,13 @@ from typing import Final, NamedTuple
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
 from ottla.client.admin.logs import Logs
+from ottla.client.admin.session import session_of
+from ottla.client.coordinators import GroupCoordinator
+from ottla.client.group_offsets import offsets_and_losses
 from ottla.model.ages import age_seconds
 from ottla.model.errors import GroupIdNotFoundError, OttlaError, RequestTimedOutError
 from ottla.model.ids import TopicPartition
+from ottla.model.missed_records import Loss
 from ottla.runtime.bounded_map import for_each
 
 CONSUMER_GROUP_TYPES: Final = ("classic", "consumer")
@@ -47,6 +51,12 @@ class PartitionLag(NamedTuple):
     oldest_offset: int | None = None
     error: OttlaError | None = None
     """Why the partition is unavailable; ``None`` also if it was deleted."""
+    loss: Loss = Loss()
+
+    @property
+    def missed(self) -> int:
+        """How many records were deleted before the group read them, at most."""
+        return self.loss.missed(self.committed, 0 if self.offsets is None else self.offsets.start)
 
     @property
     def next_offset(self) -> int:
@@ -78,6 +88,11 @@ class GroupLag(NamedTuple):
         return all(each.is_exact for each in self.partitions)
 
     @property
+    def missed(self) -> dict[TopicPartition, int]:
+        """The partitions in which the group has missed records, with the upper bounds."""
+        return {each.topic_partition: each.missed for each in self.partitions if each.missed}
+
+    @property
     def unavailable(self) -> list[PartitionLag]:
         """The partitions that exist but could not be measured."""
         return [each for each in self.partitions if each.error is not None]
@@ -99,7 +114,7 @@ class GroupLag(NamedTuple):
 
 class _Progress(NamedTuple):
     group: GroupDescription
-    committed: Mapping[TopicPartition, int]
+    committed: Mapping[TopicPartition, tuple[int, Loss]]
 
     @property
     def topics(self) -> set[str]:
@@ -124,11 +139,18 @@ async def lags_of_groups(
     timeout_s: float | None = COORDINATOR_TIMEOUT_S,
 ) -> dict[str, GroupLag | OttlaError]:
     """Return the lag of each group, or its error."""
+    session = session_of(admin)
 
     async def progress_of(name: str) -> _Progress | OttlaError:
+        coordinator = GroupCoordinator(
+            name, session.connections, session.metadata, session.settings
+        )
         try:
             async with asyncio.timeout(timeout_s):
-                group, offsets = await admin.describe_group(name), await admin.group_offsets(name)
+                group, offsets = (
+                    await admin.describe_group(name),
+                    await offsets_and_losses(coordinator),
+                )
         except TimeoutError:
             return RequestTimedOutError(f"the coordinator of group {name} does not respond")
         except OttlaError as error:
@@ -138,7 +160,7 @@ async def lags_of_groups(
                 f"group {name} is a {group.type} group, which has no committed offsets; see "
                 "its backlog with 'ottla queue list'"
             )
-        return _Progress(group, {each: at.offset for each, at in offsets.items() if at})
+        return _Progress(group, offsets)
 
     found = await for_each(names, progress_of, at_once=GROUPS_AT_ONCE)
     topics = {each for one in found if isinstance(one, _Progress) for each in one.topics}
@@ -161,8 +183,9 @@ async def _measure(
     subscribed = {name for member in group.members for name in member.topics}
     partitions = {*committed, *members}.union(*map(logs.partitions, subscribed))
     rows = [
-        PartitionLag(each, committed.get(each), members.get(each), bounds.get(each))
+        PartitionLag(each, offset, members.get(each), bounds.get(each), loss=loss)
         for each in sorted(partitions)
+        for offset, loss in [committed.get(each, (None, Loss()))]
     ]
     counts = await logs.count(
         {

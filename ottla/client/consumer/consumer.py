@@ -551,7 +551,7 @@ class Consumer:
         committed = await stable_offsets(
             self._session.coordinator_for("fetch committed offsets"),
             [reader.topic_partition for reader in readers],
-            verifies_epochs=True,
+            reset_policy=self._settings.auto_offset_reset,
         )
         found: dict[TopicPartition, int | None] = {}
         for reader in readers:

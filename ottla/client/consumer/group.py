@@ -482,7 +482,9 @@ class GroupSession:
     ) -> dict[TopicPartition, OffsetAndMetadata | None]:
         while True:
             try:
-                return await stable_offsets(self._coordinator, partitions, verifies_epochs=True)
+                return await stable_offsets(
+                    self._coordinator, partitions, reset_policy=self._settings.auto_offset_reset
+                )
             except OttlaError as error:
                 if not error.retriable:
                     raise

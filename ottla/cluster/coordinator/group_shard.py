@@ -32,6 +32,7 @@ from ottla.coordinator.share.requests import (
     WriteShareState,
 )
 from ottla.model.ids import TopicPartition
+from ottla.model.missed_records import Loss
 
 T = TypeVar("T")
 
@@ -64,6 +65,15 @@ class HostedGroups(HostedShard[GroupMachine]):
     def committed_offsets(self, group_id: str) -> Iterator[tuple[TopicPartition, int]]:
         """Yield all that a group has committed; ask nothing in between."""
         return iter(()) if self._machine is None else self._machine.committed_offsets(group_id)
+
+    def committed_offset(self, group_id: str, topic_partition: TopicPartition) -> int | None:
+        """Return what a group has committed for the present topic of that name."""
+        machine = self._machine
+        return None if machine is None else machine.committed_offset(group_id, topic_partition)
+
+    def losses(self, group_id: str) -> dict[TopicPartition, Loss]:
+        """Return what is remembered of the records that a group has missed."""
+        return {} if self._machine is None else self._machine.losses(group_id, self._now_ms())
 
     async def submit(self, request: GroupRequest[T]) -> T:
         """Have the machine answer; see :class:`ottla.cluster.api.services.GroupsService`."""

@@ -25,6 +25,7 @@ from ottla.metrics.samples import GroupLagSample, GroupSample, GroupsSample
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import GROUP_LAG_SERIES_MAX
+from ottla.model.missed_records import Loss
 from ottla.runtime.scheduler import paced
 
 GROUP_SERIES_MAX: Final = 2_000
@@ -45,6 +46,8 @@ class _Progress(NamedTuple):
     group_id: str
     topic_partition: TopicPartition
     committed: int | None
+    loss: Loss | None = None
+    """``None``: the group has no offset for the present topic of that name."""
 
 
 async def sample_groups(
@@ -91,8 +94,11 @@ def _precedence(group: GroupSummary) -> tuple[bool, str]:
 
 def _progress(group: GroupSummary, shard: HostedGroups, image: ClusterImage) -> Iterator[_Progress]:
     committed = dict(shard.committed_offsets(group.group_id))  # They may change between turns.
+    losses = shard.losses(group.group_id)
     for topic_partition, offset in committed.items():
-        yield _Progress(group.group_id, topic_partition, offset)
+        is_current = shard.committed_offset(group.group_id, topic_partition) is not None
+        loss = losses.get(topic_partition, Loss()) if is_current else None
+        yield _Progress(group.group_id, topic_partition, offset, loss)
     for topic in sorted(name for name in group.topics if name in image.topics):
         for number in range(len(image.topics[topic].partitions)):
             if (topic_partition := TopicPartition(topic, number)) not in committed:
@@ -114,7 +120,13 @@ async def _measured(
             asked[broker][each], distinct[broker][position] = position, None
     answers = await asyncio.gather(*(measure(at, list(its)) for at, its in distinct.items()))
     return [
-        GroupLagSample(each.group_id, *each.topic_partition, lag.records, lag.seconds)
+        GroupLagSample(
+            each.group_id,
+            *each.topic_partition,
+            lag.records,
+            lag.seconds,
+            each.loss.missed(each.committed, lag.start_offset) if each.loss else 0,
+        )
         for positions, lags in zip(asked.values(), answers, strict=True)
         async for each, position in paced(positions.items())
         if (lag := lags.get(position)) is not None

@@ -14,6 +14,7 @@ from ottla.coordinator.stored_time import ClockReading
 from ottla.model.errors import OttlaError
 from ottla.model.ids import ProducerId, TopicPartition
 from ottla.model.image import ClusterImage
+from ottla.model.missed_records import Loss
 from ottla.model.transactions import ProducerIdentity
 
 
@@ -78,6 +79,12 @@ class GroupMachine(ShardMachine, Protocol):
 
     def committed_offsets(self, group_id: str) -> Iterator[tuple[TopicPartition, int]]:
         """Yield all that a group has committed; ask nothing in between."""
+
+    def committed_offset(self, group_id: str, topic_partition: TopicPartition) -> int | None:
+        """Return what a group has committed for the present topic of that name."""
+
+    def losses(self, group_id: str, now_ms: int) -> dict[TopicPartition, Loss]:
+        """Return what is remembered of the records that a group has missed."""
 
 
 class ShardClock:

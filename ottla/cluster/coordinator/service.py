@@ -18,8 +18,8 @@ from ottla.cluster.coordinator.coordinator_topic import CoordinatorTopic
 from ottla.cluster.coordinator.diverged_offsets import rewound, with_log_epochs
 from ottla.cluster.coordinator.find_coordinator import find_coordinator
 from ottla.cluster.coordinator.group_partitions import group_partition
-from ottla.cluster.coordinator.group_shard import HostedGroups
 from ottla.cluster.coordinator.lags import Measure
+from ottla.cluster.coordinator.loss_watch import LossWatch
 from ottla.cluster.coordinator.shard import HeldLease
 from ottla.cluster.coordinator.shards import GroupShards
 from ottla.cluster.coordinator.share_lags import with_lags
@@ -28,6 +28,7 @@ from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.services.transaction_verification import TransactionVerifier
 from ottla.coordinator.requests import (
     CommitOffsets,
+    CommittedOffset,
     DeleteOffsets,
     FetchOffsets,
     GroupListing,
@@ -39,14 +40,12 @@ from ottla.coordinator.requests import (
 from ottla.coordinator.share.requests import DescribeShareOffsets
 from ottla.model.errors import (
     CoordinatorLoadInProgressError,
-    NotCoordinatorError,
     OttlaError,
     UnknownTopicIdError,
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import BrokerId, TopicId, TopicPartition
 from ottla.model.replacing import replace
-from ottla.model.topic_names import CONSUMER_OFFSETS
 
 T = TypeVar("T")
 Part = TypeVar("Part")
@@ -65,15 +64,19 @@ class BrokerGroupsService:
         verifier: TransactionVerifier | None = None,
         *,
         measure: Measure | None = None,
+        losses: LossWatch | None = None,
     ) -> None:
         """Without a ``verifier`` no offset is taken in a transaction.
 
-        Without ``measure``, the lags of share groups are unknown.
+        Without ``measure``, the lags of share groups are unknown. Without ``losses``, deleted
+        offsets are not detected.
         """
+        self._losses = losses
         self._measure = measure
         self._lease = lease
         self._transactions = TransactionalCommits(verifier)
         self._shards = shards
+        self._shard = shards.of_group
         self._metadata = metadata
         self._topic = topic
 
@@ -100,12 +103,8 @@ class BrokerGroupsService:
                 with suppress(CoordinatorLoadInProgressError):
                     await self._shard(request.group_id).submit(request)
                 return cast("T", None)
-            case FetchOffsets() if self._measure is not None:
-                committed = await self._shard(request.group_id).submit(request)
-                if not request.verifies_epochs:
-                    committed = with_log_epochs(committed)
-                image, stable = self._metadata.image, request.require_stable
-                return cast("T", await rewound(committed, image, self._measure, is_strict=stable))
+            case FetchOffsets():
+                return cast("T", await self._fetch_offsets(request))
             case DescribeShareOffsets() if self._measure is not None:
                 offsets = await self._shard(request.group_id).submit(request)
                 return cast("T", await with_lags(offsets, self._metadata.image, self._measure))
@@ -124,6 +123,24 @@ class BrokerGroupsService:
             for listing in shard.list_groups(which)
         ]
 
+    async def _fetch_offsets(self, request: FetchOffsets) -> Sequence[CommittedOffset]:
+        shard = self._shard(request.group_id)
+        committed = await shard.submit(request)
+        if self._measure is not None:
+            if not request.verifies_epochs:
+                committed = with_log_epochs(committed)
+            image, is_strict = self._metadata.image, request.require_stable
+            committed = await rewound(committed, image, self._measure, is_strict=is_strict)
+        if self._losses is None:
+            return committed
+        if request.resumes:
+            return await self._losses.with_gaps(request.group_id, committed)
+        losses = shard.losses(request.group_id)
+        return [
+            replace(each, loss=loss) if (loss := losses.get(each.topic_partition)) else each
+            for each in committed
+        ]
+
     async def _commit(self, request: CommitOffsets) -> Outcomes:
         shard, transaction = self._shard(request.group_id), request.transaction
         verification = None
@@ -134,7 +151,10 @@ class BrokerGroupsService:
             if transaction is not None:
                 self._transactions.check(shard.log, transaction, verification)
             # From the check to the append nothing else gets a turn.
-            return await shard.submit(replace(request, offsets=offsets))
+            existing = replace(request, offsets=offsets)
+            if self._losses is None:
+                return await shard.submit(existing)
+            return await self._losses.commit(existing, shard)
 
         return await self._of_existing(
             request.offsets,
@@ -177,12 +197,3 @@ class BrokerGroupsService:
                 f"{topic_id}; if the topic was recreated, read the new one before committing"
             )
         return None
-
-    def _shard(self, group_id: str) -> HostedGroups:
-        partition = group_partition(group_id, self._metadata.image)
-        if partition is None:
-            raise NotCoordinatorError(
-                f"the topic {CONSUMER_OFFSETS} does not exist yet; find the coordinator first, "
-                "which creates it"
-            )
-        return self._shards.find(partition.partition)

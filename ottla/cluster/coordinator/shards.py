@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, Generic, TypeVar
 
 from ottla.cluster.api.transactions import TransactionMarker
+from ottla.cluster.coordinator.group_partitions import group_partition
 from ottla.cluster.coordinator.group_shard import HostedGroups
 from ottla.cluster.coordinator.log import GroupLog, GroupLogContext
 from ottla.cluster.coordinator.machine import GroupMachine
@@ -195,6 +196,16 @@ class GroupShards(CoordinatorShards[HostedGroups]):
                 GroupLog(partition, log_context), shard_context
             ),
         )
+
+    def of_group(self, group_id: str) -> HostedGroups:
+        """Return the shard of a group; :exc:`NotCoordinatorError` if it is not ours."""
+        partition = group_partition(group_id, self._metadata.image)
+        if partition is None:
+            raise NotCoordinatorError(
+                f"the topic {CONSUMER_OFFSETS} does not exist yet; find the coordinator first, "
+                "which creates it"
+            )
+        return self.find(partition.partition)
 
     def end_transaction(self, partition: int, marker: TransactionMarker) -> None:
         """See :class:`~ottla.cluster.services.transaction_markers.GroupTransactions`."""

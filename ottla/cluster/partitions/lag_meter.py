@@ -48,6 +48,13 @@ class Lag(NamedTuple):
     """``None``: the first record could not be read in time."""
     valid_offset: int | None = None
     """For a position with a log epoch: its offset, or the earlier one where the log differs."""
+    offsets: range | None = None
+    """From the log's start to its last stable offset; ``None`` from a broker before 0.6.0."""
+
+    @property
+    def start_offset(self) -> int:
+        """The log's start; 0 if that is unknown."""
+        return 0 if self.offsets is None else self.offsets.start
 
 
 _Record = tuple[Position, int]
@@ -113,6 +120,9 @@ class LagMeter:
         if older := [each async for each, backlog in paced(backlogs.items()) if backlog.archived]:
             added = (self._with_archived(backlogs[each], lags[each]) for each in older)
             lags.update(zip(older, await asyncio.gather(*added), strict=True))
+        async for position, each in paced(backlogs.items()):
+            offsets = range(each.partition.start_offset, each.stable_offset)
+            lags[position] = lags[position]._replace(offsets=offsets)
         for position in [each for each in lags if each.log_epoch is not None]:
             lags[position] = lags[position]._replace(valid_offset=self._valid_offset(position))
         async for each in paced(unknown):

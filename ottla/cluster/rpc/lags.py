@@ -49,6 +49,7 @@ async def measure_remotely(
             lag.records,
             lag.seconds if lag.HasField("seconds") else None,
             lag.valid_offset if lag.HasField("valid_offset") else None,
+            range(lag.start_offset, lag.stable_offset) if lag.HasField("start_offset") else None,
         )
         async for position, lag in paced(zip(positions, response.lags, strict=True))
         if lag.HasField("records")
@@ -76,8 +77,10 @@ class LagsServicer(pb_grpc.LagsServicer):
         lags = await self._meter.measure(positions)
         response = pb.MeasureLagsResponse()
         async for position in paced(positions):
-            records, seconds, valid_offset = lags.get(position, (None, None, None))
-            response.lags.add(records=records, seconds=seconds, valid_offset=valid_offset)
+            records, seconds, valid_offset, offsets = lags.get(position, (None, None, None, None))
+            lag = response.lags.add(records=records, seconds=seconds, valid_offset=valid_offset)
+            if offsets is not None:
+                lag.start_offset, lag.stable_offset = offsets.start, offsets.stop
         return response
 
 

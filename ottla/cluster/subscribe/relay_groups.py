@@ -163,12 +163,15 @@ class GroupRelay:
             group_id=call.member.group_id,
             partitions=[TopicPartition(call.member.topic, number) for number in call.partitions],
             require_stable=True,
+            resumes=True,
         )
         found = await self._groups.submit(request)
         for each in found:
             if each.error is not None:
                 raise each.error
-        return calls.Offsets(tuple(max(each.offset, -1) for each in found))
+        # Without an offset, the subscription's start decides.
+        offsets = (-1 if each.is_out_of_range else max(each.offset, -1) for each in found)
+        return calls.Offsets(tuple(offsets))
 
     async def commit(self, call: calls.Commit) -> calls.Done:
         """Serve :class:`~ottla.cluster.subscribe.calls.Commit`."""

@@ -4,8 +4,9 @@ An unknown group has no offsets, which is not an error. The request has three fo
 (versions 1 to 7), several groups (8 and 9), and several groups with topic ids (10).
 
 A client that gets the offset of a deleted record would apply its reset policy, by default to the
-end of the log, and skip the remaining records. So it gets the log start offset instead, if this
-broker has a replica of the partition and therefore knows it.
+end of the log, and skip the remaining records. So it gets the log start offset instead, unless the
+group has ``resume.at.log.start=false``. A request for all partitions comes from a tool, and gets
+what was committed.
 
 librdkafka does not repeat the request after ``NOT_COORDINATOR``, and its consumer then never starts
 (https://github.com/confluentinc/librdkafka/issues/5586). It does repeat it, at the coordinator that
@@ -15,9 +16,9 @@ still loading, the requested partitions carry ``UNSTABLE_OFFSET_COMMIT`` beside 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
-from typing import Final, TypeAlias
+from typing import Final
 from uuid import UUID
 
 from ottla.cluster.api.services import GroupsService
@@ -34,7 +35,7 @@ from ottla.model.errors import (
     UnknownTopicIdError,
     UnstableOffsetCommitError,
 )
-from ottla.model.ids import NO_OFFSET, Offset, TopicId, TopicPartition
+from ottla.model.ids import NO_OFFSET, TopicId, TopicPartition
 from ottla.model.replacing import replace
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.offset_fetch import (
@@ -50,9 +51,6 @@ from ottla.wire.messages.offset_fetch import (
     OffsetFetchResponseTopics,
 )
 
-LogStart: TypeAlias = Callable[[TopicPartition], Offset | None]
-"""Where a log starts; ``None`` if that is not known here."""
-
 _GROUP_ERROR_FROM: Final = 2
 """Before, an error of the group is one of each partition."""
 _UNSTABLE_FROM: Final = 7
@@ -63,12 +61,9 @@ _TOPIC_IDS_FROM: Final = 10
 class OffsetFetchHandler:
     api = Api(ApiKey.OFFSET_FETCH, 1, 10)
 
-    def __init__(
-        self, service: GroupsService, cluster: Cluster, log_start: LogStart = lambda _: None
-    ) -> None:
+    def __init__(self, service: GroupsService, cluster: Cluster) -> None:
         self._groups = service
         self._cluster = cluster
-        self._log_start = log_start
 
     async def __call__(
         self, context: RequestContext, request: OffsetFetchRequest
@@ -89,15 +84,13 @@ class OffsetFetchHandler:
         )
 
     async def _fetch(self, request: groups.FetchOffsets) -> Sequence[CommittedOffset]:
-        return [self._at_what_is_left(one) for one in await self._groups.submit(request)]
-
-    def _at_what_is_left(self, one: CommittedOffset) -> CommittedOffset:
-        if one.offset == NO_OFFSET:
-            return one
-        start = self._log_start(one.topic_partition)
-        if start is None or start <= one.offset:
-            return one
-        return replace(one, offset=start, leader_epoch=NO_LEADER_EPOCH)
+        found = await self._groups.submit(replace(request, resumes=request.partitions is not None))
+        return [
+            one
+            if one.resume_offset is None
+            else replace(one, offset=one.resume_offset, leader_epoch=NO_LEADER_EPOCH)
+            for one in found
+        ]
 
     # --- One group ---
 

@@ -458,7 +458,7 @@ async def test_lag_includes_archived_records(world):
 
     lags = await LagMeter(world.replicas.by_topic_id, world.clock).measure([position])
 
-    assert lags == {position: Lag(22, 60)}
+    assert lags == {position: Lag(22, 60, offsets=range(32))}
 
 
 async def test_a_repeated_request_is_compared_with_its_archived_batch(world):

@@ -84,11 +84,11 @@ async def test_lag_is_what_is_there_and_not_committed(world, committed, records,
     assert found.lags_left_out == 0
 
 
-async def test_deleted_records_do_not_count(world):
+async def test_deleted_records_count_as_missed_and_not_as_lag(world):
     await world.commit(4)
     world.partition().delete_records_before(8)
 
-    assert (await sample(world)).lags == [GroupLagSample("group", "web", 0, 2, 52)]
+    assert (await sample(world)).lags == [GroupLagSample("group", "web", 0, 2, 52, 4)]
 
 
 async def test_group_that_never_committed_has_everything_before_it(world):

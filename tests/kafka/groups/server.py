@@ -12,7 +12,7 @@ from ottla.coordinator.requests import GroupListing, GroupRequest, ListGroups
 from ottla.kafka.apis import group_handlers
 from ottla.kafka.handling import Connection, RequestContext
 from ottla.model.errors import GroupIdNotFoundError, OttlaError
-from ottla.model.ids import BrokerId, Offset, TopicId
+from ottla.model.ids import BrokerId, TopicId
 from ottla.model.image import BrokerImage, ClusterImage, TopicImage
 from ottla.wire.codec import read_message, read_request, write_message
 from ottla.wire.schema import Message
@@ -82,7 +82,6 @@ class GroupServer:
     cluster: OneTopic = field(default_factory=OneTopic)
     client: Address = Address("127.0.0.1", 50_000)  # noqa: RUF009 -- it never changes
     left_out: list[float] = field(default_factory=list)
-    log_start: Offset | None = None
     """Of every partition, if the broker knows it."""
 
     async def ask(self, version: int, request: Message) -> Any:
@@ -96,7 +95,6 @@ class GroupServer:
             self.transactions,
             self.cluster,
             self._address_of,
-            log_start=lambda _: self.log_start,
         )
         (handler,) = [one.handler for one in handlers if one.api_key == key]
         response = await cast("Any", handler(self._context(version), arrived))

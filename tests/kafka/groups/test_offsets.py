@@ -17,6 +17,7 @@ from ottla.model.errors import (
     UnstableOffsetCommitError,
 )
 from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
+from ottla.model.replacing import replace
 from ottla.wire.messages.offset_commit import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
@@ -333,12 +334,12 @@ async def test_offsets_of_a_group_that_is_not_empty_stay() -> None:
     assert (response.error_code, response.topics) == (68, [])
 
 
-@pytest.mark.parametrize(("log_start", "told"), [(None, 7), (7, 7), (9, 9)])
+@pytest.mark.parametrize(("log_start", "told"), [(None, 7), (9, 9)])
 async def test_group_that_deletion_has_overtaken_learns_the_first_offset_that_is_left(
     log_start: int | None, told: int
 ) -> None:
-    kafka_server = GroupServer(log_start=None if log_start is None else Offset(log_start))
-    kafka_server.groups.answers[groups.FetchOffsets] = [COMMITTED]
+    kafka_server = GroupServer()
+    kafka_server.groups.answers[groups.FetchOffsets] = [replace(COMMITTED, resume_offset=log_start)]
     topics = [OffsetFetchRequestTopic(name="web", partition_indexes=[0])]
     response = await kafka_server.ask(7, OffsetFetchRequest(group_id="group", topics=topics))
     assert response.topics[0].partitions[0].committed_offset == told
