@@ -13,18 +13,21 @@ from tests.commands import OTTLA, run_ottla
 from tests.integration.closed_broker import PASSWORD, closed_broker
 from tests.polling import wait_until
 
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(180)]
+
 WEB = TopicPartition("web", 0)
 
 
-@pytest.mark.integration
-@pytest.mark.slow
-@pytest.mark.timeout(180)
+def properties(directory, settings):
+    path = directory / "client.properties"
+    path.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
+    return path
+
+
 def test_topic_and_group_move_with_their_offsets(tmp_path):
     with closed_broker(tmp_path) as old, BrokerProcess() as new:
         login = old.options(username="ann", password=PASSWORD)
-        (config := tmp_path / "client.properties").write_text(
-            "".join(f"{key}={value}\n" for key, value in old.kafka("SASL_SSL").items())
-        )
+        config = properties(tmp_path, old.kafka("SASL_SSL"))
         options = ("--source-config", config, "--bootstrap", new.grpc_address)
 
         def status():
@@ -60,3 +63,28 @@ def test_topic_and_group_move_with_their_offsets(tmp_path):
         with Consumer("web", bootstrap_servers=new.grpc_address, group_id="billing") as consumer:
             read = [(each.offset, each.value) for _, each in zip(range(2), consumer, strict=False)]
         assert read == [(4, b"second"), (6, b"third")]
+
+
+def test_source_accepts_plain_and_a_client_certificate_and_rejects_a_wrong_password(tmp_path):
+    users = "User:ann;User:robot;User:client;User:CN=client"
+    with (
+        closed_broker(tmp_path, ssl_client_auth="unless-login", super_users=users) as old,
+        BrokerProcess() as new,
+    ):
+        with Admin(**old.options(username="ann", password=PASSWORD)) as admin:
+            admin.create_topics([NewTopic("web", 1)])
+
+        def check(listener, status=0, **changes):
+            config = properties(tmp_path, old.kafka(listener, **changes))
+            options = ("--source-config", config, "--bootstrap", new.grpc_address)
+            done = run_ottla("mirror", "run", "--check", *options, status=status)
+            return done.stdout + done.stderr
+
+        assert "1 topic" in check("SASL_PLAINTEXT", sasl_mechanism="PLAIN")
+        certificate, key = tmp_path / "client.pem", tmp_path / "client-key.pem"
+        assert "1 topic" in check("SSL", ssl_certificate_location=certificate, ssl_key_location=key)
+        rejection = check("SASL_SSL", status=1, sasl_password="misspelled")
+        assert "rejected the login" in rejection
+        assert "misspelled" not in rejection
+        assert "is not accepted" in check("SASL_SSL", status=1, ssl_ca_location="")
+        assert "security.protocol" in check("SASL_SSL", status=1, security_protocol="SSL")
