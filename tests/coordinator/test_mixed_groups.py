@@ -11,6 +11,7 @@ from ottla.coordinator.requests import DescribeClassicGroup, DescribeConsumerGro
 from ottla.model.errors import GroupIdNotFoundError, InconsistentGroupProtocolError
 from ottla.model.ids import TopicPartition
 from ottla.model.metadata_levels import MIXED_GROUPS
+from ottla.model.replacing import replace
 from tests.coordinator.mixed_walk import (
     PARTITIONS,
     SESSION_MS,
@@ -22,7 +23,7 @@ from tests.coordinator.mixed_walk import (
     subscription,
     type_of,
 )
-from tests.coordinator.shell import Member, failure
+from tests.coordinator.shell import Member, failure, stable
 from tests.coordinator.test_group_kinds import Consumer
 
 ALL = write_assignment({"t": range(PARTITIONS)})
@@ -100,6 +101,51 @@ def test_partition_that_a_cooperative_member_is_revoking_is_not_free_after_the_c
     assert Consumer(shell).heartbeat().assignment == {}
 
 
+def test_new_member_does_not_own_the_partitions_that_it_claims():
+    shell = shell_for_both()
+    classic_group(shell, b"", protocols={"sticky": subscription()}, instance_id="i")
+    Member(shell, protocols={"sticky": subscription(range(PARTITIONS))}).ask_to_join()
+
+    assert Consumer(shell).heartbeat().assignment
+
+
+def test_group_that_gives_a_partition_to_two_members_is_not_converted():
+    shell = shell_for_both()
+    members = [Member(shell), Member(shell)]
+    stable(*members)
+    for member, token in [(one, one.ask_to_join()) for one in members]:
+        member.has_joined(token)
+    members[0].ask_to_sync({one.member_id: ALL for one in members})
+
+    with pytest.raises(GroupIdNotFoundError, match="several members"):
+        Consumer(shell).heartbeat()
+
+
+def test_converted_member_is_removed_if_it_stays_silent():
+    shell = shell_for_both()
+    classic_group(shell, session_timeout_ms=SESSION_MS // 2)
+    Consumer(shell).heartbeat()
+    shell.wait(SESSION_MS // 2)
+
+    assert member_ids(shell) == {"m"}
+
+
+def test_converted_member_syncs_with_the_protocol_that_its_group_had_chosen():
+    shell = shell_for_both()
+    member = classic_group(shell)
+    Consumer(shell).heartbeat()
+
+    assert shell.answer(member.ask_to_sync(protocol_name="sticky")).protocol_name == "sticky"
+
+
+def test_partitions_that_do_not_exist_are_dropped_in_the_conversion():
+    shell = shell_for_both()
+    member = classic_group(shell, write_assignment({"t": [-1, 0, PARTITIONS], "gone": [0]}))
+    Consumer(shell).heartbeat()
+
+    assert shell.answer(member.ask_to_sync()).assignment == write_assignment({"t": [0]})
+
+
 def test_member_that_waits_for_a_rebalance_joins_the_converted_group():
     shell = shell_for_both()
     classic_group(shell)
@@ -172,15 +218,34 @@ def test_classic_members_carry_on_after_the_last_other_member(policy, then):
     assert type_of(shell) == then
 
 
-def converted_back():
-    shell = shell_for_both()
+def left_to_classic_members(count, **settings):
+    """Return a group whose classic members have rejoined after the other one left."""
+    shell = shell_for_both(**settings)
     new = Consumer(shell)
     new.heartbeat()
-    member = joined(shell)
+    members = [joined(shell) for _ in range(count)]
     new.leave()
-    member.has_joined(member.ask_to_join())
+    for member in members:
+        member.has_joined(member.ask_to_join())
+    return shell, members, new
+
+
+def converted_back():
+    shell, (member,), new = left_to_classic_members(1)
     shell.answer(member.ask_to_sync())
     return shell, member, new
+
+
+@pytest.mark.parametrize(("size_max", "then"), [(2, "classic"), (1, "consumer")])
+def test_group_is_converted_back_once_all_have_synced_if_it_is_not_too_large(size_max, then):
+    shell, members, _ = left_to_classic_members(2, group_size_max=size_max)
+    for member in members:  # The first gets what the second has released.
+        member.has_joined(member.ask_to_join())
+    members[0].ask_to_sync()
+    assert type_of(shell) == "consumer"
+
+    members[1].ask_to_sync()
+    assert type_of(shell) == then
 
 
 def test_group_that_is_classic_again_elects_a_leader_also_with_a_new_coordinator():
@@ -237,6 +302,38 @@ def test_classic_member_that_does_not_sync_or_rejoin_is_removed_despite_its_hear
         shell.wait(1_000)
 
     assert failure(member.heartbeat) == 25
+
+
+def test_classic_member_that_rejoins_without_revoking_is_removed():
+    shell = shell_for_both()
+    owning = {"sticky": subscription(range(PARTITIONS))}
+    member = classic_group(shell, protocols=owning, rebalance_timeout_ms=3_000)
+    Consumer(shell).heartbeat()
+    for _ in range(3):
+        member.has_joined(member.ask_to_join())
+        shell.answer(member.ask_to_sync())
+        assert failure(member.heartbeat) == 27
+        shell.wait(1_000)
+
+    assert failure(member.heartbeat) == 25
+
+
+def test_id_that_was_given_to_a_classic_member_is_not_valid_after_it_has_left():
+    shell, _, _ = mixed_group()
+    member = Member(shell, protocols={"sticky": subscription()})
+    member.learn_id()
+    member.has_joined(member.ask_to_join())
+    member.leave()
+
+    assert failure(lambda: member.has_joined(member.ask_to_join())) == 25
+
+
+def test_classic_members_can_rejoin_after_the_policy_was_disabled():
+    shell, old, new = mixed_group()
+    shell.settings = replace(shell.settings, migration_policy="disabled")
+    shell.reload()
+
+    settle(shell, old, new, NewConsumer(shell))
 
 
 def test_classic_member_in_another_generation_is_fenced():
