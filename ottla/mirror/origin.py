@@ -39,9 +39,10 @@ class Stop(Enum):
                 "the source has records in a format from before Kafka 0.11; delete them there, "
                 "then delete the copy so that it is copied again"
             )
+        first = "raise the source's retention and " if self is Stop.EXPIRED else ""
         return (
-            f"{_CAUSES[self]}; delete the copy so that it is copied again, or keep what it has "
-            "with a forced promotion"
+            f"{_CAUSES[self]}; {first}delete the copy so that it is copied again, or keep what it "
+            "has with a forced promotion"
         )
 
 
