@@ -13,10 +13,17 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from ottla.config.topic_settings import MIRROR_SOURCE, MIRROR_SOURCE_ID, MIRROR_SOURCE_PARTITIONS
+from ottla.config.topic_settings import (
+    MIRROR_REVISION,
+    MIRROR_SOURCE,
+    MIRROR_SOURCE_ID,
+    MIRROR_SOURCE_PARTITIONS,
+)
 from ottla.model.errors import InvalidConfigError, InvalidPartitionsError, PolicyViolationError
 
-MIRROR_KEYS: Final = (MIRROR_SOURCE.key, MIRROR_SOURCE_ID.key, MIRROR_SOURCE_PARTITIONS.key)
+MIRROR_KEYS: Final = tuple(
+    row.key for row in (MIRROR_SOURCE, MIRROR_SOURCE_ID, MIRROR_SOURCE_PARTITIONS, MIRROR_REVISION)
+)
 
 
 def mirror_source(topic_configs: Mapping[str, str]) -> str:
@@ -27,6 +34,11 @@ def mirror_source(topic_configs: Mapping[str, str]) -> str:
 def is_mirrored(topic_configs: Mapping[str, str]) -> bool:
     """Return whether a topic with these settings is a copy that has not been promoted."""
     return bool(mirror_source(topic_configs))
+
+
+def revision_of(topic_configs: Mapping[str, str]) -> int:
+    """Return how often a mirror has changed what a copy stores of its source."""
+    return int(topic_configs.get(MIRROR_REVISION.key, MIRROR_REVISION.default))
 
 
 def read_only_error(topic: str, source: str) -> PolicyViolationError:
@@ -40,7 +52,7 @@ def read_only_error(topic: str, source: str) -> PolicyViolationError:
 def check_mode_change(
     topic: str, before: Mapping[str, str], after: Mapping[str, str], *, replaces: bool
 ) -> None:
-    """Raise if a topic would become a copy, or be promoted by a request that ``replaces`` all."""
+    """Raise if a topic would become a copy, or lose a mark to a request that ``replaces`` all."""
     if is_mirrored(after) and not is_mirrored(before):
         raise InvalidConfigError(
             f"{MIRROR_SOURCE.key} cannot be set on the existing topic {topic!r}, whose offsets "
@@ -54,6 +66,22 @@ def check_mode_change(
         raise InvalidConfigError(
             f"topic {topic!r} is a copy of {mirror_source(before)}, so a request that replaces all "
             "its settings must include its mirror.* settings; change single settings instead"
+        )
+    _check_revision(topic, before, after)
+
+
+def _check_revision(topic: str, before: Mapping[str, str], after: Mapping[str, str]) -> None:
+    """Raise unless a change of ``mirror.source.id`` is based on its current value.
+
+    Otherwise a late request, or a second mirror, could restore an earlier leader epoch of the
+    source, and the records of the later one would look like a divergence.
+    """
+    keys, expected = (MIRROR_SOURCE_ID.key, MIRROR_REVISION.key), revision_of(before) + 1
+    is_changed = any(before.get(key) != after.get(key) for key in keys)
+    if is_mirrored(after) and is_changed and revision_of(after) != expected:
+        raise InvalidConfigError(
+            f"a change of {MIRROR_SOURCE_ID.key} of topic {topic!r} has {MIRROR_REVISION.key}="
+            f"{revision_of(after)}, not {expected}; read the current settings, and retry"
         )
 
 

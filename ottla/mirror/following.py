@@ -195,7 +195,7 @@ class Follower:
         wanted = replace(copy, address=self._source.address, origin=origin)
         try:
             if wanted != copy:
-                await self._target.save(wanted, {})
+                wanted = replace(wanted, revision=await self._target.save(wanted, {}))
         except OttlaError as error:
             self._warn(f"cannot change the settings of {copy.name}: {error}")
         return wanted
@@ -308,13 +308,18 @@ class Follower:
                 topic.observe(cursor)
         topic.advance_complete_time()
         copy, wanted = topic.copy, topic.settings.copied if topic.settings else {}
-        changed = dict(wanted.items() - topic.saved_settings.items())
+        changed = dict(sorted(wanted.items() - topic.saved_settings.items()))
+
+        async def store(settings: Mapping[str, str]) -> None:
+            copy = topic.copy
+            revision = await self._target.save(copy, settings)
+            topic.copy, topic.saved = replace(topic.copy, revision=revision), copy.origin
+
         try:
             if copy.origin != topic.saved:
-                await self._target.save(copy, {})
-                topic.saved = copy.origin
+                await store({})
             if changed:  # On its own, so that a rejected setting does not stop the copying.
-                await self._target.save(copy, changed)
+                await store(changed)
                 topic.saved_settings = wanted
         except OttlaError as error:
             self._warn(f"cannot change the settings of {copy.name}: {error}")

@@ -19,7 +19,13 @@ from ottla.client.admin.values import NewTopic
 from ottla.client.backoff import Retries
 from ottla.client.coordinators import GroupCoordinator
 from ottla.client.group_offsets import Committer, OffsetAndMetadata, commit_offsets
-from ottla.config.topic_settings import MIRROR_SOURCE, MIRROR_SOURCE_ID, MIRROR_SOURCE_PARTITIONS
+from ottla.config.mirroring import revision_of
+from ottla.config.topic_settings import (
+    MIRROR_REVISION,
+    MIRROR_SOURCE,
+    MIRROR_SOURCE_ID,
+    MIRROR_SOURCE_PARTITIONS,
+)
 from ottla.grpc_common.fields import field_start
 from ottla.mirror.origin import Origin
 from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource
@@ -41,6 +47,8 @@ class Copy(Struct, frozen=True, kw_only=True):
     address: str
     """Of its source."""
     origin: Origin
+    revision: int = 0
+    """Of the stored origin that this one includes."""
 
     @property
     def partitions(self) -> list[TopicPartition]:
@@ -91,13 +99,13 @@ class Target:
         """Return the selected topics; ``None`` for one that is not a copy."""
         # The ids come first, so that a request with one fails if the settings were another topic's.
         described = [each for each in await self.admin.describe_topics() if is_selected(each.name)]
-        keys = (MIRROR_SOURCE.key, MIRROR_SOURCE_ID.key)
+        keys = (MIRROR_SOURCE.key, MIRROR_SOURCE_ID.key, MIRROR_REVISION.key)
         resources = [ConfigResource.topic(each.name) for each in described]
         entries = await self.admin.describe_configs(resources, keys=keys) if resources else {}
         topics: dict[str, Copy | None] = {}
         for topic, resource in zip(described, resources, strict=True):
             values = {each.key: each.value for each in entries[resource]}
-            address, text = (values.get(key, "") for key in keys)
+            address, text = (values.get(key, "") for key in keys[:2])
             origin = Origin.parse(text) if address else None
             topics[topic.name] = origin and Copy(
                 name=topic.name,
@@ -105,6 +113,7 @@ class Target:
                 partition_count=len(topic.partitions),
                 address=address,
                 origin=origin,
+                revision=revision_of(values),
             )
         return topics
 
@@ -131,10 +140,15 @@ class Target:
         changes = [ConfigChange(*each) for each in settings.items()]
         await self.admin.alter_configs({ConfigResource.topic(name): changes})
 
-    async def save(self, copy: Copy, settings: Mapping[str, str]) -> None:
-        """Store a copy's address and origin, and ``settings``. After a promotion, this fails."""
+    async def save(self, copy: Copy, settings: Mapping[str, str]) -> int:
+        """Store a copy's address and origin, and ``settings``; return its new revision.
+
+        This fails after a promotion, and if another origin was stored since the copy was read.
+        """
+        revision = copy.revision + 1
         marks = {MIRROR_SOURCE.key: copy.address, MIRROR_SOURCE_ID.key: copy.origin.text}
-        await self._configure(copy.name, {**settings, **marks})
+        await self._configure(copy.name, {**settings, **marks, MIRROR_REVISION.key: str(revision)})
+        return revision
 
     async def promote(self, name: str, settings: Mapping[str, str]) -> None:
         """Open a copy to producers, and close it to mirrors."""

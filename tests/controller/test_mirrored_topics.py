@@ -9,8 +9,8 @@ from ottla.model.metadata_levels import MIRRORED_TOPICS
 from tests.controller.metadata import Metadata
 from tests.controller.test_protection import alter
 
-SOURCE, SOURCE_ID, PARTITIONS = MIRROR_KEYS
-MARKS = {SOURCE: "kafka://old:9092/web", SOURCE_ID: "7", PARTITIONS: "1"}
+SOURCE, SOURCE_ID, PARTITIONS, REVISION = MIRROR_KEYS
+MARKS = {SOURCE: "kafka://old:9092/web", SOURCE_ID: "7", PARTITIONS: "1", REVISION: "1"}
 
 
 @pytest.fixture
@@ -34,6 +34,14 @@ def test_request_that_replaces_all_settings_must_keep_each_mark(metadata, omitte
 
     assert isinstance(alter(metadata, others, replaces=True), InvalidConfigError)
     assert alter(metadata, {**MARKS, "retention.ms": "5"}, replaces=True) is None
+
+
+def test_late_change_of_the_source_id_is_rejected_but_a_repeated_one_is_not(metadata):
+    first, second = {SOURCE_ID: "8", REVISION: "2"}, {SOURCE_ID: "9", REVISION: "3"}
+
+    assert [alter(metadata, each) for each in (first, second, second)] == [None] * 3
+    for late in (first, {**second, SOURCE_ID: "rival"}, {**second, REVISION: "2"}):
+        assert isinstance(alter(metadata, late), InvalidConfigError)
 
 
 def test_copy_gets_only_the_partitions_that_its_source_has(metadata):
