@@ -44,6 +44,7 @@ from ottla.simulation.planted_in_journal import (
     truncate_without_checkpoint,
 )
 from ottla.simulation.planted_in_lifetimes import LIFETIME_FAULTS
+from ottla.simulation.planted_in_mirrors import MIRROR_FAULTS
 from ottla.simulation.planted_in_publishing import AppendsOlderRepeats
 from ottla.simulation.planted_in_recovery import RECOVERY_FAULTS
 from ottla.simulation.planted_in_replication import (
@@ -468,6 +469,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     **ARCHIVE_FAULTS,
     **RECOVERY_FAULTS,
     **LIFETIME_FAULTS,
+    **MIRROR_FAULTS,
     "lost-replacement": PlantedFault(
         what="the tombstone of a delivered record cancels the record that has replaced it",
         profile=replace(_SCHEDULES, machinery=Machinery(plant=cancel_replacements)),

@@ -21,6 +21,7 @@ from ottla.simulation.key_workload import KeyWorkload
 from ottla.simulation.lifetime_workload import LifetimeWorkload
 from ottla.simulation.lost_objects import LossWorkload
 from ottla.simulation.machine import Machinery
+from ottla.simulation.mirrors import MirrorWorkload
 from ottla.simulation.moves import MoveWorkload
 from ottla.simulation.nemesis import WEIGHTS
 from ottla.simulation.publishers import PublishWorkload
@@ -295,6 +296,20 @@ DEGRADED: Final = replace(
 )
 """One machine is degraded for good, and clients must be as fast as before."""
 
+MIRRORS: Final = replace(
+    QUEUES,
+    # Wrong clocks would let the source remove tombstones before the mirror expects that.
+    weights={**WEIGHTS, "clock jump": 0, "wrong clock": 0, "deleted records": 6},
+    interval_ms=(500, 2_000),
+    duration_ms=(6_000, 12_000),
+    recovery_max_ms=90_000,  # A forced promotion waits half a minute for a stalled partition.
+    five_brokers=1 / 8,
+    transactions=1 / 2,
+    compaction=1 / 2,
+    services=((1.0, MirrorWorkload),),
+)
+"""Mirrors copy transactional, compacted and trimmed topics, and the copies are promoted."""
+
 PROFILES: Final = {
     "usual": USUAL,
     "transactions": TRANSACTIONS,
@@ -315,5 +330,6 @@ PROFILES: Final = {
     "clocks": CLOCKS,
     "full-disks": FULL_DISKS,
     "degraded": DEGRADED,
+    "mirrors": MIRRORS,
 }
 """By their names in ``ottla simulate --profile``."""

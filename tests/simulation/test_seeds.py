@@ -131,6 +131,14 @@ def test_no_promise_of_the_schema_registry_is_broken():
         assert sum(outcome.counts[counted] for outcome in outcomes)
 
 
+def test_copies_equal_their_sources_at_the_promotion():
+    outcomes = [run_seed(seed, PROFILES["mirrors"]) for seed in range(1, 4)]
+
+    assert [outcome.violation for outcome in outcomes] == [None] * 3
+    for counted in ("mirrored records", "writes rejected by copies", "promotions"):
+        assert any(outcome.counts[counted] for outcome in outcomes), counted
+
+
 def test_move_goals_are_reached_during_faults():
     outcomes = [run_seed(seed, MOVES) for seed in range(1, 4)]
 
