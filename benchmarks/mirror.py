@@ -40,7 +40,7 @@ from ottla.testing.broker_process import BrokerProcess
 
 TOPIC: Final = "orders"
 PARTITIONS: Final = 12
-RECORDS: Final = 5_000_000
+RECORDS: Final = 4_500_000
 FAR_MS: Final = 80
 MEASURED_S: Final = 8.0
 JAVA_WARM_UP_S: Final = 12.0
@@ -87,7 +87,7 @@ class _Backlog:
             tempfile.TemporaryDirectory(prefix="ottla-mirror-") as directory,
             BrokerProcess(data_directory=Path(directory)) as broker,
         ):
-            admin = AdminClient({"bootstrap.servers": broker.kafka_address})
+            admin = AdminClient({"bootstrap.servers": broker.kafka_address, "log_level": 0})
             self.hosts.set_all(round_trip_ms=round_trips_ms[0])
             with copier(self.address, broker, Path(directory)) as pid:
                 rates = []

@@ -6,6 +6,7 @@ import re
 import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 from tests.migration.applications import PATIENCE_S, eventually
@@ -85,7 +86,7 @@ class Terminal:
     def _launch(self, command, **streams):
         for example, real in self._examples.items():
             command = command.replace(example, real)
-        self._note(f"$ {command}\n")
+        self._note(f"{time.strftime('%T')} $ {command}\n")
         script = ["sh", "-c", "\n".join([*self._exports, f"exec {command}"])]
         where = {"cwd": self._directory, "env": self._environment}
         return subprocess.Popen(script, stdin=subprocess.DEVNULL, text=True, **where, **streams)
