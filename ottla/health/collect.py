@@ -61,6 +61,7 @@ _SETTINGS: Final = (
     "remote.log.copy.disable",
     "key.index",
     "restore.incomplete",
+    "mirror.source",
     *RULED_KEYS,
 )
 _OWN: Final = (ConfigSource.DYNAMIC_TOPIC_CONFIG, ConfigSource.DYNAMIC_GROUP_CONFIG)

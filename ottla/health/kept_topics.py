@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from ottla.config.mirroring import is_mirrored
 from ottla.health.archive_checks import archives_of
 from ottla.health.facts import Facts, number
 from ottla.model.topic_names import INTERNAL_TOPICS
@@ -34,6 +35,7 @@ def why_kept(facts: Facts, topic: str) -> str:
         or not 0 <= (retention_ms or 0) < ENDLESS_MS,
         "that would delete records from the archive": is_archived,
         "it is being restored": settings.get("restore.incomplete") == "true",
+        "it is a copy, with the retention of its source": is_mirrored(settings),
         "it holds Celery's messages or results": CELERY_SEPARATOR in topic,
         "not all of its groups and queues were seen": not facts.has_all_readers,
     }

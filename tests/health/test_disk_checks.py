@@ -74,6 +74,7 @@ def test_group_that_has_not_read_the_topic_is_named():
         "cleanup.policy=",
         "remote.storage.enable=true",
         "restore.incomplete=true",
+        "mirror.source=kafka://old:9092",
     ],
 )
 def test_topic_that_is_meant_to_keep_its_records_is_not_expired(setting):

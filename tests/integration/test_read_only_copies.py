@@ -7,6 +7,7 @@ from urllib.request import ProxyHandler, Request, build_opener
 from uuid import uuid4
 
 import confluent_kafka
+import grpc
 import pytest
 
 from ottla.client import (
@@ -17,9 +18,12 @@ from ottla.client import (
     TopicPartition,
 )
 from ottla.client.blocking import Admin, Consumer, Keys, Producer, Worker
+from ottla.v1.pubsub_pb2 import PublishRequest, SubscribeRequest
+from ottla.v1.pubsub_pb2_grpc import PubSubStub
 from tests.advice.test_size_limits import errors_of
 from tests.advice.user import eventually
 from tests.copies import SOURCE, HandCopy, record_at
+from tests.integration.test_archiving import ARCHIVED, cluster_in
 from tests.integration.test_console import Browser
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(120)]
@@ -86,6 +90,20 @@ def test_consumer_and_keys_read_a_copy(ottla_broker, new_copy):
             keys.put("key", b"rejected")
 
 
+def test_subscription_reads_a_copy_and_publish_is_rejected(ottla_broker, new_copy):
+    name, offsets = new_copy().name, []
+    with grpc.insecure_channel(ottla_broker.grpc, [("grpc.enable_http_proxy", 0)]) as channel:
+        stub, request = PubSubStub(channel), SubscribeRequest(topic=name, earliest=True)
+        responses = stub.Subscribe(iter([request]), timeout=30)
+        while len(offsets) < len(OFFSETS):
+            offsets += [each.offset for each in next(responses).records]
+        responses.cancel()
+
+        with pytest.raises(grpc.RpcError, match="read-only copy"):
+            stub.Publish(PublishRequest(topic=name, records=[{"value": b"x"}]), timeout=30)
+    assert offsets == OFFSETS
+
+
 def test_workers_get_the_jobs_of_a_copy(ottla_broker, new_copy):
     name, done = new_copy().name, []
 
@@ -130,6 +148,23 @@ def test_console_shows_the_source_and_the_problem(ottla_broker, new_copy):
     assert f"A read-only copy from {SOURCE}" in page
     assert "mirror stopped" in page
     assert "does not copy partition 0: the source diverged" in page
+
+
+def test_copy_is_archived_and_read_back_across_its_gaps(tmp_path):
+    with cluster_in(tmp_path / "data", tmp_path / "store") as cluster:
+        address = cluster.brokers[0].grpc_address
+        with Admin(address) as admin:
+            copy, now_ms = HandCopy(admin, address, "events", ARCHIVED), int(time.time() * 1000)
+            batches = [record_at(at, bytes(700_000), timestamp_ms=now_ms) for at in (5, 9, 2**30)]
+            copy.extend(batches, 2**30 + 5)
+
+            def local_start():
+                (partition,) = admin.describe_topics(["events"])[0].partitions
+                return partition.archive.local_start_offset if partition.archive else 0
+
+            eventually(lambda: local_start() > 9)
+        with Consumer("events", bootstrap_servers=address, auto_offset_reset="earliest") as reader:
+            assert [reader.getone().offset for _ in batches] == [5, 9, 2**30]
 
 
 def test_emptied_copy_keeps_its_end(admin, new_copy):

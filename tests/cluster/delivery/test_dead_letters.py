@@ -96,6 +96,16 @@ async def test_a_dead_letter_waits_for_its_topic_and_the_permission(sharing):
     await sharing.described_when(lambda each: each.start_offset == 1 and not each.archiving_error)
 
 
+async def test_a_dead_letter_waits_for_the_promotion_of_its_topic(sharing):
+    await sharing.create_topic("dlq.jobs", mirror_source="old", **ENABLED)
+    await reject(sharing, batch(b"job"))
+    await sharing.described_when(lambda each: "is a read-only copy" in each.archiving_error)
+
+    await sharing.alter_topic("dlq.jobs", **ENABLED)
+
+    assert [each.value for each in await written(sharing)] == [b"job"]
+
+
 async def test_a_dead_letter_that_is_too_large_waits_alone(sharing):
     await sharing.create_topic("dlq.jobs", max_message_bytes="2000", **ENABLED)
     await reject(sharing, batch(b"a", bytes(5_000), b"c"))
