@@ -13,7 +13,6 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, TypeVar
 
 from ottla.client.addresses import Address
-from ottla.client.backoff import Backoff
 from ottla.client.clock import loop_time_ms
 from ottla.client.connections import BrokerConnection, Connections
 from ottla.client.errors import WrongClusterError
@@ -101,7 +100,7 @@ class Coordinator(ABC):
         this process stood still, with its machine paused or busy, does not count: it could not
         take an answer. Raises the last error.
         """
-        backoff = Backoff(self.settings.retry_backoff_ms, self.settings.retry_backoff_max_ms)
+        backoff = self._connections.backoff()
         deadline_ms = loop_time_ms() + (
             self.settings.request_timeout_ms if timeout_ms is None else timeout_ms
         )

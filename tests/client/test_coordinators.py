@@ -10,6 +10,7 @@ from typing import Any, cast
 import grpc
 import pytest
 
+from ottla.client.connections import Connections
 from ottla.client.coordinators import Coordinator
 from ottla.client.settings import ConnectionSettings, read_settings
 from ottla.model.errors import CoordinatorLoadInProgressError, RequestTimedOutError
@@ -17,10 +18,10 @@ from ottla.simulation.loop import now_ms, run_in_virtual_time
 from ottla.v1 import groups_pb2
 
 
-class Connections:
+class Nowhere(Connections):
     """Leads nowhere."""
 
-    def to(self, address: object) -> object:
+    def to(self, address: object) -> Any:
         return address
 
 
@@ -31,7 +32,7 @@ class Known(Coordinator):
         options = {"request_timeout_ms": 3_000}
         settings = read_settings(ConnectionSettings, "127.0.0.1:1", options)
         metadata = SimpleNamespace(explaining=nullcontext)
-        super().__init__(cast("Any", Connections()), cast("Any", metadata), settings)
+        super().__init__(Nowhere(settings), cast("Any", metadata), settings)
 
     async def _find(self) -> groups_pb2.FindCoordinatorResponse:
         return groups_pb2.FindCoordinatorResponse(host="127.0.0.1", port=1)
