@@ -56,6 +56,10 @@ class Followed:
         self.problems: dict[int, str] = {}
         """By partition, why it has no cursor at the moment."""
 
+    @property
+    def _tombstone_ms(self) -> int | None:
+        return None if self.settings is None else self.settings.tombstone_ms
+
     def note(self, origin: Origin) -> None:
         """Change the origin in memory."""
         self.copy = replace(self.copy, origin=origin)
@@ -69,14 +73,14 @@ class Followed:
         number, origin = cursor.place.partition.partition, self.copy.origin
         self.source_ends[number] = cursor.bounds.stable_end
         complete_ms = self.complete_ms.get(number, origin.complete_ms)
-        lasts_ms = self.settings and self.settings.tombstone_ms
+        lasts_ms = self._tombstone_ms
         if lasts_ms is not None and cursor.thinned_ms - complete_ms > lasts_ms:
             self.note(replace(origin, may_lack_tombstones=True))
         self.complete_ms[number] = max(complete_ms, cursor.complete_ms)
 
     def advance_complete_time(self) -> None:
         """Move :attr:`Origin.complete_ms` of a compacted topic, if that is worth saving."""
-        origin, lasts_ms = self.copy.origin, self.settings and self.settings.tombstone_ms
+        origin, lasts_ms = self.copy.origin, self._tombstone_ms
         if lasts_ms is not None and len(self.complete_ms) == self.copy.partition_count:
             complete_ms = min(self.complete_ms.values())
             interval_ms = max(COMPLETE_SAVE_MIN_MS, lasts_ms // _SAVES_PER_TOMBSTONE)

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from msgspec import Struct
 
 from ottla.client.admin.values import NewTopic
-from ottla.config.mirroring import MIRROR_SOURCE
+from ottla.config.topic_settings import MIRROR_SOURCE
 from ottla.mirror.settings import Selection, settings_of_copy
 from ottla.mirror.source import Source, SourceCluster
 from ottla.mirror.status import why_not_written

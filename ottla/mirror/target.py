@@ -107,13 +107,17 @@ class Target:
             values = {each.key: each.value for each in entries[resource]}
             address, text = (values.get(key, "") for key in keys[:2])
             origin = Origin.parse(text) if address else None
-            topics[topic.name] = origin and Copy(
-                name=topic.name,
-                topic_id=topic.topic_id,
-                partition_count=len(topic.partitions),
-                address=address,
-                origin=origin,
-                revision=revision_of(values),
+            topics[topic.name] = (
+                None
+                if origin is None
+                else Copy(
+                    name=topic.name,
+                    topic_id=topic.topic_id,
+                    partition_count=len(topic.partitions),
+                    address=address,
+                    origin=origin,
+                    revision=revision_of(values),
+                )
             )
         return topics
 
