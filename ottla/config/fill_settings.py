@@ -20,7 +20,7 @@ FILL_ROWS: Final = (
         kind=Flag(),
         default="true",
         documentation="Whether the controller moves replicas to a new broker until it has its "
-        "share of the bytes. An [upgrade](upgrading.md#from-020-or-earlier) can set it to false.",
+        "share of them. An [upgrade](upgrading.md#from-020-or-earlier) can set it to false.",
         dynamic=True,
     ),
     BrokerSetting(

@@ -11,6 +11,9 @@ from ottla.client.errors import BrokerUnavailableError, DeliveryTimeoutError, No
 from ottla.model.errors import RequestTimedOutError
 from ottla.model.ids import TopicPartition
 
+UNREACHED = (BrokerUnavailableError, NoResponseError)
+"""The last attempt may have too little time left to be rejected."""
+
 LEADER, OTHER = Address("a", 7092), Address("b", 7092)
 LOST = BrokerUnavailableError("a:7092: no route to host")
 QUICK = {"retry_backoff_ms": 20, "retry_backoff_max_ms": 50}
@@ -85,7 +88,7 @@ async def test_lookup_of_offsets_blames_the_path(trio):
     trio.has_controller = True
     await trio.brokers[0].stop()
     async with Consumer(bootstrap_servers=trio.bootstrap, request_timeout_ms=1_500, **QUICK) as it:
-        with pytest.raises(BrokerUnavailableError, match="is healthy and leads its partitions"):
+        with pytest.raises(UNREACHED, match="is healthy and leads its partitions"):
             await it.end_offsets([TopicPartition("web", 0)])
 
 
@@ -102,13 +105,13 @@ def tunnelled(cluster):
 async def test_lookup_through_a_tunnel_to_one_broker_blames_the_advertised_address(tunnelled):
     options = {"bootstrap_servers": tunnelled.bootstrap, "request_timeout_ms": 1_500, **QUICK}
     async with Consumer(**options) as consumer:
-        with pytest.raises(BrokerUnavailableError, match="must reach the advertised addresses"):
+        with pytest.raises(UNREACHED, match="must reach the advertised addresses"):
             await consumer.end_offsets([TopicPartition("web", 0)])
 
 
 async def test_read_by_key_through_a_tunnel_does_not_advise_starting_brokers(tunnelled):
     async with Keys("web", tunnelled.bootstrap, request_timeout_ms=1_500, **QUICK) as keys:
-        with pytest.raises(BrokerUnavailableError, match="advertised addresses") as raised:
+        with pytest.raises(UNREACHED, match="advertised addresses") as raised:
             await keys.get("a")
 
     assert "are running" not in str(raised.value)

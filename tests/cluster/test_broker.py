@@ -47,6 +47,7 @@ IN_THE_BACKGROUND = {
     "loop watch": "clients leave a broker that hangs, once there are other voters",
     "maintenance": "old records leave, and give their room back",
     "membership": "a broker that was fenced comes back",
+    "missed records": "records that expire unread are reported",
     "quorum links": "brokers hear of each other",
     "raft": "metadata is agreed on",
     "readmission": "voters whose directories were copied vote again",

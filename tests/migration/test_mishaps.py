@@ -48,7 +48,7 @@ class Copy:
         eventually(lambda: self.new.ranges(topic or self.topic) == expected, explain)
 
     def reason_of_stop(self):
-        """Restart the mirror; check that it stops the topic, and only that, for good."""
+        """Restart the mirror; check that it stops the topic, and only that, permanently."""
         before = self.new.records(self.topic)
         self.old.write(self.other, ["more"])
         self.start()

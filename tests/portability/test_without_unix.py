@@ -30,7 +30,8 @@ def run(program, *arguments, directory=None, first=""):
 
 
 def test_every_module_of_the_client_and_its_commands_loads():
-    unix_only = ("server", "archive", "backup", "tools.log", "tools.simulate", "connect.up")
+    unix_only = ("server", "archive", "backup", "mirror")
+    unix_only += ("tools.log", "tools.simulate", "connect.up")
     on_servers = ("checks", "converge", "install", "machine", "membership", "running", "waiting")
     unix_only += tuple(f"deployment.{each}" for each in on_servers)
     files = [
@@ -50,6 +51,7 @@ def test_commands_that_need_unix_say_so():
         "archive",
         "backup",
         "restore",
+        "mirror",
         "log",
         "simulate",
         "connect up",
