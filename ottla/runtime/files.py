@@ -2,8 +2,8 @@
 
 Everything that must survive a crash goes through :class:`FileSystem`, so that the same code runs on
 a real disk (:mod:`ottla.runtime.posix`) and on a simulated one that loses unsynced data, tears
-writes, fills up and fails (:mod:`ottla.simulation.disk`). One conformance suite tests both against
-this contract.
+writes, fills up and fails (:mod:`ottla.simulation.machines.disk`). One conformance suite tests both
+against this contract.
 
 What survives a crash
 ---------------------

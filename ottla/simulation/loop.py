@@ -26,7 +26,7 @@ from typing import Any, Final, TypeVar, TypeVarTuple
 
 from ottla.runtime.private_names import require_private_names
 from ottla.runtime.scheduler import SLICE_S, Scheduler
-from ottla.simulation.process import Process, ProcessClock
+from ottla.simulation.machines.process import Process, ProcessClock
 from ottla.simulation.world import World
 
 CALLBACKS_PER_TURN_MAX: Final = 100_000

@@ -7,33 +7,36 @@ from functools import partial
 from typing import Final
 
 from ottla.model.replacing import replace
-from ottla.simulation.archive_workload import ArchiveWorkload
-from ottla.simulation.backlogs import BacklogWorkload
-from ottla.simulation.backups import BackupWorkload
-from ottla.simulation.clock_nemesis import CLOCK_WEIGHTS, ClockNemesis
-from ottla.simulation.crowds import CrowdWorkload
-from ottla.simulation.degraded_workload import DegradedWorkload
-from ottla.simulation.disasters import DisasterWorkload
-from ottla.simulation.hand_overs import HandOverWorkload, RollingRestarts
-from ottla.simulation.job_operators import OperatedScheduleWorkload, queue_with_or_without_operator
-from ottla.simulation.key_nemesis import KEY_WEIGHTS, KeyNemesis
-from ottla.simulation.key_workload import KeyWorkload
-from ottla.simulation.lifetime_workload import LifetimeWorkload
-from ottla.simulation.lost_objects import LossWorkload
-from ottla.simulation.machine import Machinery
-from ottla.simulation.mirrors import MirrorWorkload
-from ottla.simulation.moves import MoveWorkload
-from ottla.simulation.nemesis import WEIGHTS
-from ottla.simulation.publishers import PublishWorkload
-from ottla.simulation.queue_workload import QueueWorkload
+from ottla.simulation.faults.clock_nemesis import CLOCK_WEIGHTS, ClockNemesis
+from ottla.simulation.faults.key_nemesis import KEY_WEIGHTS, KeyNemesis
+from ottla.simulation.faults.nemesis import WEIGHTS
+from ottla.simulation.faults.voter_nemesis import VOTER_WEIGHTS, VoterNemesis
+from ottla.simulation.machines.machine import Machinery
 from ottla.simulation.scenario import USUAL, Profile
-from ottla.simulation.schedules import ScheduleWorkload
-from ottla.simulation.schemas import SchemaWorkload
-from ottla.simulation.service_workload import Plan, ServiceWorkload
-from ottla.simulation.shortages import SHORTAGE_WEIGHTS, ShortageWorkload
-from ottla.simulation.subscribers import SubscribeWorkload
-from ottla.simulation.voter_nemesis import VOTER_WEIGHTS, VoterNemesis
-from ottla.simulation.voter_workload import VoterWorkload, WatchedEngine
+from ottla.simulation.workloads.archive_workload import ArchiveWorkload
+from ottla.simulation.workloads.backlogs import BacklogWorkload
+from ottla.simulation.workloads.backups import BackupWorkload
+from ottla.simulation.workloads.crowds import CrowdWorkload
+from ottla.simulation.workloads.degraded_workload import DegradedWorkload
+from ottla.simulation.workloads.disasters import DisasterWorkload
+from ottla.simulation.workloads.hand_overs import HandOverWorkload, RollingRestarts
+from ottla.simulation.workloads.job_operators import (
+    OperatedScheduleWorkload,
+    queue_with_or_without_operator,
+)
+from ottla.simulation.workloads.key_workload import KeyWorkload
+from ottla.simulation.workloads.lifetime_workload import LifetimeWorkload
+from ottla.simulation.workloads.lost_objects import LossWorkload
+from ottla.simulation.workloads.mirrors import MirrorWorkload
+from ottla.simulation.workloads.moves import MoveWorkload
+from ottla.simulation.workloads.publishers import PublishWorkload
+from ottla.simulation.workloads.queue_workload import QueueWorkload
+from ottla.simulation.workloads.schedules import ScheduleWorkload
+from ottla.simulation.workloads.schemas import SchemaWorkload
+from ottla.simulation.workloads.service_workload import Plan, ServiceWorkload
+from ottla.simulation.workloads.shortages import SHORTAGE_WEIGHTS, ShortageWorkload
+from ottla.simulation.workloads.subscribers import SubscribeWorkload
+from ottla.simulation.workloads.voter_workload import VoterWorkload, WatchedEngine
 
 
 def _beside_the_archive(plan: Plan) -> ServiceWorkload:

@@ -25,32 +25,17 @@ from ottla.model.errors import OttlaError, RetriableError, TopicAlreadyExistsErr
 from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.replication.leader import ACKS_ALL
-from ottla.simulation.archive_workload import archive_settings
-from ottla.simulation.archives import Archives
-from ottla.simulation.checker import check_replicas, committed_values, read_whole_log
-from ottla.simulation.clients import (
-    Load,
-    ProducerIds,
-    SimulatedConsumer,
-    SimulatedProducer,
-)
-from ottla.simulation.drills import Drills
-from ottla.simulation.events import logged_to
-from ottla.simulation.groups import SimulatedCommitter
-from ottla.simulation.history import History
-from ottla.simulation.invariants import (
+from ottla.simulation.checks.archives import Archives
+from ottla.simulation.checks.checker import check_replicas, committed_values, read_whole_log
+from ottla.simulation.checks.history import History
+from ottla.simulation.checks.invariants import (
     CLEANUP_POLICY_KEY,
     MIN_INSYNC_KEY,
     WRITE_CACHING_KEY,
     Invariants,
 )
-from ottla.simulation.lifetimes import Lifetimes
-from ottla.simulation.machine import ClusterSettings, Machinery
-from ottla.simulation.nemesis import WEIGHTS, Nemesis
-from ottla.simulation.network import Network
-from ottla.simulation.node import BrokerMachine
-from ottla.simulation.people import Operator
-from ottla.simulation.recovery import (
+from ottla.simulation.checks.lifetimes import Lifetimes
+from ottla.simulation.checks.recovery import (
     Reader,
     check_everything,
     logs_of,
@@ -58,9 +43,24 @@ from ottla.simulation.recovery import (
     what_is_not_compacted,
     who_does_not_serve,
 )
-from ottla.simulation.service_workload import Plan, ServiceWorkload, partitions_of
-from ottla.simulation.values import Updates
-from ottla.simulation.workload import (
+from ottla.simulation.events import logged_to
+from ottla.simulation.faults.drills import Drills
+from ottla.simulation.faults.nemesis import WEIGHTS, Nemesis
+from ottla.simulation.faults.people import Operator
+from ottla.simulation.machines.machine import ClusterSettings, Machinery
+from ottla.simulation.machines.network import Network
+from ottla.simulation.machines.node import BrokerMachine
+from ottla.simulation.workloads.archive_workload import archive_settings
+from ottla.simulation.workloads.clients.groups import SimulatedCommitter
+from ottla.simulation.workloads.clients.producers_consumers import (
+    Load,
+    ProducerIds,
+    SimulatedConsumer,
+    SimulatedProducer,
+)
+from ottla.simulation.workloads.clients.values import Updates
+from ottla.simulation.workloads.service_workload import Plan, ServiceWorkload, partitions_of
+from ottla.simulation.workloads.workload import (
     ACCOUNTS,
     PROCESSED,
     TRANSFERS,

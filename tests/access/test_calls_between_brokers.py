@@ -21,8 +21,8 @@ from ottla.model.errors import ClusterAuthorizationError, InvalidConfigError
 from ottla.runtime.system_clock import SystemClock
 from ottla.security.broker_secret import PROOF_HEADER, BrokerSecret
 from ottla.security.tls import channel_credentials
-from ottla.simulation.disk import SimulatedDisk
 from ottla.simulation.loop import let_pass, run_in_virtual_time
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.authentication_mark import AUTHENTICATION_FILE
 from ottla.testing.broker_process import free_port
 from ottla.wire.messages.write_txn_markers import (

@@ -15,10 +15,10 @@ from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
 from ottla.record.records import iterate_records
-from ottla.simulation.backups import AtOnce
-from ottla.simulation.disk import SimulatedDisk
-from ottla.simulation.store import SimulatedStore
-from ottla.simulation.uploads import SimulatedUploads
+from ottla.simulation.machines.disk import SimulatedDisk
+from ottla.simulation.machines.store import SimulatedStore
+from ottla.simulation.machines.uploads import SimulatedUploads
+from ottla.simulation.workloads.backups import AtOnce
 from ottla.storage.chunks.description import decode_description
 from tests.backup.world import DATA, ONE_BROKER, SETTINGS, Cluster, World, eventually, unreported
 from tests.registry.served import BrokerWithoutProcesses, avro

@@ -25,7 +25,7 @@ from ottla.model.topic_names import TRANSACTION_STATE
 from ottla.record.batch import split_batches
 from ottla.record.records import iterate_records
 from ottla.simulation.loop import now_ms
-from ottla.simulation.store import SimulatedStore
+from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.chunks.batches import batches_in
 from ottla.v1 import backups_pb2, log_pb2
 from tests.backup.test_batches import data, placed

@@ -12,7 +12,7 @@ from ottla.backup.restore_topic import restore_topic
 from ottla.health.checks import examine
 from ottla.model.administration import ConfigResource
 from ottla.model.replacing import replace
-from ottla.simulation.store import SimulatedStore
+from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.chunks.description import (
     decode_description,
     json_line,

@@ -23,9 +23,9 @@ from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.store import BackupStore
 from ottla.record.checksum import crc32c
 from ottla.runtime.threaded_store import DaemonThreads
-from ottla.simulation.backups import AtOnce
-from ottla.simulation.disk import SimulatedCrash
-from ottla.simulation.store import SimulatedStore, StoreFaults
+from ottla.simulation.machines.disk import SimulatedCrash
+from ottla.simulation.machines.store import SimulatedStore, StoreFaults
+from ottla.simulation.workloads.backups import AtOnce
 from ottla.storage.chunks.chunk import Chunk
 from tests.backup.world import unreported
 

@@ -3,7 +3,7 @@
 import pytest
 
 from ottla.model.ids import TopicPartition
-from ottla.simulation.store import SimulatedStore
+from ottla.simulation.machines.store import SimulatedStore
 from tests.backup.lost_cluster import ARCHIVED, described, start_archiving, until, until_described
 
 WEB = TopicPartition("web", 0)

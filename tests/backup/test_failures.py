@@ -12,7 +12,7 @@ import pytest
 
 from ottla.backup.errors import BackupError, DamagedBackupError
 from ottla.backup.maintenance import Pruner, prune, verify
-from ottla.simulation.disk import SimulatedCrash, SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.directory.claim import DataDirectoryError
 from ottla.storage.directory.restore_mark import RESTORE_MARK
 from tests.backup.world import BACKUPS, DATA, now_ms, store_on, unreported

@@ -24,8 +24,8 @@ from ottla.backup.repeating import Repetition
 from ottla.backup.store import FORMAT, FORMAT_FILE, BackupStore, open_backups
 from ottla.runtime.directory_store import DirectoryStore
 from ottla.runtime.objects import StoreUnavailableError
-from ottla.simulation.disk import SimulatedDisk
-from ottla.simulation.store import StoreFaults
+from ottla.simulation.machines.disk import SimulatedDisk
+from ottla.simulation.machines.store import StoreFaults
 from ottla.storage.chunks.writer import NewFile
 from tests.backup.test_buckets import Bucket, written
 from tests.backup.test_repeating import Repeated

@@ -14,8 +14,8 @@ from ottla.backup.lease import EXPIRY_MS
 from ottla.backup.maintenance import Pruner, Verification, verify
 from ottla.backup.store import FORMAT, FORMAT_FILE, BackupStore
 from ottla.runtime.directory_store import DirectoryStore
-from ottla.simulation.disk import SimulatedDisk
-from ottla.simulation.store import SimulatedStore
+from ottla.simulation.machines.disk import SimulatedDisk
+from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.chunks.batches import batches_in
 from tests.backup.scripted import Scripted
 from tests.backup.test_batches import data

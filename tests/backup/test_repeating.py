@@ -11,8 +11,8 @@ from ottla.backup.errors import BackupError, WrongLocationError
 from ottla.backup.maintenance import Pruner
 from ottla.backup.repeating import Repetition
 from ottla.backup.store import BackupStore
-from ottla.simulation.backups import AtOnce
 from ottla.simulation.loop import now_ms, run_in_virtual_time
+from ottla.simulation.workloads.backups import AtOnce
 from ottla.testing.broker_process import BrokerProcess, free_port
 from tests.advice.conftest import user  # noqa: F401
 from tests.advice.user import read_until, running

@@ -13,8 +13,8 @@ from ottla.backup.store import BackupStore
 from ottla.controller.raft.engine import SNAPSHOT_DIRECTORY
 from ottla.model.ids import TopicPartition
 from ottla.runtime.stores import open_blocking_store
-from ottla.simulation.disk import SimulatedDisk
-from ottla.simulation.store import SimulatedStore
+from ottla.simulation.machines.disk import SimulatedDisk
+from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY
 from tests.backup.lost_cluster import committed_records
 from tests.backup.world import DATA, ONE_BROKER, eventually, now_ms, threads, unreported

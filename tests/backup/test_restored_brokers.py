@@ -13,8 +13,8 @@ from ottla.backup.store import BackupStore
 from ottla.cluster.archive.cutting import PUTS_AT_ONCE
 from ottla.model.replacing import replace
 from ottla.record.batch import with_header
-from ottla.simulation.disk import SimulatedDisk
-from ottla.simulation.store import SimulatedStore
+from ottla.simulation.machines.disk import SimulatedDisk
+from ottla.simulation.machines.store import SimulatedStore
 from tests.backup.scripted import WEB, Scripted
 from tests.backup.test_batches import data, marker
 from tests.backup.test_capture import with_records

@@ -17,8 +17,8 @@ from ottla.backup.store import BackupStore
 from ottla.controller.raft.engine import JOURNAL_FILE, SNAPSHOT_DIRECTORY
 from ottla.controller.raft.snapshots import Snapshot, SnapshotId
 from ottla.record.batch import RecordBatch
-from ottla.simulation.disk import SimulatedDisk
-from ottla.simulation.store import SimulatedStore
+from ottla.simulation.machines.disk import SimulatedDisk
+from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY, read_voters
 from ottla.storage.directory.restore_mark import RESTORE_MARK
 from tests.backup.scripted import WEB

@@ -18,7 +18,7 @@ from ottla.model.replacing import replace
 from ottla.record.batch import with_header
 from ottla.record.rewriting import gap
 from ottla.record.transaction_markers import MarkerRecord, read_marker
-from ottla.simulation.store import SimulatedStore
+from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.chunks.batches import contiguous
 from tests.backup.scripted import WEB, Scripted
 from tests.backup.test_batches import data, marker, placed, shown

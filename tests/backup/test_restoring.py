@@ -27,8 +27,8 @@ from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.record.batch import RecordBatch, split_batches
 from ottla.record.rewriting import gap
-from ottla.simulation.disk import SimulatedDisk
-from ottla.simulation.store import SimulatedStore
+from ottla.simulation.machines.disk import SimulatedDisk
+from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.chunks.batches import contiguous, only_offsets
 from tests.backup.scripted import WEB, Scripted
 from tests.backup.test_batches import data, marker, placed, restored, shown

@@ -24,8 +24,8 @@ from ottla.model.ids import TopicPartition
 from ottla.record.batch import split_batches
 from ottla.record.records import iterate_records
 from ottla.runtime.directory_store import DirectoryStore
-from ottla.simulation.backups import AtOnce
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
+from ottla.simulation.workloads.backups import AtOnce
 from ottla.v1 import log_pb2
 from tests.polling import until
 from tests.registry.served import BrokerWithoutProcesses, Registry

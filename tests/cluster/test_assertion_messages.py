@@ -17,7 +17,7 @@ from ottla.model.image import ClusterImage
 from ottla.replication.leader import IsrMember
 from ottla.runtime.open_files import OpenFiles
 from ottla.runtime.purgatory import Purgatory
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.v1.replication_pb2 import FollowPartition
 from tests.batches import batch
 from tests.cluster.coordinator.group_world import GroupWorld

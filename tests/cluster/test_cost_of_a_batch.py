@@ -15,7 +15,7 @@ import pytest
 
 from ottla.client import Admin, NewTopic
 from ottla.cluster.partitions.write_behind import WriteBehind
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.testing.broker_process import free_port
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.frames import write_request_frame

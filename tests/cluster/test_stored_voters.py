@@ -10,7 +10,7 @@ from ottla.controller.raft.engine import JOURNAL_FILE
 from ottla.controller.raft.fatal import raise_node_stopped
 from ottla.controller.raft.journal import Journal
 from ottla.controller.raft.voters import Voter, VoterSet
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY, OtherVotersError
 
 DATA = Path("/data")

@@ -50,8 +50,8 @@ from ottla.model.metadata_levels import LATEST_LEVEL
 from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
 from ottla.replication.leader import ProposeIsr
-from ottla.simulation.disk import SimulatedDisk
-from ottla.simulation.inodes import FileNode
+from ottla.simulation.machines.disk import SimulatedDisk
+from ottla.simulation.machines.inodes import FileNode
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.journal.journal import JournalSettings
 from ottla.storage.log_config import LogConfig

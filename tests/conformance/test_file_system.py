@@ -13,7 +13,7 @@ from ottla.runtime.files import File, FileSystem
 from ottla.runtime.open_files import OpenFiles
 from ottla.runtime.posix import PosixFileSystem
 from ottla.runtime.retrying_files import RetryingFileSystem
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 
 
 def _posix() -> FileSystem:

@@ -11,7 +11,7 @@ import pytest
 from ottla.runtime.files import File
 from ottla.runtime.open_files import OpenFile, OpenFiles
 from ottla.runtime.posix import PosixFileSystem
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 
 DATA = Path("/data")
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from ottla.runtime.retrying_files import RetryingFileSystem
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 
 ROOT = Path("/data")
 OLD, NEW = ROOT / "old", ROOT / "new"

@@ -5,12 +5,12 @@ from contextlib import contextmanager
 from ottla.controller.raft.settings import RaftSettings
 from ottla.controller.requests import CreateTopics, NewTopic
 from ottla.model.ids import BrokerId, TopicPartition
-from ottla.simulation.archives import Archives
+from ottla.simulation.checks.archives import Archives
+from ottla.simulation.checks.invariants import Invariants
 from ottla.simulation.events import logged_to
-from ottla.simulation.invariants import Invariants
-from ottla.simulation.machine import ClusterSettings, Machinery
-from ottla.simulation.network import Network
-from ottla.simulation.node import BrokerMachine
+from ottla.simulation.machines.machine import ClusterSettings, Machinery
+from ottla.simulation.machines.network import Network
+from ottla.simulation.machines.node import BrokerMachine
 from ottla.simulation.world import World
 from tests.batches import batch
 from tests.cluster.world import to_append

@@ -15,7 +15,7 @@ from ottla.model.administration import ConfigChange
 from ottla.model.errors import OutOfOrderSequenceError
 from ottla.model.ids import TopicPartition
 from ottla.record.builder import BatchBuilder
-from ottla.simulation.store import StoreFaults
+from ottla.simulation.machines.store import StoreFaults
 from ottla.simulation.world import Violation
 from tests.batches import batch
 from tests.simulation.small_cluster import running_cluster

@@ -4,9 +4,9 @@ import pytest
 
 from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.replacing import replace
-from ottla.simulation.degradations import FAULTS, LOOK_ALIKES
-from ottla.simulation.demotions import Demotions
-from ottla.simulation.planted_faults import PLANTED_FAULTS
+from ottla.simulation.checks.demotions import Demotions
+from ottla.simulation.faults.degradations import FAULTS, LOOK_ALIKES
+from ottla.simulation.faults.planted.catalogue import PLANTED_FAULTS
 from ottla.simulation.profiles import DEGRADED
 from ottla.simulation.scenario import run_seed
 from ottla.simulation.world import Violation

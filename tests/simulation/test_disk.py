@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from ottla.simulation.disk import SimulatedCrash, SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
 
 SEEDS = range(60)
 DATA = Path("/data")

@@ -3,11 +3,11 @@
 import pytest
 
 from ottla.model.replacing import replace
-from ottla.simulation.machine import Machinery
-from ottla.simulation.planted_in_lifetimes import LIFETIME_FAULTS
+from ottla.simulation.faults.planted.in_lifetimes import LIFETIME_FAULTS
+from ottla.simulation.machines.machine import Machinery
 from ottla.simulation.profiles import CLOCKS, FULL_DISKS
 from ottla.simulation.scenario import run_seed
-from ottla.simulation.shortages import REMEDIES
+from ottla.simulation.workloads.shortages import REMEDIES
 
 pytestmark = pytest.mark.timeout(600)
 

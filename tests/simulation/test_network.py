@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 import pytest
 
-from ottla.simulation.network import SILENCE_MAX_MS, STUCK_MS, LinkEnd, Network
-from ottla.simulation.process import Process, ProcessClock
+from ottla.simulation.machines.network import SILENCE_MAX_MS, STUCK_MS, LinkEnd, Network
+from ottla.simulation.machines.process import Process, ProcessClock
 from ottla.simulation.world import World
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.simulation.planted_faults import PLANTED_FAULTS
+from ottla.simulation.faults.planted.catalogue import PLANTED_FAULTS
 from ottla.simulation.scenario import Outcome, run_seed
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]

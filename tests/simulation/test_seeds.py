@@ -9,7 +9,6 @@ import sys
 import pytest
 
 from ottla.model.replacing import replace
-from ottla.simulation.job_operators import OperatedQueueWorkload, OperatedScheduleWorkload
 from ottla.simulation.profiles import (
     ARCHIVE,
     COMPACTION,
@@ -24,6 +23,7 @@ from ottla.simulation.profiles import (
     WRONG_FILES,
 )
 from ottla.simulation.scenario import Profile, run_seed
+from ottla.simulation.workloads.job_operators import OperatedQueueWorkload, OperatedScheduleWorkload
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 

@@ -3,7 +3,7 @@
 import pytest
 
 from ottla.model.ids import NO_BROKER
-from ottla.simulation.conversation import AskMetadata
+from ottla.simulation.workloads.clients.conversation import AskMetadata
 from tests.simulation.small_cluster import running_cluster
 
 TIMEOUT_MS = 20_000

@@ -9,8 +9,8 @@ import pytest
 from ottla.model.errors import InconsistentVoterSetError
 from ottla.schemas.model import ResolvedSchema
 from ottla.simulation.loop import run_in_virtual_time
-from ottla.simulation.node import RESTART_MS
-from ottla.simulation.schema_checker import SimulatedChecker
+from ottla.simulation.machines.node import RESTART_MS
+from ottla.simulation.machines.schema_checker import SimulatedChecker
 from ottla.simulation.world import World
 from tests.schemas.examples import record
 from tests.simulation.small_cluster import running_cluster

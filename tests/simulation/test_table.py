@@ -2,7 +2,7 @@
 
 from ottla.model.replacing import replace
 from ottla.record.batch import with_header
-from ottla.simulation.table import Table
+from ottla.simulation.checks.table import Table
 from tests.storage.compacting import keyed
 from tests.storage.world import marker
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from ottla.model.errors import StorageError
 from ottla.model.ids import LeaderEpoch, Offset
 from ottla.record.batch import RecordBatch, restamped
-from ottla.simulation.disk import SimulatedCrash, SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.log.producer_replay import remember
 from ottla.storage.log.producer_state import ProducerStates
 from ottla.storage.log.removal import RemovedSegments

@@ -7,7 +7,7 @@ from uuid import UUID
 
 from ottla.model.ids import BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicId, TopicPartition
 from ottla.record.batch import RecordBatch
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.directory.opening_report import OpeningReport
 from ottla.storage.log.log import PartitionLog

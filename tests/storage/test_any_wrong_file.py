@@ -15,7 +15,7 @@ from ottla.model.ids import LeaderEpoch, Offset
 from ottla.model.log_condition import LogCondition
 from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
-from ottla.simulation.wrong_files import save
+from ottla.simulation.faults.wrong_files import save
 from ottla.storage.compaction.rules import CompactedTo
 from ottla.storage.log import compaction_note
 from tests.storage.data_directories import (

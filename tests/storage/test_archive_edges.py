@@ -8,7 +8,7 @@ from ottla.cluster.archive.cutting import GatheredChunks
 from ottla.record.batch import split_batches
 from ottla.record.records import record_bytes
 from ottla.record.rewriting import with_records
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.chunks.batches import commit_time_ms
 from ottla.storage.chunks.copy import ChunkCopy
 from ottla.storage.chunks.manifest import appended, chunk_at, chunks, trimmed

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from ottla.model.ids import BrokerEpoch, BrokerId, Offset, TopicId, TopicPartition
 from ottla.record.checksum import crc32c
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.checkpoints import (
     CleanShutdownMarker,
     DamagedCheckpointError,

@@ -11,7 +11,7 @@ import pytest
 
 from ottla.model.ids import BrokerId
 from ottla.runtime.posix import PosixFileSystem
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.checkpoints import DamagedCheckpointError
 from ottla.storage.directory.claim import (
     DataDirectoryError,

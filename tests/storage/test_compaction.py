@@ -14,7 +14,7 @@ from ottla.record.batch import split_batches, with_header
 from ottla.record.compression import Codec
 from ottla.record.records import iterate_records
 from ottla.runtime.open_files import OpenFiles
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.partition_files import remove_partition
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log_config import CompactionConfig

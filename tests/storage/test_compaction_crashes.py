@@ -9,7 +9,7 @@ import pytest
 
 from ottla.model.ids import Offset
 from ottla.record.records import iterate_records
-from ottla.simulation.disk import SimulatedCrash, SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.log_config import CompactionConfig
 from tests.seeds import seeds
 from tests.storage.compacting import compact, keyed

@@ -10,8 +10,8 @@ import pytest
 from ottla.model.ids import BrokerEpoch, BrokerId, LeaderEpoch
 from ottla.model.log_condition import LogCondition
 from ottla.runtime.posix import PosixFileSystem
-from ottla.simulation import wrong_files
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.faults import wrong_files
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.log_manager import LogManager
 from tests.storage.data_directories import CONFIG, DATA, TOPIC, WALL_MS, WEB, batches, new_disk
 

@@ -9,8 +9,8 @@ from types import FrameType
 import pytest
 
 from ottla.model.ids import Offset
-from ottla.simulation.disk import SimulatedDisk
-from ottla.simulation.inodes import FileNode
+from ottla.simulation.machines.disk import SimulatedDisk
+from ottla.simulation.machines.inodes import FileNode
 from ottla.storage.segment.entry_file import TAIL_ENTRIES
 from tests.storage.world import World, batch
 

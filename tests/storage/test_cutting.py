@@ -8,7 +8,7 @@ import pytest
 
 from ottla.model.errors import OffsetOutOfRangeError
 from ottla.model.ids import Offset
-from ottla.simulation.disk import SimulatedCrash, SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.log.truncation_note import TruncationMark
 from tests.storage.world import (
     DIRECTORY,

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.disk_probe import PROBE_FILE, DiskProbe
 
 DATA = Path("/data")

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from ottla.model.ids import LeaderEpoch, Offset
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.log_config import CompactionConfig
 from tests.storage.compacting import compact, keyed
 from tests.storage.crash_script import Life, check

@@ -9,7 +9,7 @@ from ottla.model.limits import TAIL_APPEND_BYTES_MAX
 from ottla.model.replacing import replace
 from ottla.record.batch import CONTROL_BIT, with_header
 from ottla.record.rewriting import gap
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.format import RELATIVE_OFFSET_MAX
 from ottla.storage.segment.entry_file import TAIL_ENTRIES
 from tests.storage.test_append_edges import SIZE, at

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.format import parse_name, segment_file
 from ottla.storage.segment.entry_file import EntryFile, WouldWaitError
 from ottla.storage.segment.offset_index import OffsetIndex, OffsetPosition

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ottla.runtime.posix import PosixFileSystem
-from ottla.simulation.disk import SimulatedCrash, SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.journal.contents import read_journal
 from ottla.storage.journal.entries import NO_EPOCH, Part, encode_entry, log_key
 from ottla.storage.journal.journal import Journal, JournalSettings

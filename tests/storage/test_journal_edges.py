@@ -6,7 +6,7 @@ import pytest
 
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, with_header
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.journal.contents import read_journal
 from ottla.storage.journal.entries import (
     ENTRY_HEADER_BYTES,

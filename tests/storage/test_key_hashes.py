@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from ottla.record.batch import RecordBatch, restamped
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.compaction.aborted import AbortedTransactions
 from ottla.storage.compaction.batch_filter import BatchFilter
 from ottla.storage.compaction.key_hashes import FILE_NAME, KeyHashes

@@ -12,7 +12,7 @@ import pytest
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerEpoch, BrokerId, Offset, TopicPartition
 from ottla.runtime.posix import PosixFileSystem
-from ottla.simulation.disk import SimulatedCrash, SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.directory.log_creation import NewLog
 from ottla.storage.directory.log_manager import LogManager
 from tests.storage.data_directories import (

@@ -12,7 +12,7 @@ from ottla.model.ids import BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicId,
 from ottla.record.batch import split_batches
 from ottla.record.builder import BatchBuilder
 from ottla.record.records import iterate_records
-from ottla.simulation.disk import SimulatedCrash, SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log_config import LogConfig

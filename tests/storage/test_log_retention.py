@@ -6,7 +6,7 @@ import pytest
 
 from ottla.model.errors import OffsetOutOfRangeError
 from ottla.model.ids import Offset
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log_config import LogConfig
 from tests.storage.data_directories import DATA, TOPIC, WALL_MS, WEB, append, new_disk, started

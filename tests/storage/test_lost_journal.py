@@ -7,7 +7,7 @@ import pytest
 
 from ottla.model.ids import LeaderEpoch
 from ottla.model.log_condition import LogCondition
-from ottla.simulation.disk import SimulatedCrash, SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.journal.entries import log_key
 from ottla.storage.journal.journal import JournalSettings

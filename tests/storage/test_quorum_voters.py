@@ -8,7 +8,7 @@ from uuid import UUID
 import pytest
 
 from ottla.model.ids import BrokerId
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.checkpoints import (
     META_PROPERTIES_FILE,
     DamagedCheckpointError,

@@ -5,7 +5,7 @@ import random
 import pytest
 
 from ottla.model.limits import RESTART_POINT_BYTES
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.log.restart_point import FILE_NAME
 from ottla.storage.segment.damage import DamagedLogError
 from tests.seeds import seeds

@@ -8,7 +8,7 @@ import pytest
 
 from ottla.model.errors import TransientStorageError
 from ottla.model.ids import Offset
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.dump.verification import verify
 from ottla.storage.log.splitting import Split, measure_first_segment
 from ottla.storage.segment.damage import DamagedLogError

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.log.leader_epochs import FILE_NAME as EPOCHS_FILE
 from tests.storage.world import DIRECTORY, NOW_MS, World
 

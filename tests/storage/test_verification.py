@@ -8,7 +8,7 @@ import pytest
 
 from ottla.model.ids import Offset
 from ottla.model.replacing import replace
-from ottla.simulation.disk import SimulatedDisk, SimulatedFile
+from ottla.simulation.machines.disk import SimulatedDisk, SimulatedFile
 from ottla.storage.dump.verification import verify
 from tests.storage.data_directories import (
     CONFIG,

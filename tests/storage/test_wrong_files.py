@@ -17,7 +17,7 @@ from ottla.model.errors import OttlaError
 from ottla.model.ids import LeaderEpoch, Offset
 from ottla.model.log_condition import LogCondition
 from ottla.record.batch import crc_matches
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.log import PartitionLog
 from tests.storage.data_directories import (

@@ -13,7 +13,7 @@ from ottla.record.batch import CONTROL_BIT, HEADER_BYTES, RecordBatch, split_bat
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec
 from ottla.record.records import iterate_records
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.dump.contents import dump
 from ottla.storage.dump.items import Finding
 from ottla.storage.log.log import Appended, PartitionLog

@@ -11,7 +11,7 @@ import pytest
 
 from ottla.runtime.objects import ObjectMissingError
 from ottla.runtime.stores import open_store
-from ottla.simulation.store import SimulatedStore
+from ottla.simulation.machines.store import SimulatedStore
 
 
 @pytest.fixture(params=["directory", "simulated", "s3", "gs"])

@@ -8,7 +8,7 @@ import pytest
 from ottla.runtime.directory_store import DirectoryStore
 from ottla.runtime.objects import ObjectDeniedError, StoreRejectedError, StoreUnavailableError
 from ottla.runtime.stores import open_blocking_store
-from ottla.simulation.disk import SimulatedCrash, SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
 
 ROOT = Path("/new/store")
 

@@ -7,7 +7,7 @@ import pytest
 from ottla.runtime.objects import ObjectDeniedError, StoreUnavailableError
 from ottla.runtime.threaded_store import ThreadedStore
 from ottla.simulation.loop import now_ms, run_in_virtual_time
-from ottla.simulation.store import SimulatedStore, StoreFaults
+from ottla.simulation.machines.store import SimulatedStore, StoreFaults
 from ottla.simulation.world import World
 
 

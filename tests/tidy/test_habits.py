@@ -32,7 +32,7 @@ NOT_CODE = {
 UNFINISHED = re.compile(r"\b(" + "TO" + "DO|FIX" + "ME|XX" + r"X)\b")
 
 MAY_CATCH_EVERYTHING = {
-    PACKAGE / "simulation" / "threads.py",
+    PACKAGE / "simulation" / "machines" / "threads.py",
     PACKAGE / "kafka" / "network" / "pipeline.py",  # a handler's bug is logged as an incident
     PACKAGE / "client" / "worker" / "handler.py",  # a job's exception fails only that job
     PACKAGE / "client" / "keys" / "keys.py",  # raises it as the cause of a DeserializationError

@@ -18,7 +18,7 @@ UNCHECKED = (
     "ottla.v1.",
     "ottla.wire.messages.",
     "ottla.controller.raft.",  # checks the exact version of PySyncObj
-    "ottla.simulation.planted_",  # plants bugs in Ottla's own objects
+    "ottla.simulation.faults.planted.",  # plants bugs in Ottla's own objects
 )
 
 PRIVATE = r"_(?!ottla_)[A-Za-z]\w*"

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
 from ottla.model.wording import counted
-from ottla.simulation.planted_faults import PLANTED_FAULTS
+from ottla.simulation.faults.planted.catalogue import PLANTED_FAULTS
 from ottla.simulation.profiles import PROFILES
 from ottla.simulation.scenario import Outcome, Profile, run_seed
 from ottla.simulation.world import Noted

@@ -11,8 +11,8 @@ import msgspec
 
 from compat.installation import ROOT
 from compat.verdict import NotAvailableError, SetupFailedError, status_of
-from ottla.simulation.linearizability import check_linearizable
-from ottla.simulation.planted_in_keys import FAULTY_LEADERS
+from ottla.simulation.checks.linearizability import check_linearizable
+from ottla.simulation.faults.planted.in_keys import FAULTY_LEADERS
 from ottla.simulation.world import Violation
 from tests.chaos import porcupine
 from tests.chaos.keys.recording import lacking, record

@@ -15,7 +15,7 @@ from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
 from ottla.record.records import iterate_records
-from ottla.simulation.store import SimulatedStore
+from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.chunks.names import ObjectNames, identity_name
 from ottla.storage.compaction.rules import SegmentToCompact
 from tests.batches import batch

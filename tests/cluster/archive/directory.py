@@ -6,7 +6,7 @@ from ottla.cluster.archive.inspection import Inspection
 from ottla.cluster.archive.survey import Survey
 from ottla.model.archive import Archive, ArchivedEpoch
 from ottla.model.archive_repair import ArchiveCheck, ArchiveReport
-from ottla.simulation.store import SimulatedStore
+from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.chunks.manifest import encode_page
 from ottla.storage.chunks.names import parse_name
 from ottla.storage.chunks.rebuilding import covering

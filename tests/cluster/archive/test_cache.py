@@ -32,9 +32,9 @@ from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
-from ottla.simulation.disk import SimulatedDisk
 from ottla.simulation.loop import let_pass, now_ms
-from ottla.simulation.store import SimulatedStore, StoreFaults
+from ottla.simulation.machines.disk import SimulatedDisk
+from ottla.simulation.machines.store import SimulatedStore, StoreFaults
 from ottla.storage.chunks.names import ObjectNames
 from ottla.storage.chunks.writer import ChunkWriter
 from tests.batches import batch

@@ -6,7 +6,7 @@ import pytest
 
 from ottla.cluster.archive.cache import CHUNKS_MAX, UNUSED_MAX_MS, ArchivedChunk
 from ottla.simulation.loop import let_pass
-from ottla.simulation.store import StoreFaults
+from ottla.simulation.machines.store import StoreFaults
 from tests.cluster.archive.test_cache import SIZE, singles
 from tests.cluster.world import UPTIME_MS
 from tests.virtual_time import Threads, in_virtual_time

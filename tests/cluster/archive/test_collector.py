@@ -18,7 +18,7 @@ from ottla.model.metadata_levels import LATEST_LEVEL
 from ottla.model.replacing import replace
 from ottla.runtime.objects import ObjectMissingError, StoreError, StoreRejectedError
 from ottla.simulation.loop import let_pass
-from ottla.simulation.store import StoreFaults
+from ottla.simulation.machines.store import StoreFaults
 from ottla.storage.chunks.manifest import encode_page
 from ottla.storage.chunks.names import ObjectNames, directory_of
 from tests.cluster.archive.keeping import DELAY_MS, SESSION_MS, Keeping

@@ -9,7 +9,7 @@ from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
 from ottla.record.records import iterate_records
 from ottla.runtime.posix import PosixFileSystem
-from ottla.simulation.store import SimulatedStore
+from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.compaction.rules import Aborted, SegmentToCompact
 from tests.batches import batch
 from tests.cluster.world import START_MS

@@ -10,7 +10,7 @@ from ottla.cluster.archive.inspection import FAULTS_MAX, Inspection
 from ottla.cluster.archive.survey import Survey
 from ottla.model.archive import Archive
 from ottla.model.archive_repair import ArchiveCheck, ArchiveReport
-from ottla.simulation.store import SimulatedStore
+from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.chunks.names import ObjectNames
 from ottla.storage.chunks.writer import ChunkWriter
 from tests.batches import batch

@@ -12,7 +12,7 @@ from ottla.cluster.partitions.disk_watch import CHECKS_PER_TIMEOUT, DiskWatch
 from ottla.model.errors import DiskStalledError
 from ottla.runtime.disk_waits import DiskWait
 from ottla.runtime.open_files import OpenFiles
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from tests.cluster.world import until
 
 SYNC = DiskWait("a sync", 0)

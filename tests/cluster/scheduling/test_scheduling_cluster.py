@@ -10,7 +10,7 @@ from ottla.record.batch import HEADER_BYTES, split_batches, with_header
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec
 from ottla.record.records import iterate_records
-from ottla.simulation.checker import read_whole_log
+from ottla.simulation.checks.checker import read_whole_log
 from tests.simulation.small_cluster import running_cluster
 
 LOG = TopicPartition(SCHEDULED_RECORDS, 0)

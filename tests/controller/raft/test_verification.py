@@ -11,7 +11,7 @@ from ottla.controller.raft.messages import Entry
 from ottla.controller.raft.snapshots import Snapshot, SnapshotId
 from ottla.controller.raft.verification import read_journal, verify_metadata
 from ottla.runtime.read_only import ReadOnlyFileSystem
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 
 METADATA = Path("/data/metadata")
 JOURNAL = METADATA / "journal"

@@ -6,7 +6,7 @@ import pytest
 
 from ottla.model.limits import MIB
 from ottla.record.batch import RecordBatch, restamped
-from ottla.simulation.disk import SimulatedDisk
+from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.compaction.segment_writer import SegmentWriter
 from ottla.storage.format import POSITION_MAX
 from tests.storage.compacting import keyed

@@ -1,0 +1,38 @@
+"""The time that the checks go by, and how far a broker may be from it.
+
+No broker knows the true time. While one clock is wrong, the others outvote it, except for an error
+that is too small to notice. After *clock jumps*, which may hit a majority, no time can be expected.
+A *leap* is a jump of all clocks by days: brokers must postpone deletions, but not deliveries.
+"""
+
+from __future__ import annotations
+
+from math import inf
+from typing import Final
+
+from ottla.simulation.machines.process import WALL_START_MS
+from ottla.simulation.world import World
+
+UNNOTICED_ERROR_MS: Final = 5_000
+DRIFT: Final = 0.1
+"""Of the monotonic clock, by which a broker counts while it does not trust its wall clock."""
+
+
+def true_ms(world: World) -> int:
+    """Return the true wall time, which all clients have."""
+    return WALL_START_MS + world.now_ms
+
+
+def delivery_tolerance_ms(world: World) -> float:
+    """Return how much too early a broker may have delivered something by now."""
+    return inf if world.counts["clock jumps"] else deletion_tolerance_ms(world)
+
+
+def deletion_tolerance_ms(world: World) -> float:
+    """Return how much too early a broker may have deleted something by now."""
+    counts = world.counts
+    if counts["clock jumps"] > counts["clock leaps"]:
+        return inf
+    if counts["wrong clocks"] or counts["clock leaps"]:
+        return UNNOTICED_ERROR_MS + DRIFT * world.now_ms
+    return 0
