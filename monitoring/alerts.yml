@@ -1,4 +1,4 @@
-# Made by scripts/generate_monitoring.py. Explained in docs/troubleshooting.md#alerts.
+# Made by scripts/generate_monitoring.py.
 groups:
   - name: ottla
     rules:

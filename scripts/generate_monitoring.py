@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Make the alert rules, the dashboard and the alerts' table from scripts/monitoring_signals.py."""
+"""Make the alert rules, the dashboard and the list of alerts from scripts/monitoring_signals.py."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from monitoring_signals import ROWS
 from monitoring_types import CRITICAL, Alert, Signal
-from page_tables import DOCS, run, table
+from page_tables import DOCS, run
 
 FOLDER: Final = DOCS.parent / "monitoring"
 ALERTS: Final = [(each, each.alert) for row in ROWS.values() for each in row if each.alert]
@@ -28,7 +28,7 @@ def sentence(markdown: str) -> str:
 
 def rules() -> Iterator[str]:
     """Yield the lines of Prometheus' file; a string of JSON is one of YAML."""
-    yield "# Made by scripts/generate_monitoring.py. Explained in docs/troubleshooting.md#alerts."
+    yield "# Made by scripts/generate_monitoring.py."
     yield from ("groups:", "  - name: ottla", "    rules:")
     for signal, alert in ALERTS:
         query = f"{signal.query} {alert.condition}"
@@ -118,12 +118,11 @@ def dashboard() -> dict[str, Any]:
 
 
 def explanations() -> Iterator[str]:
-    """Yield the table of the page."""
+    """Yield the page's list of alerts; the rules themselves explain each."""
     yield ""
-    yield from table(
-        ("alert", "severity", "after", "meaning", "what to do"),
-        ((f"`{a.name}`", a.severity, a.lasting, a.meaning, a.remedy) for _, a in ALERTS),
-    )
+    for severity in sorted({alert.severity for _, alert in ALERTS}):
+        names = (f"`{alert.name}`" for _, alert in ALERTS if alert.severity == severity)
+        yield f"* **{severity}:** {', '.join(names)}"
 
 
 if __name__ == "__main__":
