@@ -2,7 +2,7 @@
 
 make bench-celery ROUNDS=3 SCALE=1 ONLY=sending|running BASE=COMMIT
 
-It prints the tables of docs/celery.md. The brokers take turns, each with a new worker per round.
+docs/celery.md quotes its tables. The brokers take turns, each with a new worker per round.
 :mod:`benchmarks.task_sending` measures the senders alone.
 """
 

@@ -43,10 +43,10 @@ def served() -> list[ServedApi]:
 
 def _generated() -> Iterator[str]:
     yield ""
-    yield "| key | request | versions |"
-    yield "| --: | --- | --- |"
+    yield "| request | versions |"
+    yield "| --- | --- |"
     for api in served():
-        yield f"| {api.api_key.value} | {_name(api.api_key)} | {_versions(api)} |"
+        yield f"| {_name(api.api_key)} | {_versions(api)} |"
 
 
 def _name(api_key: ApiKey) -> str:

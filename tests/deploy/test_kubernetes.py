@@ -121,6 +121,7 @@ def install_securely(cluster):
     (values,) = pages.blocks(PAGE, "TLS, users and rules", "yaml")
     (cluster.home / "ottla.yaml").write_text(values)
     (cluster.home / "shop-password.txt").write_text(f"{PASSWORD}\n")
+    cluster.type_in(*pages.blocks("networking.md", "For Kubernetes"))
     cluster.type_in(*pages.blocks(PAGE, "TLS, users and rules"))
     profile = cluster.home / "shop.toml"
     profile.touch(mode=0o600)

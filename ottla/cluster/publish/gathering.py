@@ -7,6 +7,9 @@ Clients that wait for each response send their next requests together. So after 
 next one waits for its results, and is complete when as many requests have arrived again. Leaders
 align the large waves of all brokers (:mod:`ottla.cluster.forwarding.wave_barrier`). While a wave is
 overdue, no other counts as large, so an unavailable partition delays the others only once.
+
+With 64 waiting clients, waves give 1.5 to 1.8 times the rate of forwarding at once. With 16, they
+cost 11 % (three brokers on two cores).
 """
 
 from __future__ import annotations
