@@ -22,11 +22,11 @@ Scores of Kafka clients, and of their own test suites, against three brokers. So
 run against one node of Apache Kafka {kafka}, because some cases fail there too.
 
 `make compat ONLY=NAME` runs one suite. With `DOCS=1` it records the result and writes this page;
-that needs an unmodified checkout and a run of the whole suite. A score holds for the date and the
-commit in its row. Every case: [`compat/recorded/ottla.json`](../compat/recorded/ottla.json).
+that needs an unmodified checkout and a run of the whole suite. A score holds for the commit in its
+row. [`compat/recorded`](../compat/recorded) has every case, and the dates.
 
-| suite | name | passed | run | left out | measured | Apache Kafka | measured |
-| --- | --- | --: | --: | --: | --- | --: | --- |
+| suite | name | passed | at commit | Apache Kafka |
+| --- | --- | --: | --- | --: |
 """
 
 _FAILED: Final = """
@@ -57,14 +57,10 @@ def text(ours: Record, theirs: Record) -> str:
         score = Score.of(suite, ours.results, expected["ottla"])
         reference = Score.of(suite, theirs.results, expected["kafka"])
         scores.append(score)
-        here = "- | - | - | never recorded"
+        here = "- | never recorded"
         if score.run:
-            counts = f"{len(score.passed)} | {score.run} | {len(score.left_out)}"
-            here = f"{counts} | {_when(ours.suites[suite.name])}"
-        there = "- | -"
-        if reference.run:
-            counts = f"{len(reference.passed)} of {reference.run}"
-            there = f"{counts} | {_when(theirs.suites[suite.name])}"
+            here = f"{_passed(score)} | {_commit(ours.suites[suite.name])}"
+        there = _passed(reference) if reference.run else "-"
         rows.append(f"| {suite.title} | `{suite.name}` | {here} | {there} |\n")
     versions = {each.version for each in theirs.suites.values() if each.version}
     return "".join(
@@ -79,10 +75,13 @@ def text(ours: Record, theirs: Record) -> str:
     )
 
 
-def _when(measured: Measured) -> str:
-    commit = f"`{measured.commit}`" if measured.commit else "commit unknown"
-    note = f" ({measured.note})" if measured.note else ""
-    return f"{measured.date}, {commit}{note}"
+def _passed(score: Score) -> str:
+    return f"{len(score.passed)} of {score.run}"
+
+
+def _commit(measured: Measured) -> str:
+    commit = f"`{measured.commit}`" if measured.commit else "unknown"
+    return f"{commit} ({measured.note})" if measured.note else commit
 
 
 def _failed(scores: Sequence[Score], ours: Record, theirs: Record) -> Iterator[str]:

@@ -30,9 +30,11 @@ from ottla.config.topic_settings import (
 CHART_NAMES = DOCS.parent / "charts" / "ottla" / "setting-names.txt"
 
 LISTED_APART = {Section.TOPIC_DEFAULTS, Section.INERT}
+SET_BY_TOOLS = ("restore.", "mirror.")
 IMPLIED_VALUES = re.compile(
     r"true or false|the path of|up to \d+ printable|host:port, e\.g\.|a host without"
-    r"|\S*HOST:PORT for each|a number of 0 or more"
+    r"|\S*HOST:PORT for each|a number of 0 or more|URLs such as|comma-separated origins"
+    r"|principals separated"
 )
 
 
@@ -47,6 +49,8 @@ def _generated() -> Iterator[str]:
 def _settings_of_topics() -> Iterator[str]:
     yield "## Settings of topics"
     yield ""
+    rows = (*TOPIC_SETTINGS.values(), *OPT_IN_SETTINGS.values())
+    of_tools = [row.key for row in rows if row.key.startswith(SET_BY_TOOLS)]
     yield "The broker setting in parentheses changes the default for all topics."
     yield ""
     yield from table(
@@ -57,9 +61,12 @@ def _settings_of_topics() -> Iterator[str]:
                 _code(r.default),
                 _meaning(r.documentation, r.takes),
             )
-            for r in (*TOPIC_SETTINGS.values(), *OPT_IN_SETTINGS.values())
+            for r in rows
+            if r.key not in of_tools
         ),
     )
+    yield ""
+    yield f"Restores and mirrors keep their own state in {_keys(of_tools)}."
     yield ""
     yield (
         f"As in Kafka, brokers also accept coarser units: {_keys(UNIT_ROWS)}. "
@@ -108,17 +115,12 @@ def _settings_of_groups() -> Iterator[str]:
 
 
 def _settings_without_effect() -> Iterator[str]:
-    by_reason: dict[str, list[str]] = {}
-    for row in SETTINGS.values():
-        if row.section is Section.INERT:
-            by_reason.setdefault(row.documentation, []).append(row.key)
+    inert = (row for row in SETTINGS.values() if row.section is Section.INERT)
     yield f"## {Section.INERT.value}"
     yield ""
-    yield "These are stored and shown, so that Kafka's configurations and tools work unchanged."
-    yield ""
-    yield from table(
-        ("broker setting", "why it has no effect"),
-        ((_keys(keys), reason) for reason, keys in by_reason.items()),
+    yield (
+        "Brokers accept these, so that Kafka's configurations and tools work unchanged. "
+        f"`ottla settings NAME` explains why each has no effect: {_keys(row.key for row in inert)}."
     )
 
 
@@ -143,13 +145,20 @@ def _meaning(documentation: str, takes: str) -> str:
         r"a whole number from (-?\d+) to (\d+)(?:, in [\w ]+?)?(?: \((.*)\))?", takes
     )
     if number is None:
-        return documentation if IMPLIED_VALUES.match(takes) else f"{documentation} Values: {takes}."
+        is_implied = IMPLIED_VALUES.match(takes) or _names_all_choices(documentation, takes)
+        return documentation if is_implied else f"{documentation} Values: {takes}."
     minimum, maximum, note = number.groups()
     if note:
         return f"{documentation} It is {note}."
     if int(maximum) in {INT32_MAX, INT64_MAX}:
         return documentation
     return f"{documentation} Range: {minimum} to {maximum}."
+
+
+def _names_all_choices(documentation: str, takes: str) -> bool:
+    listed = re.fullmatch(r"one of (.*)", takes)
+    words = re.findall(r"[\w-]+", documentation)
+    return listed is not None and all(choice in words for choice in listed[1].split(", "))
 
 
 if __name__ == "__main__":

@@ -8,6 +8,13 @@
 4. All faults heal. Within :data:`RECOVERY_MAX_MS`, every partition must have a leader and all its
    replicas in sync, every producer must have its response, and every consumer all records.
 5. The logs are compared with each other, and with what clients had acknowledged and read.
+
+=====================  ===========================================================================
+``ClusterForms``       the cluster starts
+``QuietIsCompacted``   a topic with ``max.compaction.lag.ms`` loses its old values without further
+                       writes
+``NothingUnexpected``  no assertion fails, and no unexpected error occurs
+=====================  ===========================================================================
 """
 
 from __future__ import annotations

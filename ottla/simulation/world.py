@@ -33,7 +33,7 @@ Action = Callable[[], None]
 
 
 class Violation(SystemExit):
-    """A promise was broken; ``invariant`` is its name in docs/simulation.md.
+    """A promise was broken; ``invariant`` is the name that its module explains.
 
     Nothing else gets out of a task of asyncio at once.
     """

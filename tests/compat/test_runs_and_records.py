@@ -196,12 +196,12 @@ def test_partial_run_cannot_be_recorded(tmp_path, partial, recording, capsys):
     assert "only whole suites" in capsys.readouterr().err
 
 
-def test_page_shows_the_date_and_commit_of_a_suite(clone):
+def test_page_shows_the_score_and_commit_of_a_suite(clone):
     ours = recorded(clone, suite("kcat", Outcome.PASSED))
 
     text = page.text(ours, record.Record(suites={}, results=()))
 
-    assert f"`kcat` | 1 | 1 | 0 | {ours.suites['kcat'].date}, `{clean_commit(clone)}` |" in text
+    assert f"`kcat` | 1 of 1 | `{clean_commit(clone)}` |" in text
 
 
 def test_page_agrees_with_the_records():

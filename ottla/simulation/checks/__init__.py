@@ -1,4 +1,4 @@
-"""What must hold in a simulation. Each violation has a name, which docs/simulation.md explains.
+"""What must hold in a simulation. Each invariant is explained by the module that checks it.
 
 Read in this order:
 

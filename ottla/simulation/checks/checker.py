@@ -2,6 +2,16 @@
 
 It runs after all faults have healed and all replicas agree. The final logs are compared with the
 acknowledgements that producers received and the records that consumers read during the run.
+
+=====================  ===========================================================================
+``NoLostWrite``        every acknowledged record is in the log
+``NoDuplicate``        an idempotent producer's record is there once
+``NoReorder``          a producer's records are in the order in which it sent them
+``ConsistentOffsets``  clients saw each record at the offset that it has in the log
+``NothingInvented``    every record was sent by a client
+``NothingUnseen``      consumers have read every record
+``ReplicasAreEqual``   the replicas of a partition have the same records
+=====================  ===========================================================================
 """
 
 from __future__ import annotations

@@ -1,7 +1,35 @@
 """The invariants of a simulated cluster, each checked where it could be violated.
 
-docs/simulation.md explains each check by name. Most names come from the published models of the
-same protocols (the Raft paper, and the TLA+ models of Kafka's replication and of KIP-966).
+Most names come from the published models of the same protocols (the Raft paper, and the TLA+ models
+of Kafka's replication and of KIP-966).
+
+=============================  ===================================================================
+``ElectionSafety``             a Raft term has one leader
+``OneLeaderPerEpoch``          a leader epoch has one leader
+``MetadataLogMatching``        all nodes apply the same entry at the same index
+``LeaderInIsr``                a leader is in sync
+``SomebodyMayLead``            at least one replica is in sync or eligible
+``EligibleOnlyBelowMinIsr``    no replica is eligible while ``min.insync.replicas`` are in sync
+``LeaderCompleteness``         a new leader has every record that was ever committed
+``EpochsOfTheFollowed``        a follower replicates no batch with a later epoch than its leader's
+``ReplicationQuorumSuperset``  the leader waits for every replica that the controller considers in
+                               sync
+``CommittedIsWritten``         every record below a high watermark was written by the leader of
+                               its epoch
+``CommittedIsKept``            no follower truncates committed records, except an out-of-sync one
+                               under a deposed leader
+``AcknowledgedIsDurable``      a record acknowledged with ``acks=all`` is synced on all in-sync
+                               replicas, and on at least ``min.insync.replicas``
+``AcknowledgedIsReadable``     a record that the only replica acknowledges with ``acks=1`` is
+                               below the high watermark
+``DeletedIsGone``              no leader has records whose deletion was acknowledged
+``ShownHighWatermarkRises``    no consumer sees a high watermark decrease, even after an election
+``DurableSurvives``            synced records survive recovery
+``RoundsAreApplied``           a follower's log has every round that it acknowledged before it
+                               takes another role
+``BrokerKeepsRunning``         a broker stops, or takes its data directory offline, only if its
+                               disk failed
+=============================  ===================================================================
 """
 
 from __future__ import annotations

@@ -7,6 +7,12 @@ equal up to there. So all other checks can compare epochs instead of contents.
 Compaction rewrites batches, so the ledger keeps the original batches of a compacted partition. A
 replica's batch may lack records of the original, but the replica as a whole must have the same
 :class:`~.table.Table`.
+
+=========================  =======================================================================
+``LogMatching``            two logs with the same epoch at an offset are equal up to that offset
+``CompactedMeansTheSame``  a compacted replica has the same values and open transactions as the
+                           uncompacted log
+=========================  =======================================================================
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Decides when a cluster has recovered, and checks the invariants that must hold then."""
+"""Decides when a cluster has recovered, and checks the invariants that must hold then.
+
+``Recovers``: after the faults, no broker is demoted; all partitions have leaders, are in sync and
+are assigned; all requests have a response, and all records are committed and read.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Damages the journal of a killed broker, and checks that its next start reports any loss."""
+"""Damages the journal of a killed broker, and checks that its next start reports any loss.
+
+``LossIsReported``: a log that lost synced records with a damaged journal is suspect.
+"""
 
 from __future__ import annotations
 

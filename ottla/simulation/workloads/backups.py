@@ -7,6 +7,9 @@ checks.
 
 In a bucket, an object is sometimes lost, damaged or denied before the restore. Unless it is a
 chunk, the restore must pass all checks; otherwise the next backup must.
+
+``BackupSurvivesLoss``: a lost, damaged or denied object of a backup costs only its own records, and
+pruning keeps the last complete backup.
 """
 
 from __future__ import annotations

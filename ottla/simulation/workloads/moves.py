@@ -5,6 +5,9 @@ controllers reach every goal that one of them accepted while all brokers were up
 
 In some seeds all brokers but one are draining at first, so the internal topics are created with too
 few replicas. They must get the others without a request.
+
+``GoalsAreReached``: a drain or a replication factor that a controller accepted is complete, and
+internal topics have their replicas.
 """
 
 from __future__ import annotations

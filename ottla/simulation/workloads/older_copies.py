@@ -2,6 +2,8 @@
 
 Its operator has no backup, and gives up what a repair cannot replace. Everything else that the copy
 had archived must be readable, and what the source has uploaded since must stay in the store.
+
+``LaterUploadsAreKept``: an older copy keeps what its source uploaded later.
 """
 
 from __future__ import annotations

@@ -2,6 +2,14 @@
 
 Each write sets a quota for a new client id, so that every acknowledged one must be in the final
 image. :mod:`ottla.simulation.faults.voter_nemesis` changes the voters.
+
+=======================  =========================================================================
+``ChangeKeepsMajority``  a leader appends new voters only while it is linked with a majority of
+                         them
+``ChangeIsOnMajority``   it commits them only by that majority
+``MetadataIsKept``       every broker has every metadata change that was acknowledged while the
+                         voters changed
+=======================  =========================================================================
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """Makes random requests by key and records them, in the simulation and against real brokers.
 
 A few keys are contested. Others are written so rarely that only the index's file has them.
+
+``ListedOnce``: a listing has no key twice, and omits none that existed throughout.
 """
 
 from __future__ import annotations
