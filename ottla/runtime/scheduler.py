@@ -177,6 +177,7 @@ class Lane:
     def serve(self, iterations: float, elapsed_s: float) -> None:
         """Add the allowance of iterations that took ``elapsed_s``, and run waiting turns."""
         scheduler, queue, allowance = self._scheduler, self._queue, self.allowance
+        # Unused time is not saved up, or a lane that was quiet could make one iteration long.
         if self._left_s > (0 if queue.size else -FORGIVEN_DEBT_S):
             self._left_s = 0
         self._left_s += allowance.fixed_s * iterations + allowance.share * elapsed_s
@@ -274,6 +275,7 @@ class Scheduler:
             self._pause_end.cancel()
             self._pause_end = None
             paused_s = min(self.stopwatch() - self._paused_at_s, CHARGE_MAX_S)
+            # From its start until the next one may begin, this pause took the permitted share.
             self._may_pause_at_s = self._paused_at_s + paused_s / PAUSED_SHARE_MAX
             self._serve_soon(self._paused_at_s)
 
@@ -296,6 +298,8 @@ class Scheduler:
     def _serve(self, since_s: float) -> None:
         now_s, lanes = self.stopwatch(), self._due_lanes()
         elapsed_s, iterations = min(now_s - since_s, CHARGE_MAX_S), 1.0
+        # An idle loop would only spin until the first lane has repaid its debt. All lanes get the
+        # allowance of those iterations now, which keeps their proportions.
         if elapsed_s < IDLE_ITERATION_S:
             iterations += min((lane.iterations_in_debt for lane in lanes), default=0)
         try:
@@ -308,7 +312,20 @@ class Scheduler:
 
 
 class _Turn(asyncio.Future[None]):
-    """Resumes the task that awaits it *inside* a turn, instead of in the loop's next iteration."""
+    """Resumes the task that awaits it *inside* a turn, instead of in the loop's next iteration.
+
+    An ordinary future only schedules its callbacks, so the task would run after the turn had
+    ended, and its time would be charged to nobody. This one calls the task's callback itself. It
+    assumes the following of asyncio's tasks, which ``tests/runtime/test_scheduler.py`` exercises:
+
+    1. A task that is given a future calls its ``add_done_callback`` once, with the task's context,
+       before it returns to the loop. It does so for a subclass even if it is implemented in C.
+    2. That callback runs the task's next step at once, and returns when the task waits again.
+    3. No task is running when :meth:`Lane.serve` calls it, because asyncio cannot nest two steps.
+       This holds because lanes are served by a plain callback of the loop.
+    4. Cancelling a task cancels the future that it waits for, which wakes it in the ordinary way.
+       The turn then stays in the queue, and does nothing.
+    """
 
     def __init__(self, lane: Lane) -> None:
         super().__init__()
@@ -324,7 +341,7 @@ class _Turn(asyncio.Future[None]):
     def _resume(self) -> None:
         if not self.cancelled():
             wake, context = self._waiter
-            self.remove_done_callback(wake)
+            self.remove_done_callback(wake)  # or the result would wake the task a second time
             self.set_result(None)
             context.run(wake, self)
 
@@ -388,6 +405,14 @@ def scheduled(awaitable: Awaitable[T], work: Work) -> Generator[Any, Any, T]:
     """Await something, with a turn for its start and for each time that it is woken.
 
     A cancellation or a failed future does not wait. Tasks that it starts are not scheduled.
+
+    This is ``await`` written out, so that it can act between the steps of the awaitable. It stands
+    between that and the task, and assumes this of how the two communicate:
+
+    1. A step ends by yielding a future, or ``None`` for the next iteration. The task waits for it.
+    2. The task resumes it without a value, because the awaitable reads the future's result itself.
+       So the next step can be postponed, by giving the task a :class:`_Turn` to wait for first.
+    3. The task throws in its cancellation, or the exception of a failed future.
     """
     scheduler = running_scheduler()
     lane, steps = scheduler.lanes[work], awaitable.__await__()
@@ -397,8 +422,10 @@ def scheduled(awaitable: Awaitable[T], work: Work) -> Generator[Any, Any, T]:
         return steps.throw(errors.pop()) if errors else next(steps)
 
     while True:
+        # After a wait for a turn, this runs inside that turn, and so the step is taken.
         may_run = lane.is_free or errors or scheduler.turn_began_s is not None
         try:
+            # A task accepts a future only from its iterator, which marks it as awaited.
             awaited = lane.run(step) if may_run else next(iter(_Turn(lane)))
         except StopIteration as end:
             result: T = end.value
@@ -410,4 +437,4 @@ def scheduled(awaitable: Awaitable[T], work: Work) -> Generator[Any, Any, T]:
             raise
         except BaseException as thrown:  # noqa: BLE001 -- passed on, as ``await`` does
             errors.append(thrown)
-        del awaited
+        del awaited  # A failed future has the error, whose traceback has this frame: a cycle.

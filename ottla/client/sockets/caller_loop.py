@@ -8,6 +8,31 @@ happened meanwhile, such as a closed connection.
 asyncio knows one running loop per native thread. This one is registered only while it runs
 callbacks: it can be used inside another loop, and other greenlets never see it, which would make
 Django reject their database queries.
+
+States of a caller
+------------------
+=========  ======================  ================================================================
+state      shown by                what happens next
+=========  ======================  ================================================================
+unstarted  ``task`` is ``None``    the driver creates its task; no other thread may
+started    ``task`` is not done    it drives, or sleeps until its task is done or the seat is free
+served     ``task`` is done        it leaves with the result
+cancelled  ``is_cancelled``        it has left unserved, and this or a later driver cancels its task
+=========  ======================  ================================================================
+
+States of the driver's seat
+---------------------------
+=========  ======================  ================================================================
+state      shown by                what happens next
+=========  ======================  ================================================================
+free       ``_seat`` is empty      any caller takes it, with one atomic ``setdefault``
+running    ``_outer`` is set       the driver runs callbacks, and this is its thread's running loop
+waiting    ``_outer`` is ``None``  the driver polls the sockets, and other greenlets may run
+=========  ======================  ================================================================
+
+An exception can arrive between any two instructions: Ctrl-C, a signal handler's, or gevent's
+timeout. It frees the seat in either state. In *running* it may have left a callback half done, so
+the loop is no longer :attr:`~CallerLoop.is_intact`.
 """
 
 from __future__ import annotations
@@ -60,6 +85,7 @@ class _Caller:
         self.task: asyncio.Task[Any] | None = None
         self.is_cancelled = False
         self.asleep = threads.allocate_lock()
+        """Held from the start: acquiring it sleeps, and releasing it wakes, even in advance."""
         self.asleep.acquire()
 
     def is_served(self) -> bool:
@@ -131,6 +157,7 @@ class CallerLoop(asyncio.SelectorEventLoop):
         """The monotonic time at which every call times out."""
         self._pid = os.getpid()
         self._callers: dict[_Caller, None] = {}
+        """A set that keeps the order of arrival."""
         self._unstarted: deque[_Caller] = deque()
         self._seat: dict[str, _Caller] = {}
         """Has the driver. Unlike a lock, it still names its owner after an interruption."""
@@ -155,7 +182,7 @@ class CallerLoop(asyncio.SelectorEventLoop):
                     self._drive(caller)
                 else:
                     if caller.task is None:
-                        self._write_to_self()
+                        self._write_to_self()  # ends the driver's poll, so that it starts the task
                     caller.asleep.acquire(timeout=self._time_left_s(caller))
                     self._check_process()
                 if not caller.is_served() and not self._time_left_s(caller):
@@ -227,6 +254,7 @@ class CallerLoop(asyncio.SelectorEventLoop):
         while not caller.is_served() and (left_s := self._time_left_s(caller)) > 0:
             self._start_waiting(caller)
             self._step(left_s)
+        # Even without time left: a coroutine that never gets a task warns that it was not awaited.
         self._start_waiting(caller)
         for _ in range(_CATCH_UP_STEPS_MAX):  # such as callbacks that end spans
             if not self._ready:
@@ -250,6 +278,7 @@ class CallerLoop(asyncio.SelectorEventLoop):
                 caller.task.cancel()
 
     def _leave(self, caller: _Caller) -> None:
+        """Cancel unfinished work, and pass on the seat. It may be interrupted and repeated."""
         caller.is_cancelled = not caller.is_served()
         if caller.is_cancelled and caller.task is not None:
             self.call_soon_threadsafe(may_go_unretrieved, caller.task)
@@ -259,6 +288,8 @@ class CallerLoop(asyncio.SelectorEventLoop):
             self.is_intact &= self._outer is None  # an interrupted wait does no harm
             self._unregister()
             self._seat.clear()
+        # One successor is enough, because it does the same when it leaves. The list is a copy,
+        # since other threads add and remove callers.
         if not self._seat:
             for successor in list(self._callers)[-1:]:  # the newest will stay longest
                 successor.wake()
@@ -284,6 +315,7 @@ class CallerLoop(asyncio.SelectorEventLoop):
             raise ClientClosedError("this process was forked during a call, which its parent ends")
 
     def _register(self) -> None:
+        """Displace the caller's own loop, and its task: asyncio allows a thread one of each."""
         loop: Any = asyncio._get_running_loop()  # noqa: SLF001
         task = loop and asyncio.current_task(loop)
         self._outer = loop, task
@@ -307,6 +339,7 @@ async def _cancel(tasks: set[asyncio.Task[Any]]) -> None:
 
 
 def _keep_inherited() -> None:
+    """In a forked child, finalizing a loop would run the cleanup of the parent's connections."""
     host_process.keep_forever(*_loops)
     _loops.clear()
 

@@ -91,6 +91,7 @@ class Merge:
             if cursor.end == self._merged_to:
                 block = cursor.blocks.popleft()
                 cursor.entries, cursor.end = block.entries(), block.end
+        # Up to the earliest end of a block, no run can have an entry that is still unread.
         self._merged_to = min(cursor.end for cursor in self._cursors)
         entries: list[bytes] = []
         for cursor in self._cursors:
@@ -98,18 +99,38 @@ class Merge:
             entries += cursor.entries[:count]
             del cursor.entries[:count]
         entries.sort()
+        # Positions are big-endian, so they compare as bytes as they do as numbers.
         if self._has_expired:
             entries = [each for each in entries if each[DIGEST_BYTES:] >= self._position_min]
         return entries if self._keeps_history else self._latest(entries)
 
     def _latest(self, entries: list[bytes]) -> list[bytes]:
+        """Keep each key's last entry, unless it is a tombstone that hides nothing."""
         latest = self._undecided + entries
+        # Most steps drop nothing. The joined bytes show that without a loop in Python.
         packed = b"".join(latest)
-        # Most steps drop nothing, which the digests' first halves and the last bytes show at once.
-        if len(set(memoryview(packed).cast("Q")[:: ENTRY_BYTES // 8])) < len(latest):
+        if _may_repeat_a_key(packed):
+            # A key's entries are sorted by offset, so its last one replaces the others.
             latest = list({each[:DIGEST_BYTES]: each for each in latest}.values())
         if not self.is_done:
             latest, self._undecided = latest[:-1], latest[-1:]
-        if self._is_oldest and packed[ENTRY_BYTES - 1 :: ENTRY_BYTES].translate(None, _EVEN):
+        if self._is_oldest and _has_tombstone(packed):
             return [each for each in latest if not each[-1] & 1]
         return latest
+
+
+def _may_repeat_a_key(packed: bytes) -> bool:
+    """Whether two of these entries begin with the same eight bytes, as those of one key do.
+
+    An entry is three 64-bit words, so every third word is the first half of a digest::
+
+        | digest, first half | digest, second half | position | digest, first half | ...
+    """
+    first_halves = memoryview(packed).cast("Q")[:: ENTRY_BYTES // 8]
+    return len(set(first_halves)) < len(first_halves)
+
+
+def _has_tombstone(packed: bytes) -> bool:
+    """Whether one of these entries has an odd position, which is big-endian and comes last."""
+    last_bytes = packed[ENTRY_BYTES - 1 :: ENTRY_BYTES]
+    return bool(last_bytes.translate(None, delete=_EVEN))

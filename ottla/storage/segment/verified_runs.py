@@ -5,8 +5,16 @@ reading a batch of one record. So a segment remembers *runs* of small batches th
 it wrote or read them, each with a checksum over all its bytes. If that still matches, the batches
 are as they were, including their offsets and epochs. Otherwise they are verified one by one.
 
-A run is trusted only for the bytes that it matches. So an outdated run is harmless, and threads
-need no lock. Runs are not stored: after a restart, the first read of a range finds them again.
+A run is trusted only for the bytes that it matches, so an outdated run is harmless. Runs are not
+stored: after a restart, the first read of a range finds them again.
+
+Why there is no lock
+--------------------
+The event loop and the reading threads share each list of runs, and a note in *any* segment may
+drop a run from it. So an index can be outdated as soon as it is computed. Each access therefore
+uses a slice, even for one run: a slice is atomic, and is empty where an index would raise
+``IndexError``. A race can lose a run, or leave one out of order or overlapping another. All of
+these only cause batches to be verified one by one, whereas a lock would be taken by every append.
 """
 
 from __future__ import annotations
@@ -63,20 +71,23 @@ class VerifiedRuns:
         if count < RUN_BATCHES_MIN or batches.size_bytes > count * SMALL_BATCH_BYTES_MAX:
             return
         index = self._index_from(position)
-        for last in runs[index - 1 : index]:
+        for last in runs[index - 1 : index]:  # the preceding run, if there is one
             last_end = last.position + last.batches.size_bytes
             if last_end > position:
-                return
+                return  # That run has some of these bytes already.
             follows = last_end == position and last.batches.next_offset == base_offset
             if follows and last.batches.count + count <= RUN_BATCHES_MAX:
+                # A CRC can be continued, so the run grows without its bytes being read again.
                 checksum, both = crc32c(content, last.checksum), last.batches.followed_by(batches)
                 runs[index - 1 : index] = [_Run(last.position, last.base_offset, checksum, both)]
                 return
         if any(each.position < position + batches.size_bytes for each in runs[index : index + 1]):
-            return
+            return  # The following run has some of them.
         runs.insert(index, _Run(position, base_offset, crc32c(content), batches))
         _OWNERS.append(runs)
         if len(_OWNERS) > RUNS_MAX:
+            # The segment that noted the oldest run loses its first one, which is usually the same.
+            # Its list may be empty by now.
             del _OWNERS.popleft()[:1]
 
     def clear(self) -> None:
@@ -96,6 +107,7 @@ class VerifiedRuns:
         while checks_max and sound.size_bytes < len(content):
             start, offset = position + sound.size_bytes, sound.next_offset
             rest = view[sound.size_bytes :]
+            # A run is tried once. If it does not match, its batches are verified below.
             if ahead and ahead[0].position <= start:
                 if _matches(run := ahead.popleft(), rest, offset, end_offset):
                     sound = sound.followed_by(run.batches)
@@ -110,6 +122,8 @@ class VerifiedRuns:
             if found.count:
                 self.note(rest[: found.size_bytes], start, offset, found)
                 sound, checks_max = sound.followed_by(found), checks_max - found.count
+            # Neither the limit nor a run has stopped the check, so the next batch is incomplete,
+            # damaged, or at ``end_offset``.
             if found.count < batches_max and not ahead:
                 break
             if not found.count:
