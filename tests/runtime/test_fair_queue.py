@@ -1,8 +1,15 @@
-"""A fair queue forgets clients that have left, but not what they still owe."""
+"""A fair queue shares time equally, and forgets clients that have left, but not what they owe."""
 
+import random
 import weakref
+from collections import deque
+from itertools import count, permutations
 
-from ottla.runtime.fair_queue import POSITIONS_MAX, FairQueue
+import pytest
+
+from ottla.runtime.fair_queue import JOINING_S, POSITIONS_MAX, FairQueue
+
+COST_MAX_S = 0.01
 
 
 class Client:
@@ -13,6 +20,42 @@ def serve(queue, client, used_s):
     queue.add(client, None)
     queue.take()
     queue.charge(used_s)
+
+
+def generated_turns(seed):
+    """Yield each turn's client and cost, and the clients that have no item waiting after it.
+
+    Each client has its own cost, and changes between pausing, one item at a time, and many.
+    """
+    chance, queue, numbers = random.Random(seed), FairQueue(), count()
+    waiting = {client: deque() for client in "abcd"}
+    costs_s = {client: chance.choice([0.1, 0.3, 1]) * COST_MAX_S for client in waiting}
+    depths = dict.fromkeys(waiting, 1)
+    for _ in range(1_000):
+        if chance.random() < 0.03:
+            depths[chance.choice("abcd")] = chance.choice([0, 1, 5])
+        for client, items in waiting.items():
+            while len(items) < depths[client]:
+                items.append((client, next(numbers)))
+                queue.add(client, items[-1])
+        assert queue.size == sum(map(len, waiting.values()))
+        if queue.size:
+            client, _ = item = queue.take()
+            assert item == waiting[client].popleft()
+            queue.charge(costs_s[client])
+            yield client, costs_s[client], {each for each in waiting if not waiting[each]}
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_no_client_gains_more_than_two_turns_on_one_that_is_waiting(seed):
+    leads_s = dict.fromkeys(permutations("abcd", 2), 0.0)
+
+    for served, cost_s, idle in generated_turns(seed):
+        for (client, other), lead_s in leads_s.items():
+            gain_s = cost_s * ((served == client) - (served == other))
+            leads_s[client, other] = 0 if other in idle else max(0, lead_s + gain_s)
+
+        assert max(leads_s.values()) <= 2 * (COST_MAX_S + JOINING_S)
 
 
 def test_clients_that_come_and_go_are_forgotten():
