@@ -52,7 +52,7 @@ class Default(NamedTuple):
     key: str
     value: str
     reason: str
-    """A part of a sentence, in Markdown."""
+    """Why it is the default, for whoever wants to change it."""
 
 
 _DELETIONS: Final = "transforms.row.delete.tombstone.handling.mode"
@@ -60,8 +60,7 @@ _TYPES: Final = "ottla.declare.types"
 _WAL_WARNING: Final = Default(
     "ottla.wal.warning.bytes",
     "1GiB",
-    "more retained WAL is [a problem](#monitoring); raise it for a database that writes this much "
-    "within minutes",
+    "more retained WAL is a problem; raise it for a database that writes this much within minutes",
 )
 
 DEFAULTS: Final = (

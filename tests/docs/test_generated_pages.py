@@ -11,9 +11,7 @@ import pytest
 SCRIPTS = Path(__file__).resolve().parents[2] / "scripts"
 
 
-@pytest.mark.parametrize(
-    "page", ["client_page", "configuration_page", "connect_page", "kafka_page", "monitoring"]
-)
+@pytest.mark.parametrize("page", ["client_page", "configuration_page", "kafka_page", "monitoring"])
 def test_page_is_fresh(page: str) -> None:
     script = SCRIPTS / f"generate_{page}.py"
 

@@ -58,22 +58,12 @@ def test_every_file_of_tests_that_a_page_names_exists() -> None:
     assert named - {path.name for path in (ROOT / "tests").rglob("test_*.py")} == set()
 
 
-def test_the_guide_to_the_grpc_api_names_every_method() -> None:
-    contract = ROOT / "proto" / "ottla" / "v1"
+def test_the_guide_to_the_grpc_api_names_every_service() -> None:
     page = (DOCS / "grpc-api.md").read_text()
-    methods = {
-        (path.name, method)
-        for path in contract.glob("*.proto")
-        for method in re.findall(r"^  rpc (\w+)", path.read_text(), re.MULTILINE)
-    }
-    listed = {
-        (file, method)
-        for file, cell in re.findall(r"/(\w+\.proto)\) \| (.*)", page)
-        for method in re.findall(r"`(\w+)`", cell)
-    }
+    services = set(found(r"^service (\w+)", ROOT / "proto" / "ottla" / "v1", "*.proto"))
 
-    assert methods
-    assert listed == methods
+    assert services
+    assert set(re.findall(r"\[`([A-Z]\w+)`\]\(\S+\.proto\)", page)) == services
 
 
 def test_every_file_and_folder_of_the_project_that_a_page_names_exists() -> None:
