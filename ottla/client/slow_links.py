@@ -3,7 +3,8 @@
 grpcio does not report the progress of a message, and closes a connection whose ping waits too long
 behind its own data. Every retry would end in the same way. So the address becomes *suspected*, and
 is reached through :mod:`ottla.client.sockets`, which measures progress. If the broker does not
-respond there either, the link was not the cause.
+respond there either, the link was not the cause. The first attempt wastes 5 to 10 seconds. After a
+wrong suspicion, streams stay on those sockets until they end, and read about half as fast.
 
 Those connections also report the time that they spend on slow transfers, which does not count
 against a :class:`Timer`.
