@@ -19,6 +19,8 @@ PLUGINS := --disable-plugin-autoload -p asyncio -p timeout -p xdist -p hypothesi
 # These have targets of their own.
 APART := browser buckets comparison containers deploy eventsourcing migration monitoring servers streams tidy
 IN_TESTS := $(APART:%=--ignore=tests/%) tests
+# For compat.system_packages. A target installs all that it needs, because .ci/full runs it alone.
+JAVA := javac=default-jdk-headless mvn=maven
 
 # Tests start hundreds of processes. Where images set this, each would compile the package anew.
 unexport PYTHONDONTWRITEBYTECODE
@@ -100,22 +102,23 @@ smoke: $(READY)      ## one test with real processes and faults per guarantee
 	@$(PYTEST) $(PLUGINS) -n 2 --dist worksteal --slowest 5 -m smoke $$(grep -rl --include='test_*.py' mark.smoke tests | sort)
 
 slow: $(FRAMEWORKS)  ## tests that take long, or need more than Python packages
-	@$(PY) -m compat.system_packages curl jq || [ $$? = 77 ]
+	@$(PY) -m compat.system_packages curl jq cc=gcc $(JAVA) || [ $$? = 77 ]
 	@scripts/setup-compat kcat || [ $$? = 77 ]
 	@scripts/setup-schemathesis || [ $$? = 77 ]
 	@$(PYTEST) -n 3 --dist loadscope --hypothesis-profile thorough $(IN_TESTS) \
 	  -m "(slow or hypothesis) and not (faults or upgrade)"
 
 faults: $(READY)     ## brokers that are killed, hung, cut off, filled up, flooded, lose power or have wrong clocks; run it as root
-	@$(PY) -m compat.system_packages mkfs.ext4=e2fsprogs mkfs.xfs=xfsprogs losetup=mount faketime || [ $$? = 77 ]
+	@$(PY) -m compat.system_packages mkfs.ext4=e2fsprogs mkfs.xfs=xfsprogs losetup=mount faketime tc=iproute2 $(JAVA) || [ $$? = 77 ]
 	@$(PYTEST) -m "faults and not upgrade" $(IN_TESTS)
 
 containers: $(READY) ## docker-compose.yml as it is, plain and with TLS, and a broker in 512 MiB; needs a container engine
-	@$(PY) -m compat.system_packages curl jq || [ $$? = 77 ]
+	@$(PY) -m compat.system_packages curl jq npm go=golang-go $(JAVA) || [ $$? = 77 ]
 	@$(PYTEST) tests/containers
 
 .PHONY: deploy
 deploy: $(READY)     ## the Helm chart in a real API server, and docs/servers.md over SSH under systemd; needs root, Debian and micromamba
+	@$(PY) -m compat.system_packages $(JAVA) || [ $$? = 77 ]
 	@scripts/setup-deploy || [ $$? = 77 ]
 	@$(PYTEST) tests/deploy
 
@@ -137,6 +140,7 @@ fuzz: $(READY)       ## damaged frames for the codec of Kafka's protocol
 
 .PHONY: journeys
 journeys: $(STREAMS) ## generated tables by each way in and out; needs PostgreSQL, Java and Maven; SEED=1 TABLES=100 ONLY=NUMBER BASE=DIRECTORY
+	@$(PY) -m compat.system_packages $(JAVA) || [ $$? = 77 ]
 	@PYTHONSAFEPATH=1 PYTHONPATH="$(abspath $(or $(BASE),.)):$(CURDIR)" $(PY) -m tests.journeys \
 	  $(if $(SEED),--seed $(SEED)) $(if $(TABLES),--tables $(TABLES)) $(if $(ONLY),--only $(ONLY))
 
@@ -194,6 +198,7 @@ integration: $(READY) ## only the tests that start broker processes
 	@$(PYTEST) -m "integration and not upgrade" $(IN_TESTS)
 
 streams: $(STREAMS)  ## ottla.streams, in an environment of its own
+	@$(PY) -m compat.system_packages $(JAVA) || [ $$? = 77 ]
 	@.venv-streams/bin/python -m pytest -q --no-skips tests/streams
 
 .PHONY: django

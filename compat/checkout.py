@@ -7,13 +7,15 @@ The files that hold results do not count, so that one run after another can writ
 from __future__ import annotations
 
 import subprocess
+from collections.abc import Iterable
+from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Final
 
-_RESULT_FILES: Final = (
-    "compat/recorded",
+RESULT_FILES: Final = (
+    "compat/recorded/*",
     "docs/compatibility.md",
-    "benchmarks/results",
+    "benchmarks/results/*",
     "docs/benchmarks.md",
     "docs/benchmarks-*.png",
 )
@@ -26,9 +28,7 @@ class NoCommitError(Exception):
 
 def clean_commit(root: Path) -> str:
     """Return the checked-out commit; raise :exc:`NoCommitError` if the files differ from it."""
-    excluded = (f":(exclude){pattern}" for pattern in _RESULT_FILES)
-    status = _git(root, "status", "--porcelain", "--untracked-files=normal", "--", ".", *excluded)
-    if changed := [line[3:] for line in status.splitlines()]:
+    if changed := [name for name in changed_files(root) if not matches(name, RESULT_FILES)]:
         raise NoCommitError(
             f"the checkout is modified ({', '.join(changed[:_FILES_SHOWN_MAX])}); "
             "commit the changes or use a clean clone"
@@ -42,6 +42,22 @@ def commit_if_clean(root: Path) -> str | None:
         return clean_commit(root)
     except NoCommitError:
         return None
+
+
+def tracked_files(root: Path) -> list[str]:
+    """Return the names of the files that git tracks."""
+    return _git(root, "ls-files", "-z").split("\0")[:-1]
+
+
+def changed_files(root: Path) -> list[str]:
+    """Return the names of the files that were added, changed or deleted since the last commit."""
+    status = _git(root, "status", "--porcelain", "-z", "--no-renames", "--untracked-files=all")
+    return [entry[3:] for entry in status.split("\0")[:-1]]
+
+
+def matches(name: str, patterns: Iterable[str]) -> bool:
+    """Whether a file's name matches one of the patterns, in which ``*`` also matches ``/``."""
+    return any(fnmatchcase(name, pattern) for pattern in patterns)
 
 
 def _git(root: Path, *arguments: str) -> str:

@@ -1,18 +1,48 @@
+# One job per part of .ci/full. "Re-run failed jobs" repeats only those parts, with the same seeds.
 name: full
 
 on:
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
+    inputs:
+      parts:
+        description: Names or patterns of the parts to run; empty for all
+        type: string
   workflow_call:
 
 permissions:
   contents: read
 
 jobs:
-  full:
+  plan:
     runs-on: ubuntu-24.04
-    timeout-minutes: 330
+    timeout-minutes: 5
+    outputs:
+      matrix: ${{ steps.plan.outputs.matrix }}
+      first-seed: ${{ steps.plan.outputs.first-seed }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - id: plan
+        run: |
+          read -ra parts <<<"$PARTS"
+          matrix=$(.ci/full --matrix "${parts[@]}")
+          printf 'matrix=%s\nfirst-seed=%s\n' "$matrix" "$(date +%s)" >>"$GITHUB_OUTPUT"
+        env:
+          PARTS: ${{ inputs.parts }}
+
+  part:
+    name: ${{ matrix.part }}
+    needs: plan
+    # Some parts test Debian 12's builds of other programs; see "Releasing" in CONTRIBUTING.md.
+    runs-on: ${{ vars.FULL_RUNNER || 'ubuntu-24.04' }}
+    timeout-minutes: ${{ matrix.minutes }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include: ${{ fromJSON(needs.plan.outputs.matrix) }}
     steps:
       - uses: actions/checkout@v5
         with:
@@ -21,11 +51,16 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
-      - uses: mamba-org/setup-micromamba@v2 # installs Helm and Kubernetes for `make deploy`
-      # As root: the tests of full disks mount file systems.
-      - run: sudo --preserve-env env "PATH=$PATH" .ci/full
+      - uses: mamba-org/setup-micromamba@v2 # installs other Pythons, Helm and object stores
+      # As root, because parts install servers and mount file systems. "Not run" fails the job.
+      - run: sudo --preserve-env env "PATH=$PATH" .ci/full "$PART"
+        env:
+          PART: ${{ matrix.part }}
+          FIRST_SEED: ${{ needs.plan.outputs.first-seed }}
       - uses: actions/upload-artifact@v4
         if: ${{ !cancelled() }}
         with:
-          name: logs
-          path: build/full
+          name: ${{ matrix.part }}-${{ github.run_attempt }}
+          path: |
+            build/full
+            build/soak/soak.png

@@ -211,8 +211,8 @@ def test_money_is_neither_made_nor_lost(
 @pytest.mark.parametrize("library", ["ottla", "confluent"])
 def test_words_are_counted_once(cluster: ClusterProcesses, tmp_path: Path, library: str) -> None:
     chance = random.Random(7)
-    pages = sorted((ROOT / "docs").glob("*.md"))
-    lines = [line for page in pages for line in page.read_text().splitlines()][:2_000]
+    vocabulary = [f"word-{number}" for number in range(3_000)]
+    lines = [" ".join(chance.choices(vocabulary, k=chance.randrange(20))) for _ in range(2_000)]
     with Admin(cluster.bootstrap) as admin:
         admin.create_topics([NewTopic("lines", partitions=4), NewTopic("words", partitions=4)])
     counters = programs_of("words", library, cluster, tmp_path / "counters")
