@@ -209,6 +209,15 @@ class Coercion:
             if guessed and (pair := _two_spellings(origin)):
                 yield note_on_spellings(guessed[0].name, pair, are_equal=are_equal)
 
+    def doubt_keys(self, keys: Sequence[Operand]) -> None:
+        """In JSON, digits may be the key of an object or the index of an array."""
+        for field in flat([each.origin for each in keys]).texts:
+            if type_of(field.alone) and field.evidence.are_integers:
+                self.doubts.add(
+                    f"column {field.name} is used as a key in JSON; write {field.name}::int if it "
+                    f"is an index, or {field.name}::text to confirm that"
+                )
+
     def _equate(self, origin: Origin, *, is_by_value: bool = True) -> None:
         for each in scalars_in(origin):
             self._equated.add((each, is_by_value))
@@ -342,12 +351,14 @@ def compared_type(origin: Scalar) -> TextType | None:
 def _equals_by_value(origin: Scalar) -> bool:
     """Return whether texts are equal if their values are.
 
-    That does not hold for guessed numbers, unless whole numbers meet fractions: 0 is 0.0.
+    That does not hold for guessed numbers, unless they meet declared ones, or whole numbers meet
+    fractions: 0 is 0.0.
     """
     if "" in origin.literals or not (kind := compared_type(origin)):
         return False
     sides = [each.evidence for each in origin.texts]
-    if kind.family != "number" or origin.has_json or not any(each.is_guess for each in sides):
+    is_guess = any(each.is_guess for each in sides) and all(each.is_undeclared for each in sides)
+    if kind.family != "number" or origin.has_json or not is_guess:
         return True
     fractions = [each for each in sides if not each.are_integers]
     if any(each.two_spellings for each in fractions):
@@ -377,8 +388,9 @@ def _text_would_mismatch(origin: Scalar, *, is_by_value: bool, is_join: bool) ->
         return evidence.has_blanks or not is_exact
     for each in sides:
         each.watch_spellings()
-    # Missing values are one group, and join nothing.
-    is_missing = all(each.has_blanks for each in sides) if is_join else len(evidence.missing) > 1
+    # Missing values join nothing, and are one group.
+    is_missing = (is_join or len(sides) > 1) and all(each.has_blanks for each in sides)
+    is_missing |= not is_join and len(evidence.missing) > 1
     if not is_by_value:
         return is_missing and not _two_spellings(origin)
     if is_missing or evidence.has_one_spelling:

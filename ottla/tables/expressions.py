@@ -44,20 +44,20 @@ _KEYS: Final = ("order_bys", "orders", "arg_orders")
 # The functions that pass values on.
 _RETURNS_FIRST: Final = re.compile(
     "arbitrary|first|last|(first|last|nth)_value|map_values|map_extract|filter"
-    "|(list|array)_(reverse|slice|filter)"
+    "|(list|array)_(reverse|slice|filter|pop_.*)"
 )
 _SKIPS_NULLS: Final = re.compile("any_value|mode|arg_?(min|max).*|(min|max)_by")
 _RETURNS_PART: Final = re.compile(
     "unnest|flatten|(list|array|struct)_(extract|element|first|last)|map_extract_value|json_extract"
 )
 _RETURNS_LIST: Final = re.compile("list|array_agg|list_value|list_pack")
-_RETURNS_ONE: Final = re.compile("if|lag|lead|(list|array)_(concat|cat)")
+_RETURNS_ONE: Final = re.compile("if|lag|lead|(list|array)_(concat|cat|(ap|pre)pend|push_.*)")
 _SELECTS_BY_ORDER: Final = re.compile("median|quantile(_disc)?|greatest|least")
 _SEARCHES: Final = re.compile("contains|(list|array)_(contains|has.*|position|indexof|distinct)")
 # The functions of text, or of a list's size, for which DuckDB's catalog does not show that.
 _RETURNS_TEXT: Final = re.compile(r"\|\||concat|split_part|array_to_string.*|list_string_agg")
 _TAKES_TEXT: Final = re.compile(
-    "len|(array_)?length|cardinality|map_keys|md5.*|hash|json(?!_copy).*|regexp.*"
+    "len|(array_)?length|cardinality|map_keys|md5.*|hash|json(?!_copy).*|->>|regexp.*"
 )
 _TAKES_JSON: Final = re.compile(".*json.*|->>|typeof|hash|md5.*|sha.*")
 
@@ -92,7 +92,9 @@ class Expressions:
             case "CONSTANT" | "PARAMETER":
                 origin = self._constant(node)
             case "COLLATE" | "LAMBDA":  # here that is the operator -> of JSON
-                origin = part_of(self.operands(list(node.values()), scope)[0].origin)
+                whole, *keys = self.operands(list(node.values()), scope)
+                self._rules.doubt_keys(keys)
+                origin = part_of(whole.origin)
             case "BETWEEN" | "COMPARISON":
                 self._rules.compare(self.operands(list(node.values()), scope), node["type"])
             case "CASE":
@@ -240,6 +242,8 @@ class Expressions:
             rules.order_whole(key.origin) if is_result or node["distinct"] else rules.order(key)
         if is_result or not arguments:
             return keys[0].origin if is_result else [NOTHING] if name == "list_value" else OTHER
+        if name.startswith(("json_extract", "->>")):
+            rules.doubt_keys(arguments[1:])
         if node["distinct"] or name == "mode":
             rules.match(arguments[0].origin)
         if name == "count" or node.get("ignore_nulls") or _SKIPS_NULLS.fullmatch(name):
@@ -300,8 +304,11 @@ class Expressions:
             for each in arguments[place : place + 1]:
                 rules.natural(each)
             result = rules.choose(arguments[:place] + arguments[place + 1 :])
-        elif name == "nullif" and not (both := flat([a.origin for a in arguments])).has_other:
-            rules.match(both)
+        elif name == "nullif" and not flat([a.origin for a in arguments]).has_other:
+            a, b = (Operand(copied(each.node), each.origin) for each in (first, arguments[-1]))
+            rules.compare([a, b], "COMPARE_EQUAL")
+            parts = {"a": a.node, "b": b.node, "x": first.node}
+            self._syntax.wrap(arguments[-1].node, "if(a = b, x, null)", **parts)
             result = first.origin
         elif name.endswith(("apply", "_transform")) and is_list:
             result = [arguments[-1].origin]
@@ -322,7 +329,7 @@ class Expressions:
         elif name in ("sum", "avg", "+", "-", "*", "/"):  # reading the catalog takes 60 ms
             for each in arguments:
                 rules.calculate(each)
-        elif name != "count":
+        elif name != "count" and not (name == "histogram" and sorts_as_text(every)):
             return self._by_catalog(name, arguments, keeps_quotes=has_json_literal(every))
         return OTHER
 

@@ -58,12 +58,16 @@ class Syntax:
         """Return the tree of an expression."""
         return dict(self.query(f"select {text}")["select_list"][0])
 
-    def wrap(self, node: Node, template: str) -> None:
-        """Replace an expression in place by ``template``, in which ``x`` stands for it."""
-        outer = self.expression(template)
-        for each in [each for each in nodes(outer) if each.get("column_names") == ["x"]]:
-            each.clear()
-            each.update(copied(node), alias="")
+    def wrap(self, node: Node, template: str, **parts: Node) -> None:
+        """Replace an expression in place by ``template``, in which ``x`` stands for it.
+
+        ``parts`` are the expressions for which other names stand.
+        """
+        outer, parts = self.expression(template), {"x": node} | parts
+        for each in list(nodes(outer)):
+            if part := parts.get(".".join(each.get("column_names", ()))):
+                each.clear()
+                each.update(copied(part), alias="")
         outer["alias"] = node["alias"]
         node.clear()
         node.update(outer)

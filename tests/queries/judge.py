@@ -10,14 +10,14 @@ import re
 from contextlib import suppress
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
-from itertools import count
+from itertools import chain, count
 
 import pyarrow as pa
 from msgspec import Struct
 
 from tests.queries.clauses import Query, generate
 from tests.queries.functions import Functions
-from tests.queries.sources import FROM_JSON, UNQUOTED, Source, rows_of
+from tests.queries.sources import FROM_JSON, NESTED, UNQUOTED, Source, rows_of
 
 RIGHT, NOTED, REFUSED = "right", "noted", "refused"
 NO_REMEDY, DIFFERENT, CHANGED, CRASHED = "no remedy", "different", "changed", "crashed"
@@ -31,8 +31,11 @@ _ATTEMPTS_PER_SUBJECT = 10
 """Otherwise the functions that accept any arguments would crowd out the others."""
 
 _REMEDY = re.compile(r"; (specify|cast|convert|write|use|compare)\b")
-_KEPT_AS_TEXT = re.compile(r"column (\S+) is (matched and grouped|compared) as text, ")
-"""Beside another spelling of a value, or beside a column of another type."""
+_TWO_SPELLINGS = re.compile(r"column (\S+) is matched and grouped as text, so '(.+?)' and '(.+?)'")
+_BESIDE_TEXT = re.compile(r"column (\S+) is compared as text, because the query combines")
+_AS_KEY = re.compile(r"column (\S+) is used as a key in JSON")
+_NO_NUMBERS = ("paid", "code", "word")
+"""A list or a comparison of these and of numbers has no common type but text."""
 
 _OF_RECORD = re.compile(r"\b_(partition|offset|timestamp|key|deleted)")
 """A star also selects these columns, which the source lacks."""
@@ -87,7 +90,7 @@ class Judge:
         # Beside numbers without quotes, digits in quotes may be meant as text.
         unclear = [*_UNCLEAR, *["n", "sizes"] * (FROM_JSON in text and not is_typed)]
         noted = {name for name in unclear for each in remarks if _names(each, name)}
-        noted |= {found[1] for found in map(_KEPT_AS_TEXT.match, remarks) if found}
+        noted |= {name for each in remarks if (name := self._rightly_kept_as_text(text, each))}
         is_noted = any(_names(text, name) or "(columns(* " in text for name in noted)
         if answer.failure:
             used = text.replace("select id", "")
@@ -107,6 +110,20 @@ class Judge:
         if noted and not all(differences(self._same_or_converted)):  # as by `select *`
             is_noted = True
         return NOTED if is_noted else DIFFERENT, "; ".join([reasons[0], *answer.notes])
+
+    def _rightly_kept_as_text(self, query, note):
+        """Return the column of a note, if the query gives a reason for that note."""
+        if found := _TWO_SPELLINGS.match(note):
+            sent = (s.values() for c, s in self.source.spellings.items() if _uses(query, c))
+            texts = {*re.findall(r"'(.*?)'", query), *chain.from_iterable(sent)}
+            _, one, other = found.groups()
+            is_right = one != other and {one, other} <= texts and float(one) == float(other)
+        elif found := _BESIDE_TEXT.match(note):
+            is_right = any(_names(query, each) for each in _NO_NUMBERS)
+        else:
+            found = _AS_KEY.match(note)
+            is_right = re.search("json_extract|->", query)
+        return found[1] if found and is_right else None
 
     def _same_or_converted(self, right, found):
         if isinstance(right, str) and isinstance(found, float):
@@ -147,6 +164,10 @@ def _rows(answer):
 
 def _names(text, column):
     return re.search(rf"\b{column}\b", text)
+
+
+def _uses(query, column):
+    return _names(query, column) or _names(query, re.escape(NESTED.get(column, column)))
 
 
 def _difference(right, found, is_ordered, same):

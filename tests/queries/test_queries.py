@@ -47,6 +47,9 @@ def test_answer_is_that_of_duckdb_on_the_source(judge, bootstrap, number):
     assert verdict in {RIGHT, NOTED}, f"{case.query.text}: {reason}"
 
 
+KEPT_APART = "column price is matched and grouped as text, so '9.50' and '9.5' differ"
+
+
 def case_of(text, values):
     rows = [[each] for each in values]
     return Case(0, Query(text, [], "order by" in text), rows, [rows])
@@ -65,6 +68,8 @@ def answer_of(values, *notes):
         ("select price", answer_of([9.5, 9.5], "column price is text"), True, DIFFERENT),
         ("select price", answer_of([9.5], "column version is text"), True, DIFFERENT),
         ("select version", answer_of([9.5], "column version is text"), True, NOTED),
+        ("select price = ratio", answer_of([9.5], KEPT_APART), False, NOTED),
+        ("select price", answer_of([9.5], KEPT_APART), False, DIFFERENT),
         ("select price", Answer(0, [], failure="it is text; cast it"), True, REFUSED),
         ("select price", Answer(0, [], failure="Binder Error"), True, NO_REMEDY),
     ],

@@ -322,6 +322,7 @@ def test_query_that_is_too_deep_to_rewrite_runs_with_a_note(topics, caplog):
         "select size from T join (select weight as size from T) using (size) order by id",
         "select version from T a join T b using (version) order by a.id",
         "select count(*) from T a join T b on a.version = b.version",
+        "select histogram(day), list_append(list(size order by id), '1.0') from T",
         "select size from T intersect select size from T where id = 1",
         "pivot T on version in ('1.1', '1.10') using first(size) group by id order by id",
     ],

@@ -4,6 +4,7 @@ import pyarrow as pa
 import pytest
 
 from ottla import tables
+from ottla.record.declared_types import types_header
 from tests.tables.test_coercion import answer
 
 pytestmark = pytest.mark.integration
@@ -38,6 +39,7 @@ def table(topics):
         ("select placed::date::text, month(placed) from T", ["2026-02-01", 2]),
         ("select max(n_1) from (select 1 as n, (select max(n) from T) as n)", ["100"]),
         ("select count(*) from T where n <> '9'", [2]),
+        ("select max(nullif(due, '2014-01-01')) from T", ["16.06.2013"]),
         ("select price, list_sum([price, price]) from T order by price desc", ["120.50", 241]),
         (
             "select max(a), max(b) from (select unnest({'a': price}), (n, 1)[1] b from T)",
@@ -106,6 +108,21 @@ def test_versions_that_meet_are_both_named(topics, caplog, *, query, typed, coun
     assert answer(topics, query, ["17.10", "9.3"], typed=typed) == [count]
     assert all(each in caplog.text for each in ("'17.1'", "'17.10'"))
     assert ("are equal" if typed else "differ") in caplog.text
+
+
+def test_guessed_number_equals_a_declared_one_of_its_value(topics):
+    declared = topics.new([{"a": "9.50"}], headers=[types_header({"a": "decimal(12,2)"})])
+    query = f"select count(*) from T x join {declared} y on x.a = y.a"
+
+    assert answer(topics, query, ["9.5", "10.25"]) == [1]
+
+
+@pytest.mark.parametrize("part", ["doc->>id", pytest.param("(doc->id)->>'$'", marks=slow)])
+def test_digits_are_a_key_in_json_with_a_note(topics, table, caplog, part):
+    query = f"""select max({part}) from T, (select '{{"2": "two"}}' as doc)"""
+
+    assert answer(topics, query, table) == ["two"]
+    assert "write id::int if it is an index" in caplog.text
 
 
 def test_typed_read_names_the_texts_that_it_makes_equal(topics, table, caplog):
