@@ -33,6 +33,7 @@ from benchmarks.load.tool import BULK, BenchmarkError, Load, build_for_kafka
 from benchmarks.peers.ordinary import MANY, MANY_PARTITIONS
 from benchmarks.report import HEADING, Figure
 from compat.object_stores import SeaweedFs, without_clouds
+from compat.polling import holds_within
 from compat.verdict import NotAvailableError
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin
@@ -74,11 +75,8 @@ class Site(NamedTuple):
 
 
 def _wait(condition: Callable[[], object], what: str) -> None:
-    deadline_s = time.monotonic() + PATIENCE_S
-    while not condition():
-        if time.monotonic() > deadline_s:
-            raise BenchmarkError(f"waited {PATIENCE_S} s in vain until {what}")
-        time.sleep(0.2)
+    if not holds_within(condition, PATIENCE_S, interval_s=0.2):
+        raise BenchmarkError(f"waited {PATIENCE_S} s in vain until {what}")
 
 
 def _create(cluster: ClusterProcesses, topic: str, count: int, configs: Mapping[str, str]) -> None:

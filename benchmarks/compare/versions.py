@@ -31,7 +31,8 @@ def ottla_of(name: str, source: str, python: str | None, directory: Path) -> typ
     links = directory / f"path-{name}"
     links.mkdir()
     (links / "ottla").symlink_to(_package(source))
-    (links / "benchmarks").symlink_to(ROOT / "benchmarks")
+    for ours in ("benchmarks", "compat"):
+        (links / ours).symlink_to(ROOT / ours)
     variables = (f"PYTHONPATH={links}", "PYTHONSAFEPATH=1", "PYTHONDONTWRITEBYTECODE=")
     command = ("env", *variables, *(shlex.split(python) if python else [sys.executable]))
     found = _output(*command, "-c", _PROBE, failure=f"{python or 'Python'} cannot import {source}")

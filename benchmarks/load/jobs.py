@@ -26,6 +26,7 @@ import nats
 import uvloop
 
 from benchmarks.report import percentile
+from compat.polling import holds_within
 from ottla.client import Worker, blocking
 
 RATE: Final = 500
@@ -289,11 +290,8 @@ class Rounds:
 
 def wait_until(condition: Callable[[], bool], what: str) -> None:
     """Exit with a message if the condition does not hold in time."""
-    deadline_s = time.monotonic() + _PATIENCE_S
-    while not condition():
-        if time.monotonic() > deadline_s:
-            raise SystemExit(f"timed out after {_PATIENCE_S} s waiting until {what}")
-        time.sleep(0.002)
+    if not holds_within(condition, _PATIENCE_S, interval_s=0.002):
+        raise SystemExit(f"timed out after {_PATIENCE_S} s waiting until {what}")
 
 
 def main() -> None:

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import ClassVar, Final, Self
 
 from benchmarks.load.tool import BenchmarkError, Load
+from compat.polling import holds_within
 from ottla.testing.broker_process import free_port
 
 HOST: Final = "127.0.0.1"
@@ -157,13 +158,10 @@ class System(ABC):
 
     def wait_until(self, condition: Callable[[], bool], what: str) -> None:
         """Raise :exc:`BenchmarkError` if it takes too long, or a broker ends meanwhile."""
-        began_s = time.monotonic()
-        while not condition():
-            self.check_alive()
-            waited_s = time.monotonic() - began_s
-            if waited_s > PATIENCE_S:
-                raise BenchmarkError(f"{self.name}: waited {waited_s:.0f} s in vain until {what}")
-            time.sleep(0.01 + waited_s / 100)
+        if not holds_within(
+            condition, PATIENCE_S, interval_s=0.01, slowing=0.01, meanwhile=self.check_alive
+        ):
+            raise BenchmarkError(f"{self.name}: waited {PATIENCE_S:.0f} s in vain until {what}")
 
     def check_alive(self) -> None:
         """Raise :exc:`BenchmarkError` if a broker has exited unexpectedly."""

@@ -18,6 +18,7 @@ from confluent_kafka.admin import AdminClient
 from compat.group_survival.account import Account, Evidence, Window, judge
 from compat.group_survival.members import Group, Journal, Member
 from compat.group_survival.watching import Watching, Writing, ends_of, logged_offsets
+from compat.polling import holds_within
 from ottla.config.addresses import Address
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.testing.cluster_processes import ClusterProcesses
@@ -204,12 +205,9 @@ class Trial:
         self.tell(f"  {what}; at rest {time.monotonic() - over_s:.1f} s after")
 
     def _wait(self, condition: Callable[[], bool], otherwise: str) -> None:
-        deadline_s = time.monotonic() + AT_REST_WITHIN_S
-        while not condition():
-            if time.monotonic() > deadline_s:
-                owned = {member.name: sorted(member.assigned) for member in self.present()}
-                raise NotAtRestError(f"{otherwise}; {owned}; {self._backlog()}")
-            time.sleep(0.05)
+        if not holds_within(condition, AT_REST_WITHIN_S, interval_s=0.05):
+            owned = {member.name: sorted(member.assigned) for member in self.present()}
+            raise NotAtRestError(f"{otherwise}; {owned}; {self._backlog()}")
 
     def _is_shared(self) -> bool:
         """Whether every partition is one member's, and every member has some."""

@@ -24,6 +24,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from compat.connect_jars import ensure_connect
 from compat.installation import ROOT
+from compat.polling import holds_within
 from compat.results import CaseResult, Outcome
 from compat.suites.suite import LAST_WORDS_MAX, Run, Suite, run_program, setup_result
 from compat.targets import Shape, Start, kafka, ottla
@@ -136,9 +137,7 @@ def _unread(bootstrap: str, topic: str, records: Records) -> list[int]:
 
 
 def _until(condition: Callable[[], bool]) -> None:
-    deadline_s = time.monotonic() + COPIED_WITHIN_S
-    while not condition() and time.monotonic() < deadline_s:
-        time.sleep(3.0)  # a look reads a whole topic
+    holds_within(condition, COPIED_WITHIN_S, interval_s=3.0)  # a look reads a whole topic
 
 
 def _is_there(bootstrap: str, topic: str) -> bool:

@@ -23,6 +23,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from compat.exactly_once.programs import Programs
 from compat.installation import CACHE, ROOT, python_of
+from compat.polling import holds_within
 from compat.results import CaseResult, Outcome
 from compat.suites.suite import LAST_WORDS_MAX, Run, Suite, run_program
 
@@ -142,10 +143,7 @@ def _count_views(
 
 def _until(condition: Callable[[], bool], engine: Programs) -> None:
     """Wait for the engine, which is started again if it ends."""
-    deadline_s = time.monotonic() + RESULT_WITHIN_S
-    while not condition() and time.monotonic() < deadline_s:
-        engine.start()
-        time.sleep(1.0)
+    holds_within(condition, RESULT_WITHIN_S, interval_s=1.0, meanwhile=engine.start)
 
 
 def _cases(run: Run) -> Iterator[CaseResult]:

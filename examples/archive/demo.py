@@ -25,6 +25,7 @@ from pathlib import Path
 from typing import Any
 
 from compat.object_stores import CLOUD_VARIABLES, SeaweedFs
+from compat.polling import holds_within
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.model.wording import as_size
@@ -79,11 +80,8 @@ def check(bootstrap: str, ledger: Ledger) -> None:
 
 def wait_until(is_reached: Callable[[], bool], what: str) -> None:
     """Exit if it takes too long."""
-    deadline_s = time.monotonic() + PATIENCE_S
-    while not is_reached():
-        if time.monotonic() > deadline_s:
-            sys.exit(f"timed out waiting until {what}")
-        time.sleep(0.5)
+    if not holds_within(is_reached, PATIENCE_S, interval_s=0.5):
+        sys.exit(f"timed out waiting until {what}")
 
 
 def partitions(bootstrap: str) -> list[dict[str, Any]]:

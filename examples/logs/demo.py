@@ -29,6 +29,7 @@ from typing import Any
 from opensearchpy import OpenSearch, TransportError, helpers
 from servers import Server, install, nginx, opensearch, running, shipper
 
+from compat.polling import holds_within
 from compat.verdict import NotAvailableError, SetupFailedError, status_of
 from ottla.testing.cluster_processes import ClusterProcesses
 
@@ -84,11 +85,12 @@ def webhook() -> Iterator[tuple[str, Counter[str]]]:
 
 def until(condition: Callable[[], bool], *programs: Server) -> None:
     """Wait for what programs bring about, or until patience ends."""
-    deadline = time.monotonic() + PATIENCE_S
-    while not condition() and time.monotonic() < deadline:
+
+    def supervise() -> None:
         for program in programs:
             program.supervise()
-        time.sleep(0.5)
+
+    holds_within(condition, PATIENCE_S, interval_s=0.5, meanwhile=supervise)
 
 
 def indexed(search: OpenSearch) -> int:

@@ -2,7 +2,6 @@
 
 import json
 import sys
-import time
 from contextlib import closing
 from pathlib import Path
 
@@ -12,6 +11,7 @@ from confluent_kafka import Consumer, KafkaError, TopicPartition
 
 from ottla.connect.worker_client import WorkerClient
 from ottla.streams.postgresql import PostgreSQLSink
+from tests.polling import wait_until
 
 sys.path.append(str(Path(__file__).parents[2] / "examples" / "cdc"))
 from database import NotAvailableError, postgres
@@ -86,10 +86,7 @@ class Source:
                 sink.flush()
 
     def until(self, condition):
-        deadline_s = time.monotonic() + PATIENCE_S
-        while not condition():
-            assert time.monotonic() < deadline_s, self.connect("list")
-            self.sql("SELECT pg_sleep(0.5)")
+        wait_until(condition, lambda: self.connect("list"), timeout_s=PATIENCE_S, interval_s=0.5)
 
     def until_warned(self, *texts):
         self.until(lambda: all(map(self.connect.warnings(self.name).__contains__, texts)))

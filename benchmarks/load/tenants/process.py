@@ -6,7 +6,6 @@ import os
 import signal
 import subprocess
 import tempfile
-import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -16,6 +15,7 @@ from benchmarks.load.tenants.tally import Tally
 from benchmarks.load.tenants.target import Target
 from benchmarks.load.tool import BenchmarkError
 from compat.installation import ROOT
+from compat.polling import holds_within
 
 Work = Callable[[Target, Tally], Any]
 """A module's function or coroutine function that never returns."""
@@ -46,12 +46,8 @@ class Tenant:
         self, condition: Callable[[], bool], what: str, patience_s: float = PATIENCE_S
     ) -> None:
         """Raise :exc:`BenchmarkError` if it takes too long, or the process ends."""
-        deadline_s = time.monotonic() + patience_s
-        while not condition():
-            self.check_alive()
-            if time.monotonic() > deadline_s:
-                raise BenchmarkError(f"{self.name} did not {what} within {patience_s:g} s")
-            time.sleep(0.02)
+        if not holds_within(condition, patience_s, interval_s=0.02, meanwhile=self.check_alive):
+            raise BenchmarkError(f"{self.name} did not {what} within {patience_s:g} s")
 
     def wait_until_ready(self) -> None:
         """Wait until its clients are connected and working."""

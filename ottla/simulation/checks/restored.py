@@ -21,7 +21,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
-from typing import Any, Final, cast
+from typing import Any, Final
 
 from ottla.backup.manifest import PartitionBackup
 from ottla.backup.metadata import Layout
@@ -40,7 +40,7 @@ from ottla.simulation.checks.ledger import Ledger
 from ottla.simulation.checks.recovery import logs_of
 from ottla.simulation.checks.table import Table
 from ottla.simulation.checks.transactions import Fate, Transaction
-from ottla.simulation.checks.watcher import REUSED_NAME
+from ottla.simulation.checks.watcher import REUSED_NAME, passive_watcher
 from ottla.simulation.machines.machine import Machinery
 from ottla.simulation.machines.network import Network
 from ottla.simulation.machines.node import DATA, BrokerMachine
@@ -122,19 +122,6 @@ def _offsets_in(batches: Iterable[RecordBatch]) -> set[int]:
     return {record.offset for batch in data for record in iterate_records(batch)}
 
 
-class _FirstContents:
-    """A watcher that only notes the logs as they were restored."""
-
-    def __init__(self) -> None:
-        self.logs: dict[TopicPartition, tuple[Offset, list[RecordBatch]]] = {}
-
-    def log_opened(self, _: BrokerId, partition: TopicPartition, log: PartitionLog) -> None:
-        self.logs[partition] = log.log_start_offset, read_whole_log(log)
-
-    def __getattr__(self, _: str) -> Callable[..., None]:
-        return lambda *_, **__: None
-
-
 class _OffsetReader(CoroutineClient):
     offset = 0
 
@@ -157,7 +144,8 @@ class RestoredCluster:
         self._ledgers = source.plan.invariants.ledgers
         self._world = World(source.plan.world.random.getrandbits(32))
         self._network = Network(self._world)
-        self._first = _FirstContents()
+        self._restored: dict[TopicPartition, tuple[Offset, list[RecordBatch]]] = {}
+        """The start offset and the batches of each log, before the broker has written to it."""
         settings = source.plan.machines[0].settings
         self._machine = BrokerMachine(
             self._world,
@@ -167,7 +155,7 @@ class RestoredCluster:
                 settings, voters=frozenset({_BROKER}), compaction_backoff_ms=NEVER_MS, archives=None
             ),
             machinery=Machinery(),
-            watcher=cast("Any", self._first),
+            watcher=passive_watcher(log_opened=self._note_log),
         )
         self._machine.wall_offset_ms = LATER_MS
         self._clients: list[CoroutineClient] = []
@@ -197,6 +185,9 @@ class RestoredCluster:
         if self._machine.process is not None:
             self._machine.kill(power=True)
 
+    def _note_log(self, _: BrokerId, partition: TopicPartition, log: PartitionLog) -> None:
+        self._restored[partition] = log.log_start_offset, read_whole_log(log)
+
     def _start(self) -> None:
         machine = self._machine
         restore_cluster(
@@ -221,7 +212,7 @@ class RestoredCluster:
 
     def _check_log(self, ledger: Ledger, backup: PartitionBackup) -> None:
         partition, end_offset = ledger.topic_partition, backup.end_offset
-        start_offset, restored = self._first.logs[partition]
+        start_offset, restored = self._restored[partition]
         if end_offset > ledger.committed_end or start_offset != backup.start_offset:
             raise Violation("RestoredIsTheLog", f"{partition} from {start_offset} is {backup}")
         # A restore may abort transactions; whether it does so in all logs is checked later.
@@ -269,9 +260,7 @@ class RestoredCluster:
             # A broker whose files were replaced by older ones knows nothing of a deletion.
             if backup.start_offset < min(then.start, ledger.low_watermark):
                 raise Violation("ErasedStaysErased", what)
-            revived = self._beginning.erased[partition] & _offsets_in(
-                self._first.logs[partition][1]
-            )
+            revived = self._beginning.erased[partition] & _offsets_in(self._restored[partition][1])
             if revived and not _has_hurt_disk(self._source.plan):
                 raise Violation("ErasedStaysErased", f"{partition} has offsets {sorted(revived)}")
 
@@ -372,9 +361,7 @@ class RestoredCluster:
         ledger = self._ledgers[partition]
         offsets: Collection[int] = self.values[partition]
         if ledger.is_compacted:
-            offsets = [
-                each.offset for each in Table(self._first.logs[partition][1]).values.values()
-            ]
+            offsets = [each.offset for each in Table(self._restored[partition][1]).values.values()]
         return [JobId(partition, Offset(each)) for each in offsets if each >= ledger.deleted_to]
 
 

@@ -6,8 +6,8 @@ acknowledgement is reported when the leader decides to send it.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
-from typing import Final, Protocol
+from collections.abc import Callable, Collection, Sequence
+from typing import Final, Protocol, cast
 
 from ottla.controller.raft.consensus import RoleChanged
 from ottla.model.ids import BrokerId, LeaderEpoch, MetadataOffset, Offset, TopicPartition
@@ -147,3 +147,14 @@ class Watcher(Protocol):
         high_watermark: Offset,
     ) -> None:
         """A leader shows its high watermark to a reader."""
+
+
+def passive_watcher(**handlers: Callable[..., None]) -> Watcher:
+    """Return a watcher that checks nothing, and ignores all events except those named."""
+
+    class Passive:
+        def __getattr__(self, event: str) -> Callable[..., None]:
+            return handlers.get(event, lambda *_, **__: None)
+
+    assert all(hasattr(Watcher, event) for event in handlers), handlers
+    return cast("Watcher", Passive())

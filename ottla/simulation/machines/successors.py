@@ -6,12 +6,13 @@ Each has a world of its own and a copy of the store, so the source continues, an
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Any, Final, TypeVar, cast
+from typing import Final, TypeVar
 
 from ottla.cluster.partitions.partition import Partition
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId, MetadataOffset, Offset, TopicPartition
 from ottla.model.image import ClusterImage
+from ottla.simulation.checks.watcher import passive_watcher
 from ottla.simulation.machines.machine import ClusterSettings, Machinery
 from ottla.simulation.machines.network import Network
 from ottla.simulation.machines.node import BrokerMachine, BrokerProcess
@@ -26,21 +27,6 @@ WAIT_MAX_MS: Final = 40_000
 T = TypeVar("T")
 
 
-class _NewestImage:
-    """A watcher that only notes the metadata."""
-
-    image = ClusterImage(cluster_id="")
-
-    def metadata_applied(
-        self, _broker: BrokerId, index: MetadataOffset, _entry: bytes, image: ClusterImage
-    ) -> None:
-        if index > self.image.metadata_offset:
-            self.image = image
-
-    def __getattr__(self, _: str) -> Callable[..., None]:
-        return lambda *_, **__: None
-
-
 class Successor:
     """See the module. Its events appear in the source's history."""
 
@@ -51,13 +37,9 @@ class Successor:
         self.archives: Final = source.invariants.archives.on_copy_of_store(self.world)
         self.store: Final = self.archives.store
         self.machines: list[BrokerMachine] = []
-        self._network = Network(self.world)
-        self._watcher = _NewestImage()
-
-    @property
-    def image(self) -> ClusterImage:
+        self.image = ClusterImage(cluster_id="")
         """The newest that any of its brokers has."""
-        return self._watcher.image
+        self._network = Network(self.world)
 
     def add_machine(self, settings: ClusterSettings, machinery: Machinery) -> BrokerMachine:
         """Return a new one, with an empty disk."""
@@ -65,10 +47,16 @@ class Successor:
             *(self.world, self._network, len(self.machines)),
             settings=settings,
             machinery=machinery,
-            watcher=cast("Any", self._watcher),
+            watcher=passive_watcher(metadata_applied=self._note_image),
         )
         self.machines.append(machine)
         return machine
+
+    def _note_image(
+        self, _broker: BrokerId, index: MetadataOffset, _entry: bytes, image: ClusterImage
+    ) -> None:
+        if index > self.image.metadata_offset:
+            self.image = image
 
     def close(self) -> None:
         """Leave nothing behind that runs."""

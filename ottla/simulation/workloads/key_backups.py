@@ -58,7 +58,7 @@ class RestoredReader(CoroutineClient):
 
 class _RestoredKeys(RestoredCluster):
     def _check_services(self) -> None:
-        logs = [log for partition, log in self._first.logs.items() if partition.topic == TOPIC]
+        logs = [log for partition, log in self._restored.items() if partition.topic == TOPIC]
         reader = RestoredReader(self._network, 0, [self._machine.id], TOPIC, logs)
         self._run(reader)
         self._wait(lambda: None if reader.has_ended else "no response", "RestoredAnswersByKey")
