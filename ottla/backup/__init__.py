@@ -1,1 +1,13 @@
-"""Backups of a running cluster in a directory, and restores from them; see ``docs/backup.md``."""
+"""Backups of a running cluster in a directory, and restores from them; see ``docs/backup.md``.
+
+Read in this order:
+
+* ``manifest.py`` and ``store.py``: what a backup consists of, and where it is kept.
+* ``capture.py`` creates one. ``cut.py`` chooses its contents, ``copying.py`` and ``chunks.py`` copy
+  them, and ``attempt.py`` orders the writes.
+* ``selection.py`` begins every restore. ``metadata.py`` and ``batches.py`` decide what is restored.
+* ``restore_cluster.py`` and ``restore_topic.py``: the two restores. ``restore_deleted.py`` builds
+  on the second.
+* ``archive_selection.py`` presents an archive as a backup, and ``maintenance.py`` verifies and
+  prunes.
+"""

@@ -1,6 +1,13 @@
 """Stream processing: Quix Streams with defaults for a cluster of Ottla. See docs/streams.md.
 
 The extra ``streams`` installs what this package needs; nothing else of Ottla imports it.
+
+Read its source in this order:
+
+* ``application.py``, with ``connection.py``, ``topics.py`` and ``instance.py``: what differs from
+  Quix Streams.
+* ``windows.py`` and ``progress.py``: windows that close on time.
+* ``retrying_sink.py``: the base of the sinks. ``webhook.py`` is a short example.
 """
 
 import warnings

@@ -1,8 +1,10 @@
 """Topics as tables: Arrow holds the data, and DuckDB runs the SQL. See docs/tables.md.
 
-The extra ``tables`` installs what this package needs. For a read, begin with ``reading``,
-``topic``, ``decoding`` and ``evidence``. For a query, go on with ``querying``, ``planning``,
-``coercion`` (what a column means), ``expressions`` and ``rewriting`` (where that applies).
+The extra ``tables`` installs what this package needs. Read its source in this order:
+
+* A read: ``reading.py``, ``topic.py``, ``decoding.py`` and ``evidence.py``.
+* A query: ``querying.py``, ``planning.py``, ``coercion.py`` (what a column means),
+  ``expressions.py`` and ``rewriting.py`` (where that applies).
 
 **Irregular values**
 

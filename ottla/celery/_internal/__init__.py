@@ -12,4 +12,11 @@
 |                              | and ``running`` for tasks without ``acks_late``          |
 
 ``names``, ``envelopes`` and ``requests`` are their vocabulary.
+
+Read in this order:
+
+* ``names.py``, ``envelopes.py`` and ``requests.py``: the vocabulary.
+* ``routing.py`` and ``operations.py`` send a task; ``intake.py`` receives it.
+* ``result_keys.py``, ``workflows.py`` and ``results.py``: the three layers of the result backend,
+  from the lowest.
 """

@@ -1,1 +1,11 @@
-"""`ottla cluster`."""
+"""`ottla cluster`.
+
+Read in this order:
+
+* ``commands.py``: the options and help of the subcommands.
+* ``status_command.py``, ``status.py`` and ``status_output.py``: one command's queries, figures and
+  output.
+* ``rebalance.py`` moves replicas: ``cluster_view.py`` and ``reassignment.py`` make the plan, and
+  ``reassignment_run.py`` follows it.
+* ``growth.py`` decides what ``grow.py`` does.
+"""

@@ -1,1 +1,11 @@
-"""The shell that delivers the partitions which this broker leads to share groups."""
+"""The shell that delivers the partitions which this broker leads to share groups.
+
+Read in this order:
+
+* ``service.py`` opens a ``session.py`` for each member.
+* ``acquisition.py`` fills a response from each ``partition.py``, whose batches are in
+  ``windows.py``.
+* ``stored_state.py`` and ``group.py`` store the progress at the coordinator.
+* ``dead_letters.py``, ``jobs.py`` and ``retention.py``: jobs that fail, are cancelled, or would be
+  deleted.
+"""
