@@ -96,7 +96,7 @@ class ResultTopic:
             try:
                 return await work(self._keys)
             except UnknownTopicOrPartitionError:
-                self._ensured_ms = -1
+                self._ensured_ms = -1  # below every lifetime, so the next attempt creates the topic
                 raise
 
         return await self._repeat(attempt, timeout_ms)
@@ -170,6 +170,7 @@ class ResultTopic:
         is_too_short = retention_ms > UNLIMITED_RECORDS_KEPT_MS  # as far as is known
         try:
             (entry,) = (await admin.describe_configs([resource], keys=["retention.ms"]))[resource]
+            # A negative retention is endless, and so is never too short.
             if is_too_short := 0 <= int(entry.value) < retention_ms:
                 await admin.alter_configs({resource: [ConfigChange("retention.ms", text)]})
         except TopicAuthorizationError as error:

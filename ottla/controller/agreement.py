@@ -71,6 +71,8 @@ class Electorate(Struct, frozen=True, kw_only=True):
         """
         # A restored broker that has never started has no host.
         registered = {each.broker_id: each for each in image.brokers.values() if each.host}
+        # A voter that has not registered yet is waited for. A broker of an older version is not,
+        # because it never sends a view.
         members = {me, *(each for each in voters if each not in registered)} | {
             each for each, broker in registered.items() if broker.metadata_level >= BROKER_VIEWS
         }
@@ -81,6 +83,7 @@ class Electorate(Struct, frozen=True, kw_only=True):
             each: hosts.get(each, each) for each in sorted(members)
         }
         voting = {machines[each] for each in voters if each in machines}
+        # Without the second term, a sole voter would confirm its own wrong clock.
         needed = max(len(voting) // 2 + 1, min(2, len(set(machines.values()))))
         return cls(me=me, machines=machines, needed=needed)
 
@@ -136,8 +139,10 @@ class AgreedTime:
             vouched = [offsets[each] for each in sorted(confirmed) if each in offsets]
             if self.offset_ms is None and vouched:
                 self.offset_ms = _majority(vouched, 1)
+        # A first time, or a drift within the tolerance, needs no settling.
         elif self.offset_ms is None or agree(majority, self.offset_ms):
             self.offset_ms, self._proposed = majority, None
+        # A lone machine has no views of others that could be outdated, so it need not wait.
         elif electorate.needed == 1 or self._has_settled(majority, now_ms):
             self._note_step(self.offset_ms, majority, now_ms)
             self.offset_ms, self._proposed = majority, None
@@ -145,6 +150,7 @@ class AgreedTime:
     def postponed_ms(self, now_ms: int) -> int:
         """Return for how much longer deletions go by the time before a jump ahead, or 0."""
         before = self._before_jump
+        # After a jump back, the present time is the one that keeps more.
         if before is None or self.offset_ms is None or self.offset_ms < before.offset_ms:
             return 0
         return max(0, before.since_ms + self._jump_delay_ms - now_ms)
@@ -165,6 +171,7 @@ class AgreedTime:
         if abs(new_ms - old_ms) <= JUMP_MS:
             return
         before = self._before_jump
+        # The time between two jumps was never trusted, so both are measured from before the first.
         if before is not None and now_ms < before.since_ms + self._jump_delay_ms:
             old_ms = before.offset_ms
         self._before_jump = _Since(old_ms, now_ms) if abs(new_ms - old_ms) > JUMP_MS else None

@@ -123,7 +123,7 @@ def even_out(holdings: Holdings, brokers: Sequence[BrokerId], transfers: Transfe
     if len(brokers) < _WORTH_A_TRANSFER:
         return
     search = _Search(holdings, brokers, transfers)
-    # A transfer can make one possible that an earlier pass has ruled out.
+    # A transfer can make one possible that an earlier pass has ruled out. The list runs all three.
     while any([search.spread_topics(), search.spread_weight(), search.spread_totals()]):
         pass
 
@@ -166,6 +166,7 @@ class _Search:
 
     def _harmless(self, donor: BrokerId, receiver: BrokerId) -> Iterable[TopicPartition]:
         """Return the partitions whose transfer worsens neither topics nor weights."""
+        # With a heavier one, the receiver would end up heavier than the donor was.
         gap = max(0, self._weight[donor] - self._weight[receiver])
         return (n for n in self._holdings.surplus(donor, receiver) if self._weights[n] <= gap)
 
@@ -175,6 +176,8 @@ class _Search:
         offered: Callable[[BrokerId, BrokerId], Iterable[TopicPartition]],
     ) -> bool:
         """Even out the first number of ``load``, with the partitions that donors offer."""
+        # A pair that had nothing to transfer is not searched again in this pass, which keeps it
+        # fast. If another transfer changes that, the next pass finds it.
         exhausted: _Pairs = set()
 
         def extend(path: _Path, donor: BrokerId, receiver: BrokerId) -> Transfer | None:
@@ -186,6 +189,7 @@ class _Search:
             return transfer
 
         def is_complete(path: _Path) -> bool:
+            # The brokers in between take one and give one, so only the two ends change.
             return load(path[0].donor)[0] - load(path[-1].receiver)[0] >= _WORTH_A_TRANSFER
 
         donors, has_transferred = set(self._brokers), False
@@ -202,6 +206,7 @@ class _Search:
     # --- Weight ---
 
     def spread_weight(self) -> bool:
+        """Begin only for a large gain, and then go on for smaller ones; see :data:`EVEN_SHARE`."""
         mean = sum(self._weight[broker] for broker in self._brokers) / len(self._brokers)
         if not self._perform(self._relief(max(SMALL_BYTES, mean * UNEVEN_SHARE), set())):
             return False
@@ -220,6 +225,8 @@ class _Search:
             for receiver in receivers:
                 room = self._weight[donor] - gain - self._weight[receiver]
                 if room > 0 and (donor, receiver) not in exhausted:
+                    # Cheapest first: one transfer, then two, and a relay only if no pair has
+                    # either.
                     found = self._single(donor, receiver, room) or self._swap(donor, receiver, room)
                     if found:
                         return found
@@ -249,7 +256,11 @@ class _Search:
         return []
 
     def _relay(self, first: BrokerId, receivers: Sequence[BrokerId], gain: float) -> _Path:
-        """Return a path of partitions that each weigh more than ``gain``."""
+        """Return a path of partitions that each weigh more than ``gain``.
+
+        All brokers on it must end below the *ceiling*. One that a partition lifts above that passes
+        on another, which weighs more than its excess. The path ends at a broker without excess.
+        """
         ceiling = self._weight[first] - gain
         if self._weight[receivers[0]] + gain >= ceiling:
             return []
@@ -278,6 +289,8 @@ class _Search:
     ) -> Transfer | None:
         """Return a cheap transfer, and of those one that evens out weights and totals together."""
         total = self._holdings.total
+        # About half of the excess in partitions will move, and should carry half of the excess in
+        # weight. So the ideal partition weighs their quotient.
         excess = max(_WORTH_A_TRANSFER, total[donor] - total[receiver])
         ideal = (self._weight[donor] - self._weight[receiver]) / excess
         return min(

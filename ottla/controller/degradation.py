@@ -68,18 +68,21 @@ class _History(Struct):
     healthy_since_ms: int
     last: Delays = field(default_factory=Delays)
     is_bad: deque[bool] = field(default_factory=partial(deque, maxlen=REPORTS_KEPT))
+    """For each of its recent reports, whether it had a symptom when that arrived."""
     suspicion: Demotion | None = None
     """Its last symptom, unless it has reported since without one."""
     suspect_since_ms: int | None = None
     cause: DemotionCause = DemotionCause.LINK
     """Of its last symptom that was a stall."""
     has_served: bool = False
+    """Every run begins fenced, which is no stall."""
     is_fenced: bool = False
     """After it has served."""
     fenced_at_ms: int | None = None
     stalled_at_ms: int | None = None
     reports_since_stall: int = 0
     stalls_again: bool = False
+    """Whether it is stalled now, and was shortly before."""
 
 
 class Degradation:
@@ -96,21 +99,25 @@ class Degradation:
     ) -> SetDemotion | None:
         """Take the latest report of each broker that is heard; return a change that is due."""
         brokers = image.brokers
+        # Fenced and demoted brokers are left out, or their delays would hide those of another.
         judged = {key for key, each in brokers.items() if not (each.fenced or each.demotion)}
         found = suspects(symptoms_of(reports, judged), partial(_may_demote, image))
         self._histories = {key: self._history(each, now_ms) for key, each in brokers.items()}
         due: list[SetDemotion] = []
         for broker_id, broker in sorted(brokers.items()):
             if broker.demotion is not None:
+                # Each demoted broker is compared with the healthy ones alone, by a stricter factor.
                 symptoms = symptoms_of(reports, judged | {broker_id})
                 found |= stand_out([broker_id], symptoms, by=STILL_SLOWER_BY)
             symptom = _lasting_fault(broker_id, reports) or found.get(broker_id)
             history, report = self._histories[broker_id], reports.get(broker_id)
             _note(history, broker, report, symptom, now_ms)
+            # Silence is no recovery, so a silent broker keeps its last suspicion.
             if report is not None or symptom is not None:
                 history.suspicion = _suspicion(broker_id, symptom, reports) if symptom else None
             if change := self._change(image, broker, now_ms, is_silent=report is None):
                 due.append(change)
+        # One change at a time: it may end the symptoms of others, or use up the minority.
         return max(due, key=partial(self._urgency, image), default=None)
 
     def _history(self, broker: BrokerImage, now_ms: int) -> _History:
@@ -130,7 +137,7 @@ class Degradation:
             if now_ms - history.healthy_since_ms < demotion.probation_ms:
                 return None
             return SetDemotion(broker_id=broker_id, demotion=None, is_automatic=True)
-        history.healthy_since_ms = now_ms
+        history.healthy_since_ms = now_ms  # A probation begins no earlier than its demotion.
         if history.suspicion is not None and _is_proven(history, now_ms, is_silent=is_silent):
             cause, reason = history.suspicion.cause, history.suspicion.reason
         elif history.stalls_again:
@@ -165,7 +172,9 @@ def _note(
     symptom: Symptom | None,
     now_ms: int,
 ) -> None:
+    """Add one step to the evidence: bad reports, time as a suspect, stalls, and probation."""
     history.has_served |= not broker.fenced
+    # The controller passes a report on until the next one arrives; it counts only once.
     if report is not None and report.number != history.last.number:
         history.last = report
         history.is_bad.append(symptom is not None)
@@ -191,7 +200,7 @@ def _note(
 
 def _note_stall(history: _History, now_ms: int, *, loses_session: bool) -> None:
     if history.last.is_busy:
-        return
+        return  # Its work would stall the next broker too.
     if history.stalled_at_ms is not None and history.reports_since_stall >= REPORTS_BETWEEN_STALLS:
         history.stalls_again = now_ms - history.stalled_at_ms <= STALLS_WITHIN_MS
     history.stalled_at_ms, history.reports_since_stall = now_ms, 0
@@ -226,6 +235,7 @@ def _is_off(report: Delays) -> bool:
 
 
 def _may_demote(image: ClusterImage, more: Collection[BrokerId]) -> bool:
+    """If more seem degraded, the fault is the cluster's, and the others could not replace them."""
     brokers = image.brokers
     demoted = {*more, *(key for key, each in brokers.items() if each.demotion)}
     if len({each.rack for each in brokers.values()} - {""}) > 1:

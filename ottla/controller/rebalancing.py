@@ -63,6 +63,7 @@ def plan_moves(
             plan[goal] = _Plan(image, goal, disks, targets=targets, left_alone=left_alone).reach()
             targets |= {move.topic_partition: move.replicas for move in plan[goal]}
     if fills:
+        # A partition that only some of the goals leave alone can still go to the other brokers.
         common = set.intersection(*fills.values())
         plan |= _Plan(image, next(iter(fills)), disks, targets=targets, left_alone=common).fill(
             fills
@@ -222,6 +223,7 @@ class _Plan:
             self._empty(goal.brokers)
             self._drop_internal_replicas(BrokerId(goal.brokers[0]))
         elif goal.kind is MoveGoalKind.GROW:
+            # A topic with a goal of its own gets that goal's replication factor instead.
             own = {other.topic for other in self._image.move_goals}
             for partition in self._movable:
                 if partition.name.topic not in own:
@@ -266,6 +268,7 @@ class _Plan:
         plan: dict[MoveGoal, list[PlannedMove]] = {goal: [] for goal in goals}
         for move in self._moves():
             possible = [goal for goal in goals if move.topic_partition not in goals[goal]]
+            # A move belongs to the goal of a broker that it fills. A mere reordering goes to any.
             plan[max(possible, key=lambda g: g.broker_id in added_replicas(move))].append(move)
         return plan
 
@@ -310,6 +313,8 @@ class _Plan:
             self._replicas.add(partition, best, len(partition.replicas))
 
     def _remove_replicas(self, partition: _Partition) -> None:
+        # The least useful goes first: out of sync, draining, leaving the others best spread, not
+        # the preferred leader, and on the fullest broker, in that order.
         def usefulness(replica: BrokerId) -> tuple[object, ...]:
             *load, _ = self._replicas.holdings.load(partition.name.topic, replica)
             return (

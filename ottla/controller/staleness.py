@@ -84,7 +84,7 @@ class StalenessJudge:
             self._responses[peer], self._silent_rounds[peer] = response, 0
 
     def round_ended(self, asked: Iterable[BrokerId], *, holds_lease: bool) -> None:
-        """Count a round, in which these peers were asked or awaited."""
+        """Count a round, in which these peers were asked or awaited; a response resets that."""
         self._silent_rounds.update(asked)
         self._expired_rounds = 0 if holds_lease else self._expired_rounds + 1
 
@@ -102,6 +102,8 @@ class StalenessJudge:
         newer = {p: s for p, s in standings.items() if s.metadata_offset > own.metadata_offset}
         if not newer:
             return None
+        # A demotion's new leaders follow it in later entries. So a verdict lasts until the peer's
+        # offset is applied, although this broker may know of its demotion earlier.
         if self._known is None or self._known[0] <= own.metadata_offset:
             self._known = _replaced(own, newer)
         return None if self._known is None else self._known[1]

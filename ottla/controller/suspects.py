@@ -51,6 +51,7 @@ def symptoms_of(reports: Mapping[BrokerId, Delays], among: Collection[BrokerId])
     """Return the symptoms that concern only the brokers ``among``, of which some may be silent."""
     heard = {each: reports[each] for each in sorted(among) if each in reports}
     found = [symptom for each in heard for symptom in _of_machine(each, heard)]
+    # Two brokers have only one link, and nothing tells which of its ends is at fault.
     if len(among) >= BROKERS_TO_COMPARE_LINKS:
         found += [symptom for each in heard for symptom in _of_links(each, heard, among)]
     return found
@@ -85,7 +86,7 @@ def stand_out(
     slow = [each for each in symptoms if each.delay_ms > least_ms and not each.is_excused]
     return {
         broker_id: each
-        for each in sorted(slow, key=_weight)
+        for each in sorted(slow, key=_weight)  # the worst comes last, and replaces the others
         for broker_id in each.brokers
         if broker_id in brokers
     }

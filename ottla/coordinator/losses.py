@@ -59,8 +59,10 @@ class Losses:
         if committed is None:
             return Loss()
         accounted = range(stored.accounted_start_offset, stored.accounted_end_offset)
+        # In either direction, or a loss that a wrong clock has dated would be shown for years.
         if abs(timestamp_ms - stored.timestamp_ms) < MISSED_RECORDS_KEPT_MS:
             return Loss(stored.records, accounted)
+        # It is old. It lasts only while the group is still in the gap, which would count again.
         if committed.offset not in accounted:
             return Loss()
         return Loss(0 if stored.is_accounted_empty else stored.records, accounted)
@@ -107,6 +109,7 @@ class Losses:
         added = known.unaccounted(offsets.start, offsets.stop)
         if not added:
             return
+        # Nothing more was missed, so the day of the earlier loss does not begin again.
         if gap.is_empty and known.records:
             timestamp_ms = self._groups[group_id][partition].timestamp_ms
         self._groups.setdefault(group_id, {})[partition] = MissedRecordsValue(

@@ -83,11 +83,13 @@ class StoredTime:
         before_ms = self.timestamp_ms(now_ms)
         step_ms = reading.wall_ms - before_ms
         if step_ms >= CLOCK_JUMP_MIN_MS:
+            # Earlier timestamps were written by other shards, whose clocks may have been right.
             first_ms = self.timestamp_ms(self._loaded_ms)
             self._ahead_ms += step_ms
             self._begin(first_ms, before_ms, step_ms, latest_ms=reading.wall_ms)
         elif step_ms <= -CLOCK_JUMP_MIN_MS:
             self._ahead_ms += step_ms
+            # Nothing is rewritten yet: timestamps that are now in the future may be the right ones.
             self._steady_since_ms, self._has_corrected_future = now_ms, False
         elif (
             not self._has_corrected_future
@@ -96,6 +98,7 @@ class StoredTime:
         ):
             self._has_corrected_future = True
             latest_ms = self.timestamp_ms(self._steady_since_ms)
+            # A step of 0 only caps them, at the time from which they have counted so far.
             self._begin(before_ms + 1, _END_OF_TIME_MS, 0, latest_ms=latest_ms)
 
     def _begin(self, first_ms: int, last_ms: int, step_ms: int, *, latest_ms: int) -> None:

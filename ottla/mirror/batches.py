@@ -39,6 +39,8 @@ def continuation(fetched: Fetched, *, copied_end: int, offset: int) -> Continuat
         CorruptMessageError: a batch is damaged.
     """
     kept: list[RecordBatch] = []
+    # As in Kafka's consumer: a producer's batches are aborted from the first offset of its listed
+    # transaction up to its next marker.
     ahead, aborting = sorted(fetched.aborted, reverse=True), set[int]()
     end, is_thinned = offset, False
     for batch in _whole_batches(memoryview(fetched.content)):
@@ -50,6 +52,7 @@ def continuation(fetched: Fetched, *, copied_end: int, offset: int) -> Continuat
             continue
         while ahead and ahead[-1].first_offset < next_offset:
             aborting.add(ahead.pop().producer_id)
+        # Fewer records than offsets, within the batch or before it, are the mark of compaction.
         is_thinned |= header.record_count < next_offset - end
         end = next_offset
         if header.is_control:

@@ -172,11 +172,13 @@ class Copier:
                 if fetched.content:  # It goes last, so that every partition gets its turn.
                     lane.cursors[cursor] = lane.cursors.pop(cursor)
                 self._queue(cursor, fetched)
+                # The time of sending, because the source had no more than this at least until then.
                 if cursor.offset >= fetched.bounds.stable_end:
                     cursor.complete_ms = sent_ms
 
     def _queue(self, cursor: Cursor, fetched: Fetched) -> None:
         cursor.bounds = fetched.bounds
+        # If the two differ, the copy is empty, and may still have to advance to the source's start.
         if not fetched.content and cursor.queued_end == cursor.offset:
             return
         try:
@@ -187,6 +189,7 @@ class Copier:
         if isinstance(found, Stop):
             self._fail(cursor, found)
             return
+        # An empty copy has no old values that a removed tombstone should have deleted.
         if found.is_thinned and cursor.queued_end:
             cursor.thinned_ms = self._wall_ms()
         cursor.queued_end, cursor.offset = found.end, max(found.end, cursor.offset)
@@ -209,7 +212,7 @@ class Copier:
             append, end = queued
             async with self._appending:
                 await self._target.send(append)
-            cursor.copied_end = max(cursor.copied_end, end)
+            cursor.copied_end = max(cursor.copied_end, end)  # Responses may overtake each other.
             cursor.queued_bytes -= len(append.body)
             if lane := self._lane_of.get(cursor):
                 lane.has_room.set()

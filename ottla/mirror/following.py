@@ -222,7 +222,7 @@ class Follower:
             self.topics[name].saved_settings = settings.copied
         topic = self.topics[name]
         if topic.copy.origin.topic_id != original.topic_id:
-            return
+            return  # It was recreated, and its settings are not those of the copied records.
         topic.settings = settings or topic.settings
         if count > topic.copy.partition_count:
             await self._target.add_partitions(name, count)
@@ -260,6 +260,8 @@ class Follower:
         for cursor in cursors:
             name, number = cursor.place.partition
             topic = self.topics[name]
+            # A cursor starts only if its epoch was saved. Otherwise a mirror that takes over would
+            # check the copy against an earlier leader than the one that it came from.
             if topic.saved.epoch_of(number) == cursor.place.leader_epoch:
                 topic.problems.pop(number, None)
                 saved.append(cursor)
@@ -279,6 +281,7 @@ class Follower:
             epoch = self.topics[name].copy.origin.epoch_of(number)
             if isinstance(end, OttlaError):
                 self._note_problem([place.partition], end)
+            # A lower epoch than the stored one is outdated metadata, and names a former leader.
             elif place.leader < 0 or place.leader_epoch < epoch:
                 problem = MirrorError("the partition has no current leader at the source")
                 self._note_problem([place.partition], problem)

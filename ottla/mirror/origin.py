@@ -131,7 +131,11 @@ class Origin(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 def stop_at(copied_end: int, bounds: Bounds, epoch_end: int) -> Stop | None:
-    """Return why the source does not continue a copy. Any source continues an empty one."""
+    """Return why the source does not continue a copy. Any source continues an empty one.
+
+    ``epoch_end`` is where the stored epoch ends in the leader's log, or negative if it cannot tell.
+    It takes precedence: a log that was truncated may have grown past the copy's end again.
+    """
     if copied_end == 0:
         return None
     if copied_end > (bounds.end if epoch_end < 0 else epoch_end):

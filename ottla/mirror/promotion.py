@@ -71,6 +71,7 @@ async def promote(
             await _drain(mirror.follower, found)
             await asyncio.sleep(standstill_s)
             copying.cancel()
+        # The source has stood still if a second survey finds the ends of the first.
         earlier = {each.copy.name: each for each in found.topics}
         found = await survey(target, source, copies)
     topics = found.topics
@@ -80,6 +81,7 @@ async def promote(
 
     async def copy_offsets() -> None:
         current = {each.copy.name: each.copy for each in topics if each.copy.name in names}
+        # These are the final offsets, so they have no time limit; see ``groups.py``.
         await OffsetCopier(source, target, warn, fresh_s=None).copy(current)
 
     last_steps = (copy_schemas, copy_offsets, mirror.follower.move_starts) if names else ()

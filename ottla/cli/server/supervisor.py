@@ -75,6 +75,7 @@ class _Run:
     complaint: str = ""
     """The last line with an error."""
     tasks: list[asyncio.Task[None]] = field(default_factory=list)
+    """Two read its output. The last one ends when the process has, and all of that is read."""
 
 
 class Supervisor:
@@ -138,7 +139,7 @@ class Supervisor:
                 await self._stop_each(others, _terminate)
                 await self._stop_each([first], _terminate)
         finally:
-            await self._stop()
+            await self._stop()  # After an error or a cancellation, some are still running.
         return int(self._failed)
 
     def stop(self) -> None:
@@ -208,7 +209,7 @@ class Supervisor:
             self._show(name, line)
 
     async def _wait_end(self, name: str, run: _Run, reading: Sequence[asyncio.Task[None]]) -> None:
-        await asyncio.wait(reading)
+        await asyncio.wait(reading)  # first, because its last line may say why it ended
         status = await run.process.wait()
         del self._runs[name]
         if not run.ready.done():
@@ -221,8 +222,12 @@ class Supervisor:
 
     @contextlib.asynccontextmanager
     async def _keeping(self) -> AsyncIterator[None]:
-        """Restart children until it is time to stop; the block then stops them."""
+        """Restart children until it is time to stop; the block then stops them.
+
+        It must do so inside the task group, whose keepers each wait for their process to end.
+        """
         async with asyncio.TaskGroup() as keepers:
+            # Also those that have died already, which need their keeper most.
             for name, run in self._latest.items():
                 keepers.create_task(self._keep_one(name, run))
             await self._stopping.wait()
@@ -251,6 +256,7 @@ class Supervisor:
             await wait_for_event(self._stopping, pause_ms)
             if self._stopping.is_set():
                 return
+            # For the next time: the first restart after a steady run has no pause.
             pause_ms = backoff.next_delay_ms()
             started_s = loop.time()
             run = await self._spawn(name)  # the same child's next process

@@ -76,6 +76,8 @@ class ViewExchange:
     def view(self, delays: Delays | None) -> BrokerView:
         """Return the view for the next heartbeat."""
         ahead_ms, clock = self._controller_ahead_ms, self._clock
+        # (wall - our monotonic) - (its monotonic - our monotonic); a receiver adds its own
+        # ahead_ms.
         clock_ms = None if ahead_ms is None else clock.machine_offset_ms - ahead_ms
         return BrokerView(self._broker_id, clock_ms, clock.is_right, self._settings.own, delays)
 
@@ -85,6 +87,7 @@ class ViewExchange:
         if round_trip_ms > ROUND_TRIP_MAX_MS:
             self._controller_ahead_ms = None
             return
+        # The controller read its clock during the round trip; the middle has the least error.
         answered_ms = sent_ms + round_trip_ms // 2
         if answer.monotonic_ms is None:
             self._count_older_controller(answer, controller, answered_ms)
@@ -99,6 +102,8 @@ class ViewExchange:
         electorate = Electorate.of(image, me=self._broker_id, voters=self._voters())
         peers = [each for each in views if each.broker_id != self._broker_id]
         self._settings.count({each.broker_id: each.settings for each in peers}, electorate)
+        # No peer can vote, so this broker would confirm its own clock. An older one that was the
+        # controller has at least shown its time.
         if electorate.needed == 1 and (image.brokers.keys() - electorate.machines) & older.keys():
             self._clock.count(older, Electorate.of_all(older, me=self._broker_id), confirmed=())
             return

@@ -146,13 +146,18 @@ class Prober:
                     self._woken.clear()
                     await self._woken.wait()
                 earlier, writers = writers, self._waiting_writers()
+                # A writer that was waiting at the previous tick too has waited for a whole one.
                 if not writers.isdisjoint(earlier):
                     self.keep_probing(closely=True)
                 if self._clock.now_ms() < self._close_until_ms or self._has_new_link():
                     self._begin_probes(probes, turns=LINKS_PER_CLOSE_TICK)
+                # Half a tick of slack, or a tick that comes slightly early would miss the
+                # heartbeat.
                 elif self._clock.now_ms() >= rare_at_ms - TICK_MS // 2:
                     self._begin_probes(probes, turns=1)
                     rare_at_ms = self._after(until_next_beat_s(RARE_INTERVAL_MS))
+                # The event loop's probe is this sleep: it begins when the timer is due, so it
+                # measures only how late that is.
                 self._loop.begin(self._after(pause_s := until_next_beat_s(TICK_MS)))
                 await asyncio.sleep(pause_s)
                 self._loop.end(self._clock.now_ms())
@@ -188,6 +193,7 @@ class Prober:
         for key, link in self._links.items():
             if key not in serving and not link.is_probing:
                 link.meter = DelayMeter()  # Its absence is no delay once it is back.
+            # Up to twice its shortest round trip is ordinary variation, which grows with distance.
             link.delay_ms = link.meter.take(now_ms) - 2 * link.shortest_ms
             if key in serving and link.delay_ms >= REPORTED_MIN_MS:
                 delays_ms[int(key)] = link.delay_ms

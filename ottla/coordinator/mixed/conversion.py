@@ -49,6 +49,7 @@ _DOWNGRADING: Final = ("bidirectional", "downgrade")
 
 def check_classic_join(group: ConsumerGroup, protocol_type: str) -> None:
     """Raise :exc:`InconsistentGroupProtocolError` unless classic members may join a group."""
+    # Classic members rejoin at every rebalance, so a changed policy must not lock them out.
     if not group.has_classic_members or protocol_type != CONSUMER_PROTOCOL_TYPE:
         _check_mixing(group, protocol_type, (*_UPGRADING, *_DOWNGRADING))
 
@@ -79,9 +80,11 @@ def upgrade(classic: ClassicGroup, group: ConsumerGroup, now_ms: int, effects: E
     sent = {one.member_id: translated(one, image) for one in classic.members}
     owners: dict[TopicId, dict[int, str]] = {}
     for one in classic.members:
+        # Assignments come first, so that an outdated claim of another member cannot take one.
         if not _take(owners, one.member_id, _assigned(classic, one, image)):
             raise InconsistentGroupProtocolError("a partition is assigned to several members")
     for one in classic.members:
+        # A member that has just joined owns nothing in this group, whatever it claims.
         if not one.is_new:
             _take(owners, one.member_id, sent[one.member_id][1])
     held: dict[str, dict[TopicId, dict[int, int]]] = {member_id: {} for member_id in sent}
@@ -150,7 +153,7 @@ def downgrade_if_due(
         or members.classic_count < len(members)
         or len(members) > min(state.settings.group_size_max, CLASSIC_GROUP_MEMBERS_MAX)
         or protocol_name is None
-        or state.steps.deadline_ms() is not None
+        or state.steps.deadline_ms() is not None  # a member has yet to rejoin, sync or revoke
         or group.state != "Stable"
     ):
         return
@@ -163,6 +166,7 @@ def downgrade_if_due(
         members=tuple(_stored(one, protocol_name, state.image) for one in members),
     )
     record = group_record(group.group_id, stored)
+    # A classic group is one record. If that is too large, the group stays as it is.
     if len(record.value or b"") > GROUP_RECORD_BYTES_MAX:
         return
     effects.records.append(record)

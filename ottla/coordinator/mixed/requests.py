@@ -62,6 +62,7 @@ def join(group: ConsumerGroup, request: JoinGroup, now_ms: int, effects: Effects
         before = _member(group, request)
     if before is None:
         group.check_room(member_id)
+    # KIP-394: a join whose response is lost then leaves no member that holds partitions.
     if not request.member_id and request.requires_known_member_id and instance_id is None:
         state.members.expect(member_id)
         message = f"Rejoin group {group.group_id!r} with the member id {member_id!r}."
@@ -88,7 +89,7 @@ def sync(group: ConsumerGroup, request: SyncGroup, now_ms: int) -> Synced:
     """Return a member's assignment."""
     state, member = group.shared, _in_generation(group, request, now_ms)
     if member.current.state is not MemberState.UNREVOKED_PARTITIONS:
-        state.steps.cancel(member.member_id)
+        state.steps.cancel(member.member_id)  # Otherwise its time to revoke keeps running.
     return Synced(
         protocol_type=CONSUMER_PROTOCOL_TYPE,
         # The member may have joined before the conversion, when its group chose the protocol.
@@ -102,6 +103,7 @@ def heartbeat(group: ConsumerGroup, request: Heartbeat, now_ms: int) -> None:
     member = _in_generation(group, request, now_ms)
     is_revoking = member.current.state is MemberState.UNREVOKED_PARTITIONS
     if is_revoking or group.has_updates(member.member_id):
+        # Only the first such heartbeat starts the time to rejoin; later ones must not extend it.
         if member.member_id not in group.shared.steps:
             group.shared.await_step(member, now_ms)
         raise RebalanceInProgressError(
