@@ -1,6 +1,6 @@
 """What applications see while one machine is degraded, and while it returns.
 
-Every trial has a new cluster, because a broker that was demoted before returns later.
+Every trial has new topics, so each broker leads as many partitions, whatever happened before.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from benchmarks.load.tenants.probes import OF_KAFKA_PROTOCOL, PROBES
 from benchmarks.load.tenants.process import Tenant
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers.bench import Bench
+from benchmarks.peers.results import Round
 from benchmarks.systems.apache_kafka import ApacheKafka
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
 from benchmarks.systems.ottla_brokers import Ottla
@@ -33,9 +34,11 @@ FAULT_S: Final = 30.0
 RETURN_MAX_S: Final = 60.0
 
 _LEAD_IN_S: Final = 2.0
-_JVM_LEAD_IN_S: Final = 20.0
+_JVM_LEAD_IN_S: Final = 5.0
 _HEALTHY_S: Final = 5.0
 _AFTER_RETURN_S: Final = 2.0
+_AFTER_FAULT_MIN_S: Final = 15.0
+"""So that the plot shows every system until Ottla's broker leads again."""
 _QUEUES: Final = ("queue", "celery")
 
 
@@ -53,6 +56,11 @@ class _Times(msgspec.Struct, frozen=True):
 def work_of(trial: str, probe: str) -> str:
     """Return the name under which a round is kept."""
     return f"{trial}, {probe}"
+
+
+def due_times_s(found: Round) -> list[float]:
+    """Return when each request of a round's curve was due, counted from the onset."""
+    return [found.figures["curve from s"] + number / RATE for number in range(len(found.curve))]
 
 
 def measure(bench: Bench) -> None:
@@ -74,14 +82,16 @@ def measure(bench: Bench) -> None:
             if names := [n for n in chosen if issubclass(kind, Ottla) or n in OF_KAFKA_PROTOCOL]:
                 with (
                     bench.attempt(f"{trial}, {kind.name}"),
-                    sites.started(bench, kind, trial) as site,
+                    sites.healthy(bench, kind, trial) as site,
                 ):
                     _run_trial(bench, site.variants()[variant], trial, names)
 
 
 def _run_trial(bench: Bench, site: Site, trial: str, names: Sequence[str]) -> None:
-    topics = {name: _create_topic(site.system, name) for name in names}
+    prefix = f"load-{time.time_ns()}"
+    topics = {name: _create_topic(site.system, f"{prefix}-{name}", name) for name in names}
     with ExitStack() as undo:
+        undo.callback(site.system.delete_topics_containing, prefix)
         probes = {
             name: undo.enter_context(site.tenant(PROBES[name], topic, RATE))
             for name, topic in topics.items()
@@ -89,20 +99,15 @@ def _run_trial(bench: Bench, site: Site, trial: str, names: Sequence[str]) -> No
         for probe in probes.values():
             sites.wait_until_working(probe)
         time.sleep(bench.scale * (_LEAD_IN_S if isinstance(site.system, Ottla) else _JVM_LEAD_IN_S))
-        meter = sites.StrangersMeter()
+        meter = sites.StrangersMeter(site)
         times = _degrade(bench, site, trial, list(topics.values()))
         doubts = meter.doubts()
         sites.wait_for_requests(list(probes.values()), due_before_s=times.end_s)
         site.system.check_alive()
-        _record(bench, site, trial, probes, times=times, doubts=doubts)
+        _record(bench, site, trial, probes, topics=topics, times=times, doubts=doubts)
 
 
-def _topic_of(probe: str) -> str:
-    return f"load-{probe}"
-
-
-def _create_topic(system: KafkaProtocolSystem, probe: str) -> str:
-    topic = _topic_of(probe)
+def _create_topic(system: KafkaProtocolSystem, topic: str, probe: str) -> str:
     if probe in _QUEUES:
         with system.admin() as admin:
             admin.create_queue(topic, partitions=PARTITIONS)
@@ -129,7 +134,7 @@ def _degrade(bench: Bench, site: Site, trial: str, topics: Sequence[str]) -> _Ti
     while not all(map(is_back, topics)) and time.monotonic() < return_s + RETURN_MAX_S:
         time.sleep(0.5)
     returned_s = time.monotonic()
-    time.sleep(_AFTER_RETURN_S)
+    time.sleep(max(_AFTER_RETURN_S, return_s + _AFTER_FAULT_MIN_S * bench.scale - returned_s))
     steady_s = onset_s + min(ONSET_S, fault_s * 2 / 3)
     return _Times(healthy_s, onset_s, steady_s, return_s, returned_s, time.monotonic())
 
@@ -140,6 +145,7 @@ def _record(
     trial: str,
     probes: Mapping[str, Tenant],
     *,
+    topics: Mapping[str, str],
     times: _Times,
     doubts: Sequence[str],
 ) -> None:
@@ -149,22 +155,28 @@ def _record(
     for name, requests in printed.items():
         not_once = 0
         if name != "queue":  # its finished jobs may be deleted, and have evidently been in the log
-            in_log = site.requests_in_log(_topic_of(name), PARTITIONS)
+            in_log = site.requests_in_log(topics[name], PARTITIONS)
             not_once = sum(in_log[due_s] != 1 for due_s in requests.finished())
         healthy_ms = requests.latency_ms(90, times.healthy_s, times.onset_s - 2 / RATE)
         degraded_ms = requests.latency_ms(90, times.steady_s, times.return_s)
+        returned_s = times.returned_s + _AFTER_RETURN_S
+        over_time = requests.latencies_ms(times.healthy_s, times.end_s)
         figures = {
             "healthy p90": healthy_ms,
             "degraded p90": degraded_ms,
             "degraded / healthy": degraded_ms / healthy_ms,
             "slowest at onset": requests.latency_ms(100, times.healthy_s, times.steady_s),
-            "return p99": requests.latency_ms(99, times.return_s, times.end_s),
+            "return p99": requests.latency_ms(99, times.return_s, returned_s),
+            "slowest": max(over_time.values()),
             "return s": times.returned_s - times.return_s,
             "demotions": demotions,
             "unfinished": requests.unfinished(times.healthy_s, times.end_s),
             "not once": not_once,
+            "curve from s": min(over_time) - times.onset_s,
+            "fault s": times.return_s - times.onset_s,
         }
-        bench.record(work_of(trial, name), site.system, figures, doubts, is_separate=True)
+        work, curve = work_of(trial, name), list(over_time.values())
+        bench.record(work, site.system, figures, doubts, curve, is_separate=True)
         if not_once:
             wrong.append(f"{not_once} of {name}")
     if wrong:

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Final
 
 from benchmarks.hosts import site as sites
-from benchmarks.hosts.network import BULK_MTU
+from benchmarks.hosts.network import BULK_MTU, ETHERNET_MTU
 from benchmarks.hosts.site import Requests, Site
 from benchmarks.load.tenants import probes
 from benchmarks.load.tenants.bulk_writers import kafka_bulk, ottla_bulk
@@ -20,8 +20,10 @@ from benchmarks.peers import ordinary
 from benchmarks.peers.bench import Bench
 from benchmarks.systems.ottla_brokers import Ottla
 
-INFRASTRUCTURES: Final = ((2, 3), (0.5, 10), (30, 3))
-"""The round trip between brokers and the time of a sync, in milliseconds."""
+ZONES: Final = (2, 3)
+"""The round trip between brokers and the time of a sync, in milliseconds: a cloud's region."""
+SLOWER: Final = ((0.5, 10), (30, 3))
+"""The same, with slow disks and between regions."""
 RATE: Final = 300
 FAR_MS: Final = 80
 SYNCS_PER_S: Final = 200
@@ -31,7 +33,8 @@ SLOW_DISKS: Final = "slow-disks"
 
 _BULK_PARTITIONS: Final = 6
 _PROBE_RATE: Final = 40
-_WARM_UP: Final = {"clients": 16, "seconds": 4}
+_ZONES_TURNS: Final = 3
+"""Per round, so that it has several beside one of ``degraded``, which takes minutes."""
 
 
 def work_of(round_trip_ms: float, sync_ms: float) -> str:
@@ -39,22 +42,17 @@ def work_of(round_trip_ms: float, sync_ms: float) -> str:
     return f"round trip {round_trip_ms} ms, sync {sync_ms} ms"
 
 
-def _in_turns(run: Callable[[Bench, Site], None], bench: Bench) -> None:
+def _in_turns(
+    run: Callable[[Bench, Site], None], bench: Bench, *, mtu: int = BULK_MTU, turns: int = 1
+) -> None:
     """Run all systems side by side, each on its own hosts."""
     with ExitStack() as undo:
         entrants = []
         for kind in sites.kinds_of(bench):
             with bench.attempt(kind.name):
-                site = undo.enter_context(sites.started(bench, kind, bench.scenario, mtu=BULK_MTU))
-                if bench.warm_up_max_s and not issubclass(kind, Ottla):
-                    site.hosts.set_all()
-                    load = ordinary.franz_go(bench, _WARM_UP)
-                    with site.system.topic(ordinary.PARTITIONS) as topic:
-                        bench.warm_up(
-                            site.system, partial(ordinary.rate_of, load, site.system, topic)
-                        )
+                site = undo.enter_context(sites.healthy(bench, kind, bench.scenario, mtu=mtu))
                 entrants += site.variants()
-        for site in bench.turns(entrants):
+        for site in bench.turns(entrants * turns):
             with bench.attempt(site.system.name):
                 site.hosts.set_all()
                 bench.wait_for_quiet([each.system for each in entrants])
@@ -67,7 +65,7 @@ class _Measurement:
     def __init__(self, bench: Bench, site: Site) -> None:
         self._bench, self._site = bench, site
         self._demotions = site.demotions()
-        self._meter = sites.StrangersMeter()
+        self._meter = sites.StrangersMeter(site)
 
     def record(self, work: str, figures: Mapping[str, float]) -> None:
         demotions = {"demotions": self._site.demotions() - self._demotions}
@@ -75,12 +73,12 @@ class _Measurement:
         self._bench.record(work, self._site.system, {**figures, **demotions}, doubts)
 
 
-def _round_trips(bench: Bench, site: Site) -> None:
+def _round_trips(delays_ms: Sequence[tuple[float, float]], bench: Bench, site: Site) -> None:
     lone = ordinary.franz_go(bench, {"clients": 1, "linger-ms": 0, "seconds": 3})
     paced = ordinary.franz_go(bench, {"clients": 30, "rate": RATE, "linger-ms": 0, "seconds": 5})
     hosts = site.hosts
     with site.system.topic(ordinary.PARTITIONS) as load:
-        for round_trip_ms, sync_ms in INFRASTRUCTURES:
+        for round_trip_ms, sync_ms in delays_ms:
             measurement = _Measurement(bench, site)
             hosts.set_all(round_trip_ms=round_trip_ms, sync_ms=sync_ms)
             hosts.set_links(hosts.clients, hosts.brokers)
@@ -168,7 +166,11 @@ def _die_and_return(bench: Bench, site: Site, topic: str) -> float:
 
 
 SCENARIOS: Final = {
-    "round-trips": partial(_in_turns, _round_trips),
+    # With the MTU of "degraded", this takes over its warm brokers.
+    "zones": partial(
+        _in_turns, partial(_round_trips, [ZONES]), mtu=ETHERNET_MTU, turns=_ZONES_TURNS
+    ),
+    "round-trips": partial(_in_turns, partial(_round_trips, SLOWER)),
     FAR_CLIENTS: partial(_in_turns, _far_clients),
     SLOW_DISKS: partial(_in_turns, _slow_disks),
 }

@@ -5,7 +5,8 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from functools import partial
 from typing import Final
 
 import confluent_kafka
@@ -17,13 +18,16 @@ from benchmarks.load.tenants import probes
 from benchmarks.load.tenants.process import Tenant, Work, running
 from benchmarks.load.tenants.target import Target
 from benchmarks.load.tool import BenchmarkError
+from benchmarks.peers import ordinary
 from benchmarks.peers.bench import Bench, doubts_about
 from benchmarks.report import percentile
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
-from benchmarks.systems.system import PATIENCE_S
+from benchmarks.systems.ottla_brokers import Ottla
+from benchmarks.systems.system import PATIENCE_S, with_variants
 from ottla.cluster.degradation.demoter import DEMOTED
 
 _UNFINISHED_WAIT_S: Final = 30.0
+_WARM_UP: Final = {"clients": 16, "seconds": 4}
 _END_OF_PARTITION: Final = confluent_kafka.KafkaError._PARTITION_EOF  # noqa: SLF001 -- public
 
 
@@ -74,11 +78,24 @@ class Site:
         return found
 
 
-@contextmanager
-def started(
+def healthy(
     bench: Bench, kind: type[KafkaProtocolSystem], label: str, *, mtu: int = ETHERNET_MTU
-) -> Iterator[Site]:
-    """Start the chosen number of brokers on healthy hosts."""
+) -> AbstractContextManager[Site]:
+    """Give the chosen number of brokers on healthy hosts.
+
+    Ottla's are new, because a broker that was demoted before returns later. A JVM takes minutes to
+    warm up, so Apache Kafka's brokers stay for the next caller.
+    """
+    start = partial(_started, bench, kind, label, mtu)
+    if issubclass(kind, Ottla):
+        return start()
+    site = bench.keep(mtu, kind, start)
+    site.hosts.set_all(**HEALTHY)
+    return nullcontext(site)
+
+
+@contextmanager
+def _started(bench: Bench, kind: type[KafkaProtocolSystem], label: str, mtu: int) -> Iterator[Site]:
     choices = bench.choices
     with connected(bench.directory, choices.brokers, mtu=mtu) as hosts:
         hosts.set_all(**HEALTHY)
@@ -93,7 +110,17 @@ def started(
         with system:
             if security:
                 system.allow_everything()
+            if bench.warm_up_max_s and not isinstance(system, Ottla):
+                hosts.set_all()  # a JVM compiles by the count of calls, which delays would lower
+                _warm_up(bench, system)
             yield Site(hosts, system)
+
+
+def _warm_up(bench: Bench, system: KafkaProtocolSystem) -> None:
+    run = ordinary.franz_go(bench, _WARM_UP)
+    for each in with_variants([system]):
+        with each.topic(ordinary.PARTITIONS) as load:
+            bench.warm_up(each, partial(ordinary.rate_of, run, each, load))
 
 
 def kinds_of(bench: Bench) -> list[type[KafkaProtocolSystem]]:
@@ -115,15 +142,20 @@ def wait_for_requests(tenants: Sequence[Tenant], *, due_before_s: float) -> None
 
 
 class StrangersMeter:
-    """Counts the processor time that went neither to brokers, nor to probes, nor to the router."""
+    """Counts the processor time of a JVM's compilers, and of all but brokers, probes and router."""
 
-    def __init__(self) -> None:
+    def __init__(self, site: Site) -> None:
+        self._system = site.system
+        self._compiling_s = processes.compiling_s(site.system.pids)
         self._began_s, self._strangers_s = time.monotonic(), processes.strangers_s()
 
     def doubts(self) -> list[str]:
         """Return why what was measured since the creation cannot be trusted."""
-        others_s = processes.strangers_s() - self._strangers_s
-        return doubts_about(time.monotonic() - self._began_s, others_s=others_s, compiling_s=0)
+        return doubts_about(
+            time.monotonic() - self._began_s,
+            others_s=processes.strangers_s() - self._strangers_s,
+            compiling_s=processes.compiling_s(self._system.pids) - self._compiling_s,
+        )
 
 
 class Requests:
@@ -148,13 +180,16 @@ class Requests:
         return sum(not self._done_s[due_s] for due_s in self._due(from_s, to_s))
 
     def latency_ms(self, percent: float, from_s: float, to_s: float) -> float:
-        """Return a percentile of those due in a period. Unfinished ones count until now."""
-        waits_s = sorted(
-            (self._done_s[due] or self._now_s) - due for due in self._due(from_s, to_s)
-        )
-        if not waits_s:
+        """Return a percentile of those due in a period."""
+        waits_ms = sorted(self.latencies_ms(from_s, to_s).values())
+        if not waits_ms:
             raise BenchmarkError(f"{self._name} made no request in {to_s - from_s:.1f} s")
-        return percentile(waits_s, percent) * 1e3
+        return percentile(waits_ms, percent)
+
+    def latencies_ms(self, from_s: float, to_s: float) -> dict[float, float]:
+        """Return those of a period by their due times. Unfinished ones count until now."""
+        dues_s = sorted(self._due(from_s, to_s))
+        return {due_s: ((self._done_s[due_s] or self._now_s) - due_s) * 1e3 for due_s in dues_s}
 
     def _due(self, from_s: float, to_s: float) -> list[float]:
         return [due_s for due_s in self._done_s if max(from_s, self._first_s) <= due_s < to_s]

@@ -51,7 +51,7 @@ def _round_trip_rows(round_trip_ms: float, sync_ms: float) -> Sequence[Row]:
 DISTANCE: Final = {
     **{
         f"{distance.work_of(*each).capitalize()}; latency in ms": _round_trip_rows(*each)
-        for each in distance.INFRASTRUCTURES
+        for each in (distance.ZONES, *distance.SLOWER)
     },
     f"Bulk writes from {distance.FAR_MS} ms away": (
         Row("librdkafka, MB/s", distance.FAR_CLIENTS, "librdkafka MB/s"),

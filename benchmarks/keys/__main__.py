@@ -55,10 +55,9 @@ def main() -> int:
     if options.docs and (bench.failures or bench.not_run):
         say(f"{_MANUAL.name} is unchanged; ROUNDS=0 DOCS=1 writes what was measured")
     elif options.docs:
-        if reason := page.why_not_publishable(rounds):
-            raise BenchmarkError(f"{_MANUAL.name} is unchanged: {reason}")
-        text = page.report(page.KEYS, rounds, {}, with_goals=False)
-        _MANUAL.write_text(page.with_report(_MANUAL.read_text(), page.KEYS, text))
+        manual = _MANUAL.read_text()
+        section = page.for_manual(page.KEYS, rounds, manual)
+        _MANUAL.write_text(page.with_report(manual, page.KEYS, section))
     for failure in bench.failures:
         say(f"FAILED {failure}")
     return conclude(has_failed=bool(bench.failures), not_run=bench.not_run)

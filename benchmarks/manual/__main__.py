@@ -1,9 +1,9 @@
 """Measures the manual's comparisons in pieces of at most 25 minutes; run it alone, on Debian.
 
-make bench-manual                   # every piece that has not finished at this commit
-make bench-manual PIECES=1          # only the next one
-make bench-manual ONLY=queues       # this piece, even if it has finished
-make bench-manual PIECES=0 DOCS=1   # write the finished ones into docs/benchmarks.md and README.md
+make bench-manual                   # all that lacks a reliable figure of this commit
+make bench-manual PIECES=3          # only the next three pieces; the first three fill the README
+make bench-manual ONLY=writes       # this piece, even if it has finished
+make bench-manual PIECES=0 DOCS=1   # write what has finished into docs/benchmarks.md and README.md
 
 Measuring needs a clean checkout, and a changed README is a change, so write the pages last.
 The exit status is as for `make bench-peers`.
@@ -20,30 +20,32 @@ from typing import Final
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.manual import pieces, sections
 from benchmarks.manual.pieces import PIECES
+from benchmarks.peers import page, plots
 from benchmarks.peers.bench import say
 from benchmarks.peers.scenarios import some_of
-from compat.checkout import NoCommitError, clean_commit
+from compat.checkout import NoCommitError, clean_commit, commit_if_clean
 from compat.installation import ROOT
 from compat.verdict import NOT_RUN_STATUS, conclude
 
 _RESULTS: Final = ROOT / "build" / "bench-manual"
-_PEERS: Final = (sys.executable, "-m", "benchmarks.peers", "--systems", "ottla,kafka,nats")
+_PEERS: Final = (
+    *(sys.executable, "-m", "benchmarks.peers"),
+    *("--systems", "ottla,kafka,nats", "--spare-rounds", "3"),
+)
 
 
 def main() -> int:
-    """Measure, list the pieces, and write the pages."""
+    """Measure, list what is left, and write the pages."""
     options = _options()
     statuses = _measure(options.only, options.pieces) if options.pieces else {}
-    for name in PIECES:
-        commit = pieces.finished_at(_RESULTS / name)
-        print(f"{name:<15} {f'finished at {commit}' if commit else 'not finished'}")
+    commit = commit_if_clean(ROOT)
+    for name in PIECES if commit else ():
+        left = ", ".join(pieces.due(_RESULTS, name, commit))
+        print(f"{name:<15} {f'to measure: {left}' if left else f'finished at {commit}'}")
     if options.docs and any(statuses.values()):
-        say("the pages are unchanged; PIECES=0 DOCS=1 writes the finished pieces")
+        say("the pages are unchanged; PIECES=0 DOCS=1 writes what has finished")
     elif options.docs:
-        rounds = pieces.finished_rounds(_RESULTS)
-        page, readme = ROOT / "docs" / "benchmarks.md", ROOT / "README.md"
-        page.write_text(sections.filled_page(page.read_text(), rounds))
-        readme.write_text(sections.filled_readme(readme.read_text(), rounds))
+        _write_pages()
     return conclude(
         has_failed=bool(set(statuses.values()) - {0, NOT_RUN_STATUS}),
         not_run=[f"the piece {name}" for name in statuses if statuses[name] == NOT_RUN_STATUS],
@@ -52,12 +54,25 @@ def main() -> int:
 
 def _measure(only: list[str] | None, count: int) -> dict[str, int]:
     commit, statuses = clean_commit(ROOT), {}
-    due = [name for name in PIECES if pieces.finished_at(_RESULTS / name) != commit]
-    for name in (only or due)[:count]:
+    due = {
+        name: PIECES[name].scenarios if only else pieces.due(_RESULTS, name, commit)
+        for name in only or PIECES
+    }
+    for name in [each for each in due if due[each]][:count]:
         began_s = time.monotonic()
-        statuses[name] = pieces.run([*_PEERS, *PIECES[name].split()], _RESULTS / name, commit)
+        command = [*_PEERS, "--only", ",".join(due[name]), *PIECES[name].arguments.split()]
+        statuses[name] = pieces.run(command, _RESULTS / name)
         say(f"piece {name}: exit status {statuses[name]} after {time.monotonic() - began_s:.0f} s")
     return statuses
+
+
+def _write_pages() -> None:
+    rounds = pieces.finished_rounds(_RESULTS)
+    manual, readme = ROOT / "docs" / "benchmarks.md", ROOT / "README.md"
+    manual.write_text(sections.filled_page(manual.read_text(), rounds))
+    if (degraded := page.DEGRADED.select(rounds)) and pieces.is_reliable(degraded):
+        plots.draw(degraded, manual.parent)
+    readme.write_text(sections.filled_readme(readme.read_text(), manual.read_text()))
 
 
 def _options() -> argparse.Namespace:
@@ -83,4 +98,4 @@ if __name__ == "__main__":
     except (BenchmarkError, NoCommitError) as error:
         sys.exit(str(error))
     except KeyboardInterrupt:
-        sys.exit("interrupted; the same command resumes with this piece")
+        sys.exit("interrupted; the same command resumes with this scenario")

@@ -1,73 +1,88 @@
-"""The runs of :mod:`benchmarks.peers` that the manual needs, and which of them have finished.
+"""The runs of :mod:`benchmarks.peers` that the manual needs, and what is left of them.
 
-Each piece starts and warms up its own brokers, and keeps its rounds in its own directory. The
-rounds of a piece that failed or was interrupted are never used.
+Warming up Apache Kafka takes longer than most scenarios, so those of a piece share their brokers.
+Each piece keeps its rounds in its own directory. The rounds of a scenario that failed or was
+interrupted are never used.
 """
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+import msgspec
+
 from benchmarks.peers.bench import say
-from benchmarks.peers.results import Results, Round
+from benchmarks.peers.results import Results, Round, counted
 
 PIECE_MAX_S: Final = 25 * 60
-"""On two cores a piece takes 4 to 13 minutes, and about 22 if every warm-up reaches its limit."""
+
+
+class Piece(msgspec.Struct, frozen=True):
+    """One run."""
+
+    scenarios: Sequence[str]
+    arguments: str = ""
+
 
 PIECES: Final = {
-    "waiting": "--only waiting,lone --rounds 5 --warm 400",
-    "paced": "--only light,batched",
-    "clients": "--only java,tasks --warm 400",
-    "coordinators": "--only transaction,commit --rounds 5 --warm 400",
-    "secured": "--only secured-waiting,secured-lone --rounds 5 --warm 400",
-    "bulk-three": "--only three --rounds 7",
-    "bulk-one": "--only one",
-    "queues": "--only queues",
-    "failover": "--only failover,start --rounds 5",
-    "readers": "--only neighbours --neighbours idle,fanout,replay --warm 140",
-    "writers": "--only neighbours --neighbours bulk,deploy,backup --warm 140",
-    "storm": "--only neighbours --neighbours storm-kafka",
-    "overload": "--only overload --systems ottla --rounds 1",
-    "overload-kafka": "--only overload --shapes rollout --systems kafka --rounds 1",
+    # These three measure the README's table and the plot, in about half an hour on two cores.
+    "hosts": Piece(
+        ["degraded", "zones"],
+        "--faults disk-100ms,link-200ms --clients kafka --duration 25 --rounds 1 --warm 130",
+    ),
+    "start": Piece(["start"]),
+    "writes": Piece(
+        ["waiting", "lone", "java", "tasks", "three", "queues", "failover"],
+        "--workers 16 --warm 180",
+    ),
+    "paced": Piece(["light", "batched"]),
+    "coordinators": Piece(["transaction", "commit"], "--rounds 5 --warm 400"),
+    "secured": Piece(["secured-waiting", "secured-lone"], "--rounds 5 --warm 400"),
+    "bulk-one": Piece(["one"]),
+    "readers": Piece(["neighbours"], "--neighbours idle,fanout,replay --warm 140"),
+    "writers": Piece(["neighbours"], "--neighbours bulk,deploy,backup --warm 140"),
+    "storm": Piece(["neighbours"], "--neighbours storm-kafka"),
+    "overload": Piece(["overload"], "--systems ottla --rounds 1"),
+    "overload-kafka": Piece(["overload"], "--shapes rollout --systems kafka --rounds 1"),
 }
-"""The arguments of each, by its name."""
-
-_FINISHED: Final = "finished"
-"""This file holds the commit."""
+"""By name, the most important first."""
 
 
-def run(
-    command: Sequence[str], directory: Path, commit: str, *, limit_s: float = PIECE_MAX_S
-) -> int:
-    """Measure a piece from its beginning, and return its exit status."""
-    shutil.rmtree(directory, ignore_errors=True)
-    directory.mkdir(parents=True)
+def run(command: Sequence[str], directory: Path, *, limit_s: float = PIECE_MAX_S) -> int:
+    """Run scenarios of a piece, and return the exit status."""
     with subprocess.Popen([*command, "--out", str(directory)]) as process:
         try:
-            status = process.wait(limit_s)
+            return process.wait(limit_s)
         except subprocess.TimeoutExpired:
-            say(f"{directory.name} exceeded {limit_s:g} s; run it on an idle machine")
+            say(f"{directory.name} exceeded {limit_s:g} s; resume it on an idle machine")
             return 1
         finally:
             process.terminate()  # it then stops its brokers
-    if status == 0:
-        if {each.commit for each in Results(directory).read()} != {commit}:
-            say(f"{directory.name} is not a measurement of {commit}; leave the checkout unchanged")
-            return 1
-        (directory / _FINISHED).write_text(commit)
-    return status
 
 
-def finished_at(directory: Path) -> str | None:
-    """Return the commit at which a piece has finished."""
-    return (directory / _FINISHED).read_text() if (directory / _FINISHED).exists() else None
+def due(root: Path, name: str, commit: str) -> list[str]:
+    """Return the scenarios of a piece that lack a reliable figure of this commit."""
+
+    def is_done(scenario: str) -> bool:
+        rounds = Results(root / name).read_finished(scenario)
+        return {each.commit for each in rounds} == {commit} and is_reliable(rounds)
+
+    return [each for each in PIECES[name].scenarios if not is_done(each)]
+
+
+def is_reliable(rounds: Sequence[Round]) -> bool:
+    """Return whether every system has a round without doubts at every work."""
+    return not any(counted(rounds, each.work, each.system)[0].doubts for each in rounds)
 
 
 def finished_rounds(root: Path) -> list[Round]:
-    """Return the rounds of all finished pieces."""
-    finished = [root / name for name in PIECES if finished_at(root / name)]
-    return [each for directory in finished for each in Results(directory).read()]
+    """Return the rounds of all finished scenarios."""
+    return [
+        each
+        for name, piece in PIECES.items()
+        for scenario in piece.scenarios
+        for each in Results(root / name).read_finished(scenario)
+    ]

@@ -11,7 +11,7 @@ make bench-peers ONLY=distance          # slow links and disks everywhere; BROKE
 make bench-peers ONLY=lone,commit       # single works of it
 make bench-peers ONLY=secure ROUNDS=5   # some scenarios again; the results of the others stay
 make bench-peers SYSTEMS=ottla,kafka    # some of ottla, kafka, nats, limit
-make bench-peers WARM=90 SCALE=3        # seconds of warm-up at most (0: none); longer rounds
+make bench-peers WARM=90 SCALE=3        # seconds of warm-up (0: none); longer rounds
 make bench-peers ROUNDS=0               # install, measure nothing, and report the kept results
 make bench-peers QUICK=1                # whether it works, with Ottla; the figures mean nothing
 
@@ -109,6 +109,7 @@ def _measure(options: argparse.Namespace, results: Results) -> tuple[list[str], 
             rounds=options.rounds,
             scale=options.scale,
             warm_up_max_s=options.warm,
+            spare_rounds=options.spare_rounds,
             choices=choices_of(options),
         )
         if options.crowd != 1 or options.brokers != 3 or options.tls:
@@ -117,8 +118,12 @@ def _measure(options: argparse.Namespace, results: Results) -> tuple[list[str], 
         try:
             for bench.scenario in options.only if options.rounds and kinds else ():
                 say(f"{bench.scenario}, after {time.monotonic() - began_s:.0f} s")
+                results.mark(bench.scenario, is_finished=False)
+                problems = len(bench.failures + bench.not_run)
                 with bench.attempt("all systems"):
                     SCENARIOS[bench.scenario](bench)
+                is_whole = not not_run and len(bench.failures + bench.not_run) == problems
+                results.mark(bench.scenario, is_finished=is_whole)
         finally:
             bench.stop()
         return bench.failures, not_run + bench.not_run
@@ -135,12 +140,9 @@ def _options() -> argparse.Namespace:
     add("--only", type=some_of(SCENARIOS, GROUPS), help=names)
     add("--systems", type=some_of(KINDS, {}), help=", ".join(KINDS))
     add("--rounds", type=int, help="of each system at each work")
+    add("--spare-rounds", type=int, default=0, help="more, while a figure has only doubted ones")
     add("--scale", type=float, help="multiplies the duration of rounds")
-    add(
-        "--warm",
-        type=float,
-        help="seconds of a warm-up at most; up to twice that for a cluster",
-    )
+    add("--warm", type=float, help="seconds of a warm-up; more for a cluster, or a rising rate")
     add("--data", type=Path, help="a directory on the disk to measure")
     add("--out", type=Path, help="where rounds, report and plots are kept")
     add_choices(parser)

@@ -10,11 +10,12 @@ import os
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
 from benchmarks import machine, processes
 from benchmarks.load.tool import BenchmarkError
@@ -96,6 +97,8 @@ class Bench:
     """Of every duration."""
     warm_up_max_s: float
     """With 0 there is no warm-up."""
+    spare_rounds: int = 0
+    """How many rounds may be added while a figure has only doubted ones."""
     lead_in_s: float = 0.5
     """How long ordinary traffic runs before it is measured."""
     commit: str | None = field(default_factory=lambda: commit_if_clean(ROOT))
@@ -106,8 +109,12 @@ class Bench:
     not_run: list[str] = field(default_factory=list)
     warmed: set[System] = field(default_factory=set)
     """Systems that have had the long warm-up for ordinary traffic."""
-    _is_cold: dict[System, bool] = field(default_factory=dict)
-    _running: list[System] = field(default_factory=list)
+    _is_cold: dict[Path, bool] = field(default_factory=dict)
+    """By the brokers' home, which their variants share."""
+    _warm_variants: set[Path] = field(default_factory=set)
+    _is_reliable: dict[tuple[str, str], bool] = field(default_factory=dict)
+    """By work and system, of the current turns."""
+    _running: dict[type[System], Any] = field(default_factory=dict)
     _running_as: object = None
     _undo: ExitStack = field(default_factory=ExitStack)
 
@@ -115,24 +122,36 @@ class Bench:
         self, size: int, *, of: type[System] | tuple[type[System], ...] = System, **options: str
     ) -> Sequence[System]:
         """Return running systems; those of the last scenario, which are warm, if they fit."""
-        if self._running_as != (size, of, options):
+        found = []
+        for kind in self.kinds:
+            if issubclass(kind, of):
+                with self.attempt(kind.name):
+                    start = partial(kind, self.directory, size, **options)
+                    found.append(self.keep((size, options), kind, start))
+        return found
+
+    def keep(
+        self, setup: object, kind: type[System], start: Callable[[], AbstractContextManager[T]]
+    ) -> T:
+        """Start a kind of brokers unless it runs. It runs until another setup is requested."""
+        if self._running_as != setup:
             self.stop()
-            for kind in self.kinds:
-                if issubclass(kind, of):
-                    with self.attempt(kind.name):
-                        system = kind(self.directory, size, **options)
-                        self._running.append(self._undo.enter_context(system))
-            self._running_as = (size, of, options)
-        return self._running
+            self._running_as = setup
+        if kind not in self._running:
+            self._running[kind] = self._undo.enter_context(start())
+        return self._running[kind]
 
     def stop(self) -> None:
         """End the systems that run."""
-        self._running, self._running_as = [], None
+        self._running, self._running_as = {}, None
         self._undo.close()
 
     def turns(self, entrants: Sequence[T]) -> Iterator[T]:
         """Yield each once in every round."""
-        for number in range(self.rounds):
+        self._is_reliable = {}
+        for number in range(self.rounds + self.spare_rounds):
+            if number >= self.rounds and all(self._is_reliable.values()):
+                return
             for place in range(len(entrants)):
                 yield entrants[(number + place) % len(entrants)]
 
@@ -151,24 +170,30 @@ class Bench:
         """Do the work, and repeat it until a JVM is warm, within a part of the time.
 
         The work returns its rate, unless that is fixed. If it keeps rising, rounds are doubted.
+        A variant adds only a sync to warm brokers, so it waits for the compilers, and only once.
         """
+        if system.is_variant and system.home in self._warm_variants:
+            work()
+            return
         part = min(part, WORK_WARM_UP_PART) if system.is_variant else part
-        end_s = time.monotonic() + part * self.warm_up_max_s
-        rates, compiling = [], []
+        began_s, rates, compiling = time.monotonic(), [], []
         while self.warm_up_max_s:
             meter = Meter(system)
-            if (rate := work()) is not None:
-                rates.append(rate)
+            rate = work()
             if not processes.compiling_s(system.pids):
                 return  # not a JVM
+            if system.is_variant:
+                self._warm_variants.add(system.home)
+            elif rate is not None:
+                rates.append(rate)
             compiling.append(meter.compiling_s() / (meter.brokers_s() + meter.client_s()))
             shown = "a fixed rate" if rate is None else f"{rate:,.0f}/s"
             say(f"  warm-up, {system.name}: {shown}, compilers {compiling[-1]:.0%}")
-            is_late = time.monotonic() > end_s and warmth.can_judge(rates)
-            if is_late or warmth.is_warm(rates, compiling):
+            time_used = (time.monotonic() - began_s) / (part * self.warm_up_max_s)
+            if warmth.is_warm(rates, compiling) or warmth.is_out_of_time(rates, time_used):
                 break
         if rates:
-            self._is_cold[system] = warmth.keeps_rising(rates)
+            self._is_cold[system.home] = warmth.keeps_rising(rates)
 
     def quiet_meter(self, system: System) -> Meter:
         """Begin to count when it is quiet."""
@@ -178,7 +203,7 @@ class Bench:
     def wait_for_quiet(self, systems: Sequence[System] = ()) -> None:
         """Wait, for a short time at most, until no broker is busy."""
         os.sync()
-        pids = [pid for each in systems or self._running for pid in each.pids]
+        pids = [pid for each in systems or self._running.values() for pid in each.pids]
         for _ in range(int(10 * self.scale)):
             before_s = processes.cpu_s(pids)
             time.sleep(0.15)
@@ -197,8 +222,10 @@ class Bench:
         is_separate: bool = False,
     ) -> None:
         """Keep a round, and show it. A separate work stays when its scenario runs without it."""
-        if self._is_cold.get(system):
+        if self._is_cold.get(system.home):
             doubts = [*doubts, "the rate was still rising after the warm-up"]
+        key = (work, system.name)
+        self._is_reliable[key] = self._is_reliable.get(key) or not doubts
         found = Round(
             work=work,
             system=system.name,

@@ -19,7 +19,7 @@ from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers import ordinary_rows, queue_rows
 from benchmarks.peers.bench import DISTURBED_SHARE
 from benchmarks.peers.curve import BUFFERED_RECORDS
-from benchmarks.peers.results import Round
+from benchmarks.peers.results import OTTLA, Round
 from benchmarks.peers.table import SECTIONS, Sections, table
 from benchmarks.sharing import neighbours, overload, tables
 from benchmarks.systems.kafka_protocol import RULES
@@ -29,6 +29,7 @@ class Heading(StrEnum):
     """The generated sections of docs/benchmarks.md in their order, and the one after them."""
 
     LATENCY = "How long does a write take?"
+    DEGRADED = "What does a degraded machine cost?"
     THROUGHPUT = "How many records per second?"
     BULK = "How fast is bulk data?"
     QUEUES = "How fast are queues?"
@@ -110,10 +111,10 @@ NEIGHBOURS: Final = Part(
     own_table=tables.neighbours_table,
     own_works=tables.NEIGHBOUR_WORKS,
     method=f"""\
-One broker has its own core, and no quotas. A probe writes and reads {neighbours.RATE} records/s
-without linger, beside one neighbour at a time. Each pair of figures is the probe's **median write /
-end-to-end p99**. The probe is franz-go, or `ottla.client` in that column. Added CPU is the
-neighbour's share of Ottla's core. Kafka has its default, without syncs.
+One broker has its own core, and no quotas. A *probe* writes and reads {neighbours.RATE} records/s
+without linger, beside one other application, its *neighbour*. Each pair of figures is the probe's
+**median write / end-to-end p99**. The probe is franz-go, or `ottla.client` in that column. Added
+CPU is the neighbour's share of Ottla's core. Kafka has its default.
 """,
 )
 OVERLOAD: Final = Part(
@@ -139,7 +140,7 @@ and makes {degraded.RATE} requests/s with 2 kB to its own {degraded.PARTITIONS} 
 counts from when a request was due; one that fails counts until the end of the run. The onset is the
 first {degraded.ONSET_S:g} s of a fault, and the degraded p90 is of the rest. The return lasts
 from the end of the fault until the broker is in sync and, in Ottla, leads again, but at most
-{degraded.RETURN_MAX_S:g} s. Every fault has a new cluster, so only the probes warm a JVM up.
+{degraded.RETURN_MAX_S:g} s. Every fault has new topics and, in Ottla, a new cluster.
 """,
 )
 DISTANCE: Final = Part(
@@ -216,7 +217,7 @@ def report(
 ) -> str:
     """Return Markdown; ``plots`` has the title of each by its file."""
     machines = " and on ".join(sorted({each.machine for each in rounds}))
-    origins = " and ".join(sorted({_origin(each) for each in rounds}))
+    origins = " and ".join(sorted({_commit_and_date(each) for each in rounds}))
     method = f"Measured by `{part.command}` on {machines},\n{origins}.\n{part.method}"
     render = part.own_table or partial(table, sections=part.sections)
     texts = [method, render(rounds, with_goals=with_goals)]
@@ -225,7 +226,7 @@ def report(
     return "\n".join([*texts, *(f"![{title}]({file})\n" for file, title in plots.items())])
 
 
-def _origin(found: Round) -> str:
+def _commit_and_date(found: Round) -> str:
     commit = f"at commit `{found.commit}`" if found.commit else "at an unknown commit"
     return f"{commit} on {found.date}" if found.date else commit
 
@@ -242,6 +243,31 @@ def why_not_publishable(rounds: Sequence[Round]) -> str | None:
     return None
 
 
+def origin(rounds: Sequence[Round], page: str) -> str:
+    """Return their commit, and any machine or peer's version that the page's introduction lacks.
+
+    Raises :exc:`BenchmarkError` unless they may be published.
+    """
+    if reason := why_not_publishable(rounds):
+        raise BenchmarkError(f"the manual is unchanged: {reason}")
+    introduction = page.partition("<!--")[0]
+    peers = {each.system: each.version for each in rounds if each.system != OTTLA}
+    others = {each.machine for each in rounds if each.machine not in introduction}
+    others |= {
+        f"{name} {version}" for name, version in peers.items() if version not in introduction
+    }
+    return ", ".join([f"`{rounds[0].commit}`", *sorted(others)])
+
+
+def for_manual(part: Part, rounds: Sequence[Round], page: str) -> str:
+    """Return the section of a part that has its own table. Raises :exc:`BenchmarkError`."""
+    assert part.own_table
+    own_table = part.own_table(rounds, with_goals=False)
+    if "‡" in own_table:
+        raise BenchmarkError("the manual is unchanged: measure the figures with ‡ again")
+    return f"{part.method}\n{own_table}\nCommit {origin(rounds, page)}.\n"
+
+
 def with_report(page: str, part: Part, text: str) -> str:
     """Return a page with the report of a part that is also one of its sections."""
     return with_section(page, Heading(part.heading), f"{part.command} DOCS=1", text)
@@ -256,6 +282,12 @@ def with_section(page: str, heading: Heading, marker: str, text: str) -> str:
         place = next((each for each in later if each >= 0), len(page))
         page = f"{page[:place]}\n## {heading}\n\n{begin}{end}\n{page[place:]}"
     return with_block(page, marker, text)
+
+
+def block(page: str, marker: str) -> str:
+    """Return the text between two markers; none if they are missing."""
+    begin, end = _markers(marker)
+    return page.partition(begin)[2].partition(end)[0]
 
 
 def with_block(page: str, marker: str, text: str) -> str:

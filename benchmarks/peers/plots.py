@@ -13,12 +13,14 @@ from matplotlib.figure import Figure
 from matplotlib.patches import Patch
 from matplotlib.ticker import LogLocator, NullLocator
 
+from benchmarks.hosts import degraded
 from benchmarks.peers.curve import RATES, work_at
 from benchmarks.peers.results import KAFKA, NATS, OTTLA, SYNCED_KAFKA, SYSTEMS, Round, counted
 from benchmarks.peers.table import SIZES, short
 from benchmarks.report import percentile
 
-_COLOURS: Final = {OTTLA: "#0072b2", KAFKA: "#e69f00", SYNCED_KAFKA: "#d55e00", NATS: "#8c8c8c"}
+_COLOURS: Final = {OTTLA: "#0072b2", KAFKA: "#e69f00", SYNCED_KAFKA: "#cc79a7", NATS: "#8c8c8c"}
+_LABELS: Final = {KAFKA: "Kafka, default", SYNCED_KAFKA: "Kafka, flush.messages=1"}
 _THROUGHPUT: Final = {
     "one produce": "Produce, one broker",
     "secure produce": "Produce with TLS, SCRAM, rules",
@@ -29,6 +31,10 @@ _THROUGHPUT: Final = {
 _LATENCY: Final = {
     "paced": "Acknowledged, at 250 records/s",
     "end-to-end": "End to end, at 10,000 records/s",
+}
+_DEGRADED: Final = {
+    degraded.work_of("disk-100ms", "kafka"): "Its syncs take 100 ms",
+    degraded.work_of("link-200ms", "kafka"): "Its round trips take 200 ms",
 }
 _CURVE: Final = {"p50": "Median, ms", "p99": "p99, ms", "records/s": "Acknowledged records/s"}
 """These panels show figures of the same rounds; the others show works."""
@@ -44,6 +50,7 @@ def draw(rounds: Sequence[Round], directory: Path) -> dict[str, str]:
         ("failover", "Time without acknowledged writes, by round", {"failover": ""}, _time_lines),
         ("cpu", "CPU of all brokers, ms a megabyte (less is better)", _THROUGHPUT, costs),
         ("curve", "Latency and throughput by offered records/s", _CURVE, _by_rate),
+        ("degraded", "Every write while one of three machines is slow", _DEGRADED, _over_time),
     ):
         of_panel = {work: _of_panel(rounds, work) for work in panels}
         works = [work for work in panels if of_panel[work]]
@@ -58,7 +65,7 @@ def draw(rounds: Sequence[Round], directory: Path) -> dict[str, str]:
             axes.set_title(panels[work], fontsize=11)
             axes.spines[["top", "right"]].set_visible(False)
             paint(axes, of_panel[work], work)
-        keys = [Patch(color=_COLOURS[system], label=system) for system in _systems(shown)]
+        keys = [Patch(color=_COLOURS[it], label=_LABELS.get(it, it)) for it in _systems(shown)]
         picture.legend(handles=keys, loc="outside lower center", ncols=4, frameon=False)
         picture.savefig(directory / f"benchmarks-{name}.png", dpi=110)
         drawn[f"benchmarks-{name}.png"] = title
@@ -128,6 +135,24 @@ def _by_rate(axes: Axes, rounds: Sequence[Round], figure: str) -> None:
     for axis in (axes.xaxis, axes.yaxis):
         axis.set_minor_locator(NullLocator())
     axes.grid(alpha=0.3)
+
+
+def _over_time(axes: Axes, rounds: Sequence[Round], work: str) -> None:
+    """The first round that counts. Ottla is drawn last, so that no other system hides its peaks."""
+    shown = [counted(rounds, work, system)[0] for system in reversed(_systems(rounds))]
+    for each in shown:
+        times_s = degraded.due_times_s(each)
+        axes.semilogy(times_s, each.curve, ".", color=_COLOURS[each.system], markersize=3.5)
+        axes.text(times_s[-1], each.curve[-1], _mark(each), color=_COLOURS[each.system])
+    fault_s = shown[0].figures["fault s"]
+    axes.axvspan(0, fault_s, color="black", alpha=0.06, linewidth=0)
+    for time_s, event in ((0, " fault starts"), (fault_s, " fault ends")):
+        axes.axvline(time_s, color="black", linewidth=0.8)
+        axes.text(time_s, 0.99, event, transform=axes.get_xaxis_transform(), va="top", fontsize=9)
+    axes.set(xlabel="seconds since the fault started", ylabel="time to acknowledgement, ms")
+    axes.set_ylim(1, max(10_000, *(3 * max(each.curve) for each in shown)))
+    axes.yaxis.set_major_formatter("{x:,g}")
+    axes.grid(axis="y", alpha=0.3)
 
 
 def _time_lines(axes: Axes, rounds: Sequence[Round], _: str) -> None:

@@ -34,7 +34,7 @@ def measure(bench: Bench) -> None:
             with bench.attempt(system.name):
                 flags = {"workers": 4, "rounds": 1}
                 bench.warm_up(system, partial(_jobs, bench, system, "", flags), _WARM_UP_PART)
-    for count in WORKERS:
+    for count in bench.choices.workers or WORKERS:
         for system in systems:
             with bench.attempt(system.name):
                 _jobs(bench, system, f"jobs {count}", {"workers": count})

@@ -1,7 +1,8 @@
 """Rounds as they are kept: a file of JSON lines for each scenario, written as they come.
 
 A scenario that is run again replaces its file with its first round and leaves the others, so a
-report can be put together from several runs, and from one that was interrupted.
+report can be put together from several runs, and from one that was interrupted. An empty file
+marks each scenario that ran to its end without a failure.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ class Round:
     system: str
     figures: Mapping[str, float]
     curve: Sequence[float] = ()
-    """What a plot needs: all latencies, or the times of all acknowledgements."""
+    """What a plot needs: latencies, or the times of all acknowledgements."""
     doubts: Sequence[str] = ()
     """Why it cannot be trusted."""
     version: str = ""
@@ -58,11 +59,29 @@ class Results:
             file.write(json.dumps(asdict(found)) + "\n")
         self._begun.add(scenario)
 
+    def mark(self, scenario: str, *, is_finished: bool) -> None:
+        """Note whether a scenario has all its rounds."""
+        self.directory.mkdir(parents=True, exist_ok=True)
+        path = self.directory / f"{scenario}.finished"
+        if is_finished:
+            path.touch()
+        else:
+            path.unlink(missing_ok=True)
+
     def read(self) -> list[Round]:
         """Return all that were written whole."""
+        return self._read("*")
+
+    def read_finished(self, scenario: str) -> list[Round]:
+        """Return the rounds of a scenario, or none unless it has finished."""
+        if not (self.directory / f"{scenario}.finished").exists():
+            return []
+        return self._read(scenario) + self._read(f"{scenario}, *")
+
+    def _read(self, pattern: str) -> list[Round]:
         return [
             Round(**json.loads(line))
-            for path in sorted(self.directory.glob("*.jsonl"))
+            for path in sorted(self.directory.glob(f"{pattern}.jsonl"))
             for line in path.read_text().split("\n")[:-1]
         ]
 

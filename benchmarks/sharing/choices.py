@@ -1,4 +1,4 @@
-"""The options of the scenarios with probes."""
+"""The options of single scenarios."""
 
 from __future__ import annotations
 
@@ -13,11 +13,12 @@ PROBES: Final = {"kafka": "", "ottla": ", ottla.client"}
 
 
 class Choices(msgspec.Struct, frozen=True, kw_only=True):
-    """What to measure. No neighbours, shapes, faults or clients means all of them."""
+    """What to measure. No neighbours, shapes, workers, faults or clients means all of them."""
 
     neighbours: Sequence[str] = ()
     shapes: Sequence[str] = ()
     probes: Sequence[str] = tuple(PROBES)
+    workers: Sequence[int] = ()
     faults: Sequence[str] = ()
     clients: Sequence[str] = ()
     brokers: int = 3

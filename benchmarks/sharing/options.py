@@ -7,6 +7,7 @@ from pathlib import Path
 
 from benchmarks.hosts.faults import ROLES, TRIALS
 from benchmarks.load.tenants import probes
+from benchmarks.peers.queue_rows import WORKERS
 from benchmarks.peers.scenarios import some_of
 from benchmarks.sharing.catalogue import NEIGHBOURS, SHAPES
 from benchmarks.sharing.choices import PROBES, Choices
@@ -24,6 +25,8 @@ def add_choices(parser: argparse.ArgumentParser) -> None:
     )
     add("--crowd", type=_positive, default=1.0, help="multiplies clients, topics and records")
     add("--logs", type=Path, help="a directory in which the brokers' logs are kept")
+    add = parser.add_argument_group("queues").add_argument
+    add("--workers", type=int, nargs="+", choices=WORKERS, default=())
     add = parser.add_argument_group("degraded and distance").add_argument
     add("--faults", type=some_of(TRIALS, ROLES), default=(), help=", ".join([*ROLES, *TRIALS]))
     add("--clients", type=some_of(probes.PROBES, {}), default=(), help=", ".join(probes.PROBES))
@@ -37,6 +40,7 @@ def choices_of(options: argparse.Namespace) -> Choices:
         neighbours=options.neighbours,
         shapes=options.shapes,
         probes=options.probes,
+        workers=options.workers,
         faults=options.faults,
         clients=options.clients,
         brokers=options.brokers,

@@ -1,4 +1,7 @@
-"""The tables of the two scenarios, with several figures per row. Goals are not for the manual."""
+"""The tables of the two scenarios, with several figures per row.
+
+The manual's omit the goals, and what is there only to judge them.
+"""
 
 from __future__ import annotations
 
@@ -88,7 +91,8 @@ def neighbours_table(rounds: Sequence[Round], *, with_goals: bool) -> str:
         either = ours if ours.rounds else client
         cells = [kafka.cell(*_LATENCY, after=kafka.mark)]
         for each in (ours, client):
-            cells += [each.cell(*_LATENCY, after=each.mark), each.cell(*_RATIO_GOALS)]
+            ratios = each.cell(*_RATIO_GOALS) if with_goals else ""
+            cells += [each.cell(*_LATENCY, after=each.mark), ratios]
         cells += [either.cell("added CPU %"), _own_rate(either, unit)]
         missed = ours.above(_RATIO_GOALS)
         missed += [each + PROBES["ottla"] for each in client.above(_RATIO_GOALS)]
@@ -124,6 +128,7 @@ def overload_table(rounds: Sequence[Round], *, with_goals: bool) -> str:
     rows = [
         [title, *(each.cell(*figures) for each in columns.values())]
         for title, figures in _OVERLOAD_ROWS.items()
+        if with_goals or not title.endswith(PROBES["ottla"])
     ]
     if with_goals:
         verdicts = (

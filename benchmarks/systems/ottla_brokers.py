@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import cached_property
-from importlib import metadata
 
 from benchmarks.load.tenants.target import Target
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
+from ottla import __version__
 from ottla.client import blocking
 from ottla.config.listeners import REPLICATION_LISTEN
 from ottla.security.broker_secret import create_secret_file
@@ -18,7 +18,7 @@ class Ottla(KafkaProtocolSystem):
     """Processes of ``ottla broker``."""
 
     name = "Ottla"
-    version = metadata.version("ottla")
+    version = __version__
     syncs = True
     has_replication_port = True
     """Whether this version has the setting."""

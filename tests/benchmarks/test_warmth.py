@@ -2,7 +2,7 @@
 
 import pytest
 
-from benchmarks.peers.warmth import is_warm, keeps_rising
+from benchmarks.peers.warmth import is_out_of_time, is_warm, keeps_rising
 
 RISING = [100, 110, 120, 130, 140, 150, 160, 170]
 LEVEL = [10, 50, 100, 104, 97, 103, 96, 105]
@@ -25,3 +25,18 @@ def test_warm_up_ends_when_rate_and_compilers_have_settled(rates, compiling, exp
 
 def test_one_fast_pass_is_not_a_rising_rate():
     assert (keeps_rising([*LEVEL, 140]), keeps_rising(RISING)) == (False, True)
+
+
+@pytest.mark.parametrize(
+    ("rates", "time_used", "expected"),
+    [
+        pytest.param(LEVEL, 0.9, False, id="in time"),
+        pytest.param(LEVEL, 1.1, True, id="late"),
+        pytest.param([], 1.1, True, id="late, with a fixed rate"),
+        pytest.param(RISING, 1.9, False, id="late and rising"),
+        pytest.param(RISING, 2.1, True, id="rising beyond the overtime"),
+        pytest.param(LEVEL[:5], 9, False, id="too few passes"),
+    ],
+)
+def test_rising_rate_gets_twice_the_time(rates, time_used, expected):
+    assert is_out_of_time(rates, time_used) is expected
