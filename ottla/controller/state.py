@@ -109,32 +109,6 @@ class Replay:
         self._user_credentials = state.image.user_credentials
         self._client_quotas: dict[QuotaEntity, Mapping[str, float]] | None = None
         self._registry: RegistryReplay | None = None
-        self._replay_by_kind: dict[str, Callable[[pb.MetadataRecord], None]] = {
-            "cluster_created": self._cluster_created,
-            "controller_elected": self._controller_elected,
-            "voter_admitted": self._voter_admitted,
-            "voters_changed": self._voters_changed,
-            "broker_registered": self._broker_registered,
-            "broker_fencing_changed": self._broker_fencing_changed,
-            "broker_shutting_down": self._broker_shutting_down,
-            "broker_demotion_changed": self._broker_demotion_changed,
-            "broker_draining_changed": self._broker_draining_changed,
-            "move_goal_changed": self._move_goal_changed,
-            "broker_unregistered": self._broker_unregistered,
-            "broker_config_changed": self._broker_config_changed,
-            "client_quota_changed": self._client_quota_changed,
-            "group_config_changed": self._group_config_changed,
-            "acl_changed": self._acl_changed,
-            "scram_credential_changed": self._scram_credential_changed,
-            "topic_created": self._topic_created,
-            "partition_changed": self._partition_changed,
-            "topic_config_changed": self._topic_config_changed,
-            "topic_deleted": self._topic_deleted,
-            "archive_changed": self._archive_changed,
-            "cluster_archive_changed": self._cluster_archive_changed,
-            "producer_ids_allocated": self._producer_ids_allocated,
-            "feature_level": self._feature_level,
-        }
 
     def record(self, record: pb.MetadataRecord) -> None:
         """Replay one record; one that does not fit the state is an :exc:`AssertionError`.
@@ -152,7 +126,7 @@ class Replay:
             self._registry = self._registry or RegistryReplay(self._image.registry)
             self._registry.record(kind, record)
         else:
-            self._replay_by_kind[kind](record)
+            self._REPLAY_BY_KIND[kind](self, record)
 
     def state(self, *, metadata_offset: MetadataOffset, version: int) -> MetadataState:
         """Return the state after the records."""
@@ -453,6 +427,33 @@ class Replay:
                 configs=draft.configs,
             )
         return topics, topic_names
+
+    _REPLAY_BY_KIND: Final[Mapping[str, Callable[[Replay, pb.MetadataRecord], None]]] = {
+        "cluster_created": _cluster_created,
+        "controller_elected": _controller_elected,
+        "voter_admitted": _voter_admitted,
+        "voters_changed": _voters_changed,
+        "broker_registered": _broker_registered,
+        "broker_fencing_changed": _broker_fencing_changed,
+        "broker_shutting_down": _broker_shutting_down,
+        "broker_demotion_changed": _broker_demotion_changed,
+        "broker_draining_changed": _broker_draining_changed,
+        "move_goal_changed": _move_goal_changed,
+        "broker_unregistered": _broker_unregistered,
+        "broker_config_changed": _broker_config_changed,
+        "client_quota_changed": _client_quota_changed,
+        "group_config_changed": _group_config_changed,
+        "acl_changed": _acl_changed,
+        "scram_credential_changed": _scram_credential_changed,
+        "topic_created": _topic_created,
+        "partition_changed": _partition_changed,
+        "topic_config_changed": _topic_config_changed,
+        "topic_deleted": _topic_deleted,
+        "archive_changed": _archive_changed,
+        "cluster_archive_changed": _cluster_archive_changed,
+        "producer_ids_allocated": _producer_ids_allocated,
+        "feature_level": _feature_level,
+    }
 
 
 def replay(

@@ -106,9 +106,7 @@ def two_topics() -> MetadataState:
 def test_every_kind_of_record_in_the_format_is_replayed() -> None:
     kinds = {field.name for field in pb.MetadataRecord.DESCRIPTOR.oneofs_by_name["kind"].fields}
 
-    known = Replay(MetadataState(image=ClusterImage(cluster_id="c")))._replay_by_kind
-
-    assert {*known, *REGISTRY_KINDS} == kinds
+    assert {*Replay._REPLAY_BY_KIND, *REGISTRY_KINDS} == kinds
 
 
 def test_partition_changes_as_its_record_says() -> None:
