@@ -12,6 +12,7 @@ from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.scheduler import Work, running_scheduler, turn, work_for
 from ottla.security.identity import ANONYMOUS
 from ottla.security.tls import report_handshake
+from ottla.security.tls_reads import ExactReads
 
 HANDSHAKE_FAILED: Final = Event("tls.handshake_failed", Severity.WARNING)
 
@@ -53,7 +54,7 @@ async def accept_tls(
     await wait_to_shake_hands(host)
     try:
         transport, _ = await asyncio.get_running_loop().connect_accepted_socket(
-            lambda: protocol,
+            lambda: ExactReads(protocol),
             accepted,
             ssl=context,
             ssl_handshake_timeout=KAFKA_TLS_HANDSHAKE_TIME_MAX_S,
