@@ -1,12 +1,14 @@
 """A bounded cache that evicts the least recently used entries.
 
 A bound alone suits keys that recur. If keys become obsolete, as offsets do, the cache would fill up
-with them for days, which looks like a leak. An :class:`ExpiringCache` prevents that.
+with them for days, which looks like a leak. An :class:`ExpiringCache` prevents that, and so does
+a :class:`Memo`, for hot paths.
 """
 
 from __future__ import annotations
 
 import threading
+import time
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
 from typing import Final, Generic, TypeVar
@@ -103,3 +105,23 @@ class ExpiringCache(Generic[Key, Value]):
         """Remove an entry, if it is cached."""
         with self._lock:
             self._cache.discard(key)
+
+
+class Memo(dict[Key, Value]):
+    """Results that are cheap to compute again, and are read as quickly as from any dictionary.
+
+    A new one displaces all others if there are too many, or if the oldest has reached ``IDLE_MS``.
+    """
+
+    def __init__(self, size_max: int, stopwatch: Callable[[], float] = time.monotonic) -> None:
+        self._size_max = size_max
+        self._stopwatch = stopwatch
+        self._expiry_s = 0.0
+
+    def put(self, key: Key, value: Value) -> None:
+        """Add a result."""
+        now_s = self._stopwatch()
+        if not self or len(self) >= self._size_max or now_s >= self._expiry_s:
+            self.clear()
+            self._expiry_s = now_s + IDLE_MS / 1000
+        self[key] = value

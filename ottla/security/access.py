@@ -32,6 +32,7 @@ from ottla.model.acls import (
 )
 from ottla.model.ip_addresses import canonical_host
 from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX
+from ottla.runtime.cache import Memo
 from ottla.model.topic_names import SCHEDULED_RECORDS
 from ottla.security.peer import spellings_of
 
@@ -89,7 +90,9 @@ class AccessRules:
             else:
                 self._literal[resource].append(acl)
         self._prefix_lengths = {kind: sorted(found) for kind, found in lengths.items()}
-        self._remembered: dict[tuple[str, str, Operation, Resource], bool] = {}
+        self._remembered: Memo[tuple[str, str, Operation, Resource], bool] = Memo(
+            ACCESS_DECISIONS_REMEMBERED_MAX
+        )
 
     def allows(self, principal: str, host: str, operation: Operation, resource: Resource) -> bool:
         """Whether it is allowed; quick for what was asked before."""
@@ -97,9 +100,7 @@ class AccessRules:
         found = self._remembered.get(requested)
         if found is None:
             found = self.decide(*requested).is_allowed
-            if len(self._remembered) >= ACCESS_DECISIONS_REMEMBERED_MAX:
-                self._remembered.clear()
-            self._remembered[requested] = found
+            self._remembered.put(requested, found)
         return found
 
     def decide(

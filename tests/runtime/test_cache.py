@@ -1,6 +1,6 @@
 """A cache stays within its weight, and an expiring one does not fill up with obsolete entries."""
 
-from ottla.runtime.cache import EXPIRED_PER_PUT_MAX, IDLE_MS, Cache, ExpiringCache
+from ottla.runtime.cache import EXPIRED_PER_PUT_MAX, IDLE_MS, Cache, ExpiringCache, Memo
 from tests.cluster.world import ManualClock
 
 
@@ -59,3 +59,15 @@ def test_expired_entry_frees_its_weight():
         cache.put(key, key, 5)
 
     assert [cache.get(key) for key in "ab"] == ["a", "b"]
+
+
+def test_memo_holds_no_more_than_its_size_and_the_results_of_one_period():
+    clock = ManualClock()
+    memo, sizes = Memo(5, lambda: clock.passed_ms / 1000), []
+    for number in range(12):
+        clock.passed_ms += IDLE_MS // 2 * (number >= 7)
+        memo.put(number, number)
+        sizes.append(len(memo))
+
+    assert sizes == [1, 2, 3, 4, 5, 1, 2, 3, 1, 2, 1, 2]
+    assert memo == {10: 10, 11: 11}

@@ -23,6 +23,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX
+from ottla.runtime.cache import Memo
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.security.access import AccessRules, is_reserved
 
@@ -78,7 +79,7 @@ class Authorizer:
         self._rules = AccessRules()
         self._refused: set[tuple[Caller, Operation, Resource]] = set()
         """What is in the log already."""
-        self._writers: set[tuple[Caller, str]] = set()
+        self._writers: Memo[tuple[Caller, str], None] = Memo(ACCESS_DECISIONS_REMEMBERED_MAX)
         """Who may write to which topic, as far as that was asked."""
 
     @property
@@ -115,9 +116,7 @@ class Authorizer:
             return True
         if not rules.allows(*asked[0], Operation.WRITE, Resource(ResourceType.TOPIC, topic)):
             return False
-        if len(self._writers) >= ACCESS_DECISIONS_REMEMBERED_MAX:
-            self._writers.clear()
-        self._writers.add(asked)
+        self._writers.put(asked, None)
         return True
 
     def refusal(self, operation: Operation, resource: Resource) -> OttlaError | None:
