@@ -41,6 +41,7 @@ from ottla.model.limits import (
 from ottla.runtime.broker_memory import BrokerMemory
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.weak_calls import weakly
 
 MEMORY_CHECK_INTERVAL_MIN_MS: Final = 2
 """The shortest interval between two measurements of the broker's memory, which take microseconds.
@@ -94,11 +95,19 @@ class Admission:
 class Reception:
     """Receives the requests of one call, one after another."""
 
-    __slots__ = ("_admission", "_claim", "_is_announced", "_takes_turn", "_waiting", "is_new")
+    __slots__ = (
+        "__weakref__",
+        "_admission",
+        "_claim",
+        "_is_announced",
+        "_takes_turn",
+        "_waiting",
+        "is_new",
+    )
 
     def __init__(self, admission: Admission, *, takes_turn: bool) -> None:
         self._admission = admission
-        self._claim = admission.memory.requests.claim(self.resume)
+        self._claim = admission.memory.requests.claim(weakly(self, Reception.resume))
         self._takes_turn = takes_turn
         self._is_announced = False
         self._waiting: asyncio.Future[None] | None = None

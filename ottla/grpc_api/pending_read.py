@@ -51,14 +51,10 @@ class PendingRead:
     def discard(self, *, delay_s: float) -> None:
         """Drop the message; one that has not been copied yet, ``delay_s`` after its arrival."""
         self._message = None
-
-        def drop_later() -> None:
-            asyncio.get_running_loop().call_later(delay_s, self._drop)
-
-        self._arrived = drop_later
-        if self._arrival is not None and self._arrival.done():
+        if self._arrival is not None:
             self._arrival.remove_done_callback(self._on_arrival)
-            drop_later()
+            call_later = asyncio.get_running_loop().call_later
+            self._arrival.add_done_callback(lambda _: call_later(delay_s, self._drop))
 
     def _on_arrival(self, _: object) -> None:
         self._arrived()

@@ -195,7 +195,7 @@ class _End(asyncio.Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         del exc
         self._lost()
-        self._transport = None
+        self._transport = self._other = None
         if not self.closed.done():
             self.closed.set_result(None)
 

@@ -5,12 +5,10 @@ Nearly all of these live for days, and nearly everything else is freed by refere
 oldest generation is collected whenever it reaches a fixed size, and its survivors are *frozen*,
 which exempts them from further collections.
 
-A frozen object is still freed with its last reference, unless it is part of a cycle. Only a full
-collection finds those. It runs when the process has half again as many allocations as expected:
-those after the previous one, adjusted for the replicas that were added or removed since. Most such
-growth is a wave of readers or connections, so it must first last a minute, unless it is very large
-or memory is short. Deleted topics and closed streams leave cycles far more slowly, and memory would
-creep for hours. So 2 % more is enough if it lasts ten minutes.
+A frozen object is still freed with its last reference, unless it is part of a cycle. Connections,
+calls, partitions and subscriptions leave none (:mod:`ottla.runtime.weak_calls`). For the few that
+remain, a full collection runs when the process has stayed larger than after the previous one for
+half an hour. So a wave of clients or topics causes none.
 
 The collector counts objects, not bytes. But a rejected request usually ends in a cycle, because its
 error refers to the frames that hold the error, and a few such objects keep megabytes alive. So
@@ -27,7 +25,6 @@ from __future__ import annotations
 
 import asyncio
 import gc
-import itertools
 import sys
 from collections.abc import Callable, Mapping
 from types import ModuleType
@@ -39,23 +36,17 @@ from ottla.runtime.memory import memory_budget, memory_used_bytes, return_freed_
 OLD_OBJECTS_MAX: Final = 4_000
 """Collecting that many takes about a millisecond."""
 
-BLOCKS_PER_REPLICA: Final = 200
-"""Roughly the allocations of a replica in use."""
-
 REQUEST_GARBAGE_BYTES: Final = 16 * MIB
 """Bytes of large requests between two measurements, and the growth that starts collections."""
 
-PATIENCE_CHECKS: Final = 60
+CHECK_INTERVAL_S: Final = 60
+PATIENCE_CHECKS: Final = 30
 """Consecutive checks that must find growth."""
 
-TRIM_CHECKS: Final = 60
-"""Checks between two returns of freed memory: a busy broker hardly notices the page faults."""
+_GROWTH: Final = 1.02
+_URGENT_GROWTH: Final = 1.5
+"""Needs no patience if over half of the memory limit is in use."""
 
-_GROWTH: Final = 1.5
-_URGENT_GROWTH: Final = 4
-_CREEP: Final = 1.02
-_CREEP_CHECKS: Final = 600
-_CHECK_INTERVAL_S: Final = 1.0
 _OLDEST: Final = 2
 _NEVER: Final = 2**31 - 1
 _PROBES: Final = 200
@@ -147,43 +138,36 @@ def count_large_request(size_bytes: int) -> None:
         each.count(size_bytes)
 
 
+def _is_memory_short() -> bool:
+    return 2 * memory_used_bytes() > memory_budget().limit_bytes
+
+
 class FullCollections:
     """Frees the cycles among frozen objects."""
 
-    def __init__(self, replicas: int, patience_checks: int = PATIENCE_CHECKS) -> None:
-        self._patience_checks = patience_checks
-        self._grown_checks = self._crept_checks = 0
-        self._replicas = replicas
+    def __init__(self, is_memory_short: Callable[[], bool] = _is_memory_short) -> None:
+        self._is_memory_short = is_memory_short
+        self._grown_checks = 0
         self._blocks = sys.getallocatedblocks()
 
-    def collect_if_due(self, replicas: int) -> None:
-        """Run a full collection if there are more allocations than ``replicas`` explain."""
-        expected = self._blocks + (replicas - self._replicas) * BLOCKS_PER_REPLICA
-        blocks = sys.getallocatedblocks()
-        self._grown_checks = self._grown_checks + 1 if blocks > _GROWTH * expected else 0
-        self._crept_checks = self._crept_checks + 1 if blocks > _CREEP * expected else 0
-        has_grown = self._grown_checks and (
-            self._grown_checks >= self._patience_checks
-            or blocks > _URGENT_GROWTH * expected
-            or 2 * memory_used_bytes() > memory_budget().limit_bytes
-        )
-        if has_grown or self._crept_checks >= _CREEP_CHECKS:
-            self._grown_checks = self._crept_checks = 0
+    def collect_if_due(self) -> None:
+        """Run a full collection if the number of allocations has grown, and that lasts."""
+        growth = sys.getallocatedblocks() / self._blocks
+        self._grown_checks = self._grown_checks + 1 if growth > _GROWTH else 0
+        is_urgent = growth > _URGENT_GROWTH and self._is_memory_short()
+        if is_urgent or self._grown_checks >= PATIENCE_CHECKS:
             gc.unfreeze()
             gc.collect()
             # Python postpones a collection in proportion to the survivors of the previous one.
             gc.collect()
-            self._replicas, self._blocks = replicas, sys.getallocatedblocks()
+            self._grown_checks, self._blocks = 0, sys.getallocatedblocks()
 
 
-async def collect_after_growth(
-    replicas: Callable[[], int], trim: Callable[[], None] = return_freed_memory
-) -> None:
+async def collect_after_growth(trim: Callable[[], None] = return_freed_memory) -> None:
     """Run full collections and return freed memory until cancelled, once the broker has started."""
-    collections = FullCollections(replicas())
-    for checks in itertools.count(1):
-        await asyncio.sleep(_CHECK_INTERVAL_S)
+    collections = FullCollections()
+    while True:
+        await asyncio.sleep(CHECK_INTERVAL_S)
         if _request_garbage:  # otherwise no survivor is frozen, and Python finds the cycles itself
-            collections.collect_if_due(replicas())
-        if checks % TRIM_CHECKS == 0:
-            trim()
+            collections.collect_if_due()
+        trim()

@@ -24,7 +24,7 @@ pytestmark = pytest.mark.skipif(
 
 BEGIN = """
 import gc, sys
-from ottla.runtime.garbage_collection import BLOCKS_PER_REPLICA, FullCollections, freeze_survivors
+from ottla.runtime.garbage_collection import PATIENCE_CHECKS, FullCollections, freeze_survivors
 
 class Cycle:
     __slots__ = ("itself",)
@@ -39,17 +39,16 @@ def count_visited(phase, info):
     if phase == "start" and info["generation"] == 2:
         visited.append(len(gc.get_objects()))
 
-visited, replicas = [], []
+visited = []
 gc.collect()
 freeze_survivors()
 gc.collect()
-full = FullCollections(0, patience_checks=1)
+full = FullCollections(lambda: False)
 gc.callbacks.append(count_visited)
 
-def add_replicas(count):
-    for _ in range(count // 100):
-        replicas.extend(cycles(BLOCKS_PER_REPLICA) for _ in range(100))
-        full.collect_if_due(len(replicas))
+def check(times):
+    for _ in range(times):
+        full.collect_if_due()
 """
 
 # The young generations hold about 24,000 objects, and a collection may start one cycle late.
@@ -98,19 +97,21 @@ def test_only_a_collector_with_three_generations_passes_the_trial(kind):
 
 def test_collector_that_fails_the_trial_gets_no_hook_and_no_full_collection():
     program = """
-import asyncio, gc, itertools
+import asyncio, gc
 from ottla.runtime.garbage_collection import collect_after_growth, freeze_survivors
 
-async def remove_replicas():
-    task = asyncio.ensure_future(collect_after_growth(itertools.count(step=-10**6).__next__))
-    await asyncio.sleep(3)
+async def grow():
+    task = asyncio.ensure_future(collect_after_growth())
+    await asyncio.sleep(1)
+    kept = [object() for _ in range(100_000)]
+    await asyncio.sleep(3600)
     task.cancel()
 
 gc.callbacks.append(lambda phase, info: gc.freeze())  # no survivor reaches the next generation
 freeze_survivors()
 full_collections = gc.get_stats()[2]["collections"]
 gc.disable()
-in_virtual_time(remove_replicas)()
+in_virtual_time(grow)()
 print(len(gc.callbacks), gc.get_stats()[2]["collections"] - full_collections)
 """
     command = [sys.executable, "-c", "from tests.virtual_time import in_virtual_time" + program]
@@ -120,10 +121,10 @@ print(len(gc.callbacks), gc.get_stats()[2]["collections"] - full_collections)
 
 def test_new_replicas_and_large_requests_cause_no_long_collection():
     program = """
-add_replicas(1_500)
+replicas = cycles(300_000)
 for _ in range(10):
     request = [[] for _ in range(30_000)]
-    full.collect_if_due(len(replicas))
+    check(1)
 print(max(visited))
 """
     assert printed(program) < VISITED_MAX
@@ -132,10 +133,10 @@ print(max(visited))
 def test_collections_are_short_again_after_a_full_one():
     program = """
 groups = cycles(600_000)
-full.collect_if_due(0)
+check(PATIENCE_CHECKS)
 assert max(visited) > 600_000
 visited.clear()
-add_replicas(1_000)
+replicas = cycles(200_000)
 print(max(visited))
 """
     assert printed(program) < VISITED_MAX
@@ -156,19 +157,16 @@ def test_large_requests_cause_collections_while_they_may_leave_garbage(used_byte
     assert len(collections) == expected
 
 
-def test_only_growth_that_lasts_causes_a_full_collection():
+def test_wave_that_passes_causes_no_full_collection():
     program = """
-full = FullCollections(0, patience_checks=3)
-for checks in (2, 2, 3):
-    assert not visited
-    wave = [object() for _ in range(sys.getallocatedblocks())]
-    for _ in range(checks):
-        full.collect_if_due(0)
+for _ in range(3):
+    wave = [object() for _ in range(5 * sys.getallocatedblocks())]
+    check(PATIENCE_CHECKS - 1)
     del wave
-    full.collect_if_due(0)
+    check(1)
 print(len(visited))
 """
-    assert printed(program) > 0
+    assert printed(program) == 0
 
 
 def test_a_little_frozen_garbage_is_freed_by_one_late_collection():
@@ -178,38 +176,28 @@ topics = cycles(before // 30)
 gc.freeze()
 del topics
 collected_at = []
-for check in range(1, 2_000):
+for number in range(1, 100):
     visited.clear()
-    full.collect_if_due(0)
-    collected_at += [check] * bool(visited)
-assert collected_at == [600], collected_at
+    check(1)
+    collected_at += [number] * bool(visited)
+assert collected_at == [PATIENCE_CHECKS], collected_at
 print(sys.getallocatedblocks() / before)
 """
     assert printed(program) < 1.01
 
 
-def test_removed_replicas_are_freed():
+def test_frozen_garbage_does_not_accumulate_while_memory_is_short():
     program = """
-before = sys.getallocatedblocks()
-add_replicas(1_000)
-replicas.clear()
-full.collect_if_due(0)
-print(sys.getallocatedblocks() / before)
-"""
-    assert printed(program) < 1.1
-
-
-def test_frozen_garbage_does_not_accumulate():
-    program = """
-add_replicas(1_000)
+groups = cycles(200_000)
+full = FullCollections(lambda: True)
 before, most = sys.getallocatedblocks(), 0
-for _ in range(40):
+for _ in range(25):
     connections = cycles(30_000)
     most = max(most, sys.getallocatedblocks())
-    full.collect_if_due(len(replicas))
+    check(1)
 print(most / before)
 """
-    assert printed(program) < 2  # without full collections, about 5
+    assert printed(program) < 2  # without full collections, over 3
 
 
 @in_virtual_time
@@ -219,7 +207,7 @@ async def test_freed_memory_is_returned_once_per_minute():
 
     with suppress(TimeoutError):
         async with asyncio.timeout(150):
-            await collect_after_growth(lambda: 0, lambda: returned_s.append(loop.time() - began_s))
+            await collect_after_growth(lambda: returned_s.append(loop.time() - began_s))
 
     assert returned_s == pytest.approx([60, 120])
 

@@ -203,7 +203,7 @@ class _Serving:
         broker = Broker(self._config, pages=lambda: isolated_console_of(self._config, broker))
         if not await self._start(broker):
             return
-        collecting = asyncio.ensure_future(collect_after_growth(lambda: broker.replica_count))
+        collecting = asyncio.ensure_future(collect_after_growth())
         try:
             if self._administrator is not None:
                 await asyncio.to_thread(

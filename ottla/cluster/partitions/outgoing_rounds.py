@@ -153,6 +153,10 @@ class OutgoingRounds:
             self._overlap_timer = None
         return waiting
 
+    def forget(self, flushes: LogFlushes) -> None:
+        """Leave a log out of the next round."""
+        self._waiting.pop(flushes, None)
+
     def send(self) -> None:
         """Send the round that was taken."""
         now_s = self._loop.time()

@@ -33,6 +33,7 @@ from ottla.model.image import TopicImage
 from ottla.model.share_delivery import AcknowledgeType
 from ottla.record.subscription_ids import GroupPosition
 from ottla.runtime.deadline_timer import DeadlineTimer
+from ottla.runtime.weak_calls import weakly
 
 STORE_TIMEOUT_MS: Final = 8_000
 """For storing acknowledgements that a client waits for, and for leaving; outlasts a failover."""
@@ -72,7 +73,7 @@ class GroupSubscription(BaseSubscription, Generic[Lane]):
         self._ledger: Ledger[Lane] = Ledger(
             window=request.max_unacknowledged, ack_timeout_ms=request.ack_timeout_ms
         )
-        self._timer = DeadlineTimer(shared.clock, self._tick)
+        self._timer = DeadlineTimer(shared.clock, weakly(self, GroupSubscription._tick))
         self._has_joined = False
         self._expired_ack_ids: list[str] = []
 

@@ -7,6 +7,7 @@ looked at, and they take turns, so idle partitions cost nothing and busy ones st
 
 from __future__ import annotations
 
+import weakref
 from collections.abc import Iterator
 from typing import Final, Protocol
 
@@ -60,7 +61,8 @@ class TopicReader:
         self, feeds: Feeds, owner: ReaderOwner, topic: str, topic_id: TopicId, *, committed: bool
     ) -> None:
         self._feeds = feeds
-        self._owner = owner
+        self._owner: ReaderOwner = weakref.proxy(owner)
+        """It calls :meth:`clear` before it goes, and a strong reference would be a cycle."""
         self._topic = topic
         self._topic_id = topic_id
         self._committed = committed

@@ -25,9 +25,10 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Coroutine, Sequence
+from contextlib import AbstractContextManager
 from contextvars import copy_context
 from functools import partial
-from typing import Any, Final, Protocol
+from typing import Any, Final, Protocol, TypeAlias
 
 from msgspec import Struct
 
@@ -65,12 +66,22 @@ KAFKA_BYTES_BEGUN_MAX: Final = 32 * MIB
 disk. One second of a fast disk; by default, clients have five requests in flight.
 """
 
+KAFKA_LOOKUPS_PER_TURN_MAX: Final = 32
+"""ListOffsets requests of one connection that share a turn, of about a millisecond."""
+
+_LIST_OFFSETS: Final = int(ApiKey.LIST_OFFSETS)
+
+_Unfinished: TypeAlias = tuple[Request, Awaitable[Message | None]]
+
 
 class Outlet(Protocol):
     """The connection, as its pipeline sees it."""
 
     def send(self, response: Sequence[Buffer], reservation: Reservation | None) -> None:
         """Send the parts of a response, one after another; then release its memory."""
+
+    def corked(self) -> AbstractContextManager[None]:
+        """Hold back small responses, and send them with one write when the context ends."""
 
     def may_begin(self) -> bool:
         """Whether the client reads its responses; if not, :meth:`Pipeline.resume` follows later."""
@@ -180,12 +191,13 @@ class Pipeline:
         self._line.clear()
         self._closing_error = None
 
-    def left(self) -> None:
+    def left(self, outlet: Outlet) -> None:
         """Cancel everything except the Produce requests of a client that has disconnected.
 
         A producer with ``acks=0`` may disconnect right after sending. All its records are appended,
-        as in Kafka.
+        as in Kafka. ``outlet`` replaces the connection, with which this is a reference cycle.
         """
+        self._outlet = outlet
         unserved = deque(frame for frame in self._waiting if frame.api_key == ApiKey.PRODUCE)
         is_appending = self._awaited is not None and self._awaited.api_key == ApiKey.PRODUCE
         appending = self._worker if is_appending else None
@@ -251,12 +263,28 @@ class Pipeline:
 
     def _begin_next(self) -> None:
         api_key = self._waiting[0].api_key
-        if (unfinished := self._call_handler()) is not None:
+        unfinished = self._call_lookups() if api_key == _LIST_OFFSETS else self._call_handler()
+        if unfinished is not None:
             request, outcome = unfinished
             awaited = _Awaited(request, api_key)
             self._start_worker(awaited, self._work(awaited, outcome))
 
-    def _call_handler(self) -> tuple[Request, Awaitable[Message | None]] | None:
+    def _call_lookups(self) -> _Unfinished | None:
+        """Begin consecutive ListOffsets requests in one turn, and send their responses together.
+
+        A starting consumer of librdkafka sends one per partition. A turn and a write for each would
+        cost several times as much as the lookups.
+        """
+        self._will_resume = True  # The caller continues.
+        with self._outlet.corked():
+            for _ in range(KAFKA_LOOKUPS_PER_TURN_MAX):
+                unfinished = self._call_handler()
+                if unfinished or not self._may_begin() or self._waiting[0].api_key != _LIST_OFFSETS:
+                    break
+        self._will_resume = False
+        return unfinished
+
+    def _call_handler(self) -> _Unfinished | None:
         """Begin the next request; return it if a worker must await its outcome."""
         frame = self._waiting.popleft()
         self._waiting_bytes -= frame.size
@@ -302,28 +330,12 @@ class Pipeline:
         self._worker.add_done_callback(partial(self._worker_ended, awaited))
 
     async def _work(self, awaited: _Awaited, outcome: Awaitable[Message | None]) -> None:
-        """Serve a request, and then those of its kind that follow it, while the turn lasts.
-
-        A starting consumer of librdkafka sends one ListOffsets per partition.
-        """
-        worker, work = self._worker, WORK_BY_API_KEY[awaited.api_key]
-        while True:
-            request, outcome = awaited.request, scheduled(outcome, work)
-            if request.time_rate is not None:
-                outcome = measured(outcome, request.time_rate.spend)
-            self._lanes[work].run(partial(self._worked, request, await outcome))
-            if not self._may_continue(awaited) or (unfinished := self._call_handler()) is None:
-                self.resume()
-                return
-            awaited.request, outcome = unfinished
-            self._worker = worker
-
-    def _may_continue(self, awaited: _Awaited) -> bool:
-        return (
-            self._may_begin()
-            and self._waiting[0].api_key == awaited.api_key
-            and self._scheduler.has_time_left()
-        )
+        request, work = awaited.request, WORK_BY_API_KEY[awaited.api_key]
+        outcome = scheduled(outcome, work)
+        if request.time_rate is not None:
+            outcome = measured(outcome, request.time_rate.spend)
+        self._lanes[work].run(partial(self._worked, request, await outcome))
+        self.resume()
 
     def _worked(self, request: Request, response: Message | None) -> None:
         if self._is_cancelled:

@@ -471,7 +471,7 @@ async def test_response_to_a_client_that_has_left_releases_its_memory(make):
     client.writer.close()
     await connection.lost
 
-    connection.send([b"late"], reservation)
+    connection._pipeline._outlet.send([b"late"], reservation)
 
     assert memory.used_bytes == 0
 

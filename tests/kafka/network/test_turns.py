@@ -1,22 +1,28 @@
 """A connection's requests wait for their turns before they are decoded, and keep their order."""
 
 import asyncio
+import random
 
-from ottla.kafka.handling import KnownResponse
-from ottla.runtime.scheduler import SLICE_S, Client, Scheduler, running_scheduler
+import pytest
+
+from ottla.kafka.handling import DisconnectError, KnownResponse
+from ottla.kafka.network.pipeline import KAFKA_LOOKUPS_PER_TURN_MAX
+from ottla.runtime.scheduler import SLICE_S, Client, Scheduler, Work, running_scheduler
+from ottla.wire.api_keys import ApiKey
+from ottla.wire.frames import write_request_frame
+from ottla.wire.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from ottla.wire.messages.produce import ProduceResponse
-from tests.kafka.network.servers import alive
+from tests.kafka.network.servers import alive, served
 
 
 class Handlers:
     """Heartbeats of a given cost, and writes; both note their clients."""
 
     def __init__(self, cost_s=10 * SLICE_S):
-        self.served, self.tasks, self._cost_s = [], set(), cost_s
+        self.served, self._cost_s = [], cost_s
 
     async def heartbeat(self, context, request):
         self.served.append(context.client_id)
-        self.tasks.add(asyncio.current_task())
         running_scheduler().charge(self._cost_s)
         return await alive(context, request)
 
@@ -49,7 +55,7 @@ async def test_write_and_another_application_pass_a_flood_of_heartbeats(make):
     assert {"write", "other"} <= set(handlers.served[:10])
 
 
-async def test_pipelined_requests_share_workers_and_are_answered_in_order(make):
+async def test_pipelined_requests_are_answered_in_order(make):
     handlers = Handlers(SLICE_S / 5)
     clients = await known_clients(await make(heartbeat=handlers.heartbeat), "a", 10)
 
@@ -59,7 +65,51 @@ async def test_pipelined_requests_share_workers_and_are_answered_in_order(make):
 
     for client in clients:
         assert [await client.beaten() for _ in range(20)] == list(range(20))
-    assert len(handlers.tasks) < len(handlers.served) * 3 / 4
+
+
+async def looking_up(make, kinds):
+    """Send a ListOffsets request of each kind at once; return the client."""
+
+    async def later(response):
+        return response
+
+    def look_up(_context, request):
+        response = ListOffsetsResponse(throttle_time_ms=request.replica_id)
+        if kinds[request.replica_id] == "fatal":
+            raise DisconnectError("no")
+        return KnownResponse(response) if kinds[request.replica_id] == "known" else later(response)
+
+    server = await make(others=[served(ApiKey.LIST_OFFSETS, (7, 7), look_up)])
+    client = await server.connect()
+    client.writer.writelines(
+        part
+        for number in range(len(kinds))
+        for part in write_request_frame(
+            ApiKey.LIST_OFFSETS, 7, number, "a", ListOffsetsRequest(replica_id=number)
+        )
+    )
+    return client
+
+
+@pytest.mark.parametrize("seed", range(10))
+async def test_lookups_before_a_fatal_one_are_all_answered_in_order(make, seed):
+    chance = random.Random(seed)
+    kinds = chance.choices(["known", "read"], [20, 1], k=chance.randrange(1, 100))
+    client = await looking_up(make, [*kinds, "fatal", "known"])
+
+    for number in range(len(kinds)):
+        correlation_id, response = await client.receive(ApiKey.LIST_OFFSETS, 7)
+        assert correlation_id == response.throttle_time_ms == number
+    assert await client.reader.read() == b""
+
+
+async def test_consecutive_lookups_share_a_bounded_turn(make):
+    client = await looking_up(make, ["known"] * (KAFKA_LOOKUPS_PER_TURN_MAX + 1))
+
+    for _ in range(KAFKA_LOOKUPS_PER_TURN_MAX + 1):
+        await client.receive_frame()
+
+    assert running_scheduler().lanes[Work.REQUEST].turns == 2
 
 
 async def test_cost_of_a_request_is_charged_to_its_client(make):

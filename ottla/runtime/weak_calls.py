@@ -1,0 +1,24 @@
+"""Callbacks that do not keep their owner alive.
+
+An object that gives one of its methods to a part of itself, such as its timer, is a reference
+cycle. If it has lived for a while, only a full garbage collection would free it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import TypeVar
+from weakref import ref
+
+Owner = TypeVar("Owner")
+
+
+def weakly(owner: Owner, method: Callable[[Owner], None]) -> Callable[[], None]:
+    """Return a callback that calls ``method`` of ``owner``, unless that has been freed."""
+    return partial(_call, ref(owner), method)
+
+
+def _call(reference: ref[Owner], method: Callable[[Owner], None]) -> None:
+    if (owner := reference()) is not None:
+        method(owner)
