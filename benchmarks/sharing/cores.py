@@ -20,8 +20,12 @@ _PRIORITY_GAP: Final = 15
 
 
 def for_brokers() -> list[str]:
-    """Return the prefix of a measured broker's command."""
-    return _on(_cores()[:1], 0)
+    """Return the prefix of a measured broker's command, which gives it its own session.
+
+    Linux gives each session one weight, and divides that among the cores by its runnable threads.
+    In the clients' session, a broker would lose its core for seconds to any other process.
+    """
+    return ["setsid", *_on(_cores()[:1], 0)]
 
 
 def for_tenants() -> list[str]:
