@@ -32,8 +32,8 @@ from ottla.model.acls import (
 )
 from ottla.model.ip_addresses import canonical_host
 from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX
-from ottla.runtime.cache import Memo
 from ottla.model.topic_names import SCHEDULED_RECORDS
+from ottla.runtime.cache import Memo
 from ottla.security.peer import spellings_of
 
 _IMPLIED_BY: Final = {
