@@ -85,18 +85,18 @@ def _commit(measured: Measured) -> str:
 
 
 def _failed(scores: Sequence[Score], ours: Record, theirs: Record) -> Iterator[str]:
-    """Yield a row for each case that did not pass, with its reason."""
+    """Yield a row for the cases of a suite that did not pass for the same reason."""
     there = {(each.suite, each.case): each.outcome for each in theirs.results}
     for score in scores:
         excused = {each.case: reason for each, reason in score.excused}
+        cases: dict[str, list[str]] = {}
         for each in ours.results:
             if each.suite == score.name and each.outcome not in (Outcome.PASSED, Outcome.LEFT_OUT):
                 why = excused.get(each.case) or f"unexpected: {each.detail}"
                 other = there.get((each.suite, each.case), "-")
-                yield (
-                    f"| `{score.name}` | {_cell(each.case)} | {each.outcome} | {other} "
-                    f"| {_cell(why)} |\n"
-                )
+                cases.setdefault(f"{each.outcome} | {other} | {_cell(why)}", []).append(each.case)
+        for verdict, names in cases.items():
+            yield f"| `{score.name}` | {_cell(', '.join(names))} | {verdict} |\n"
 
 
 def _left_out(scores: Sequence[Score]) -> Iterator[str]:
