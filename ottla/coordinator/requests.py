@@ -202,6 +202,9 @@ class ConsumerHeartbeat(GroupRequest["ConsumerHeartbeatResult"], frozen=True, kw
     client_host: str
     requires_member_id: bool = True
     """The client must have made its own member id (KIP-1082)."""
+    may_miss_responses: bool = False
+    """The client may not send a full heartbeat after a lost response, as librdkafka after a
+    timeout. Its assignment is then repeated until it reports that it owns just that."""
     access: TopicAccess | None = None
     """Limits the topics that the member's expression matches; ``None``: no limit."""
 
@@ -409,6 +412,8 @@ class ListGroups(Struct, frozen=True, kw_only=True):
 
     states: Collection[str] = field(default_factory=tuple)
     types: Collection[str] = field(default_factory=tuple)
+    reports_gaps: bool = False
+    """Fail if the lists of all brokers together may lack groups; the caller cannot check that."""
 
 
 class GroupSummary(NamedTuple):

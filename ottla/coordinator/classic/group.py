@@ -22,7 +22,9 @@ that one whose response is lost is not counted twice.
 *Syncing.* The leader's assignments are written to the log with the whole group, and then all
 members get theirs. Until then the generation is not in the log: a new coordinator knows only the
 previous one, and a member with a later one must rejoin. A member that does not request its
-assignment within the rebalance timeout is removed.
+assignment within the rebalance timeout is removed. Meanwhile the stored generation is *amended*
+when a member leaves, or a static one gets a new id. Otherwise a new coordinator would wait a whole
+session for the first, and fence the second.
 
 *Sessions.* A member without a heartbeat for its session timeout is removed, unless it is waiting
 for our response and so cannot send one. If its connection closes while it waits, its session
@@ -41,12 +43,12 @@ from enum import Enum
 from typing import Final
 
 from ottla.config.group_settings import GroupSettings
-from ottla.coordinator.classic.log import as_stored, members_of
+from ottla.coordinator.classic.log import amended, as_stored, members_of
 from ottla.coordinator.classic.member import PER_MEMBER_BYTES, ClassicMember
 from ottla.coordinator.classic.members import ClassicMembers
 from ottla.coordinator.classic.subscription import CONSUMER_PROTOCOL_TYPE, subscribed_topics
 from ottla.coordinator.effects import Effects, GroupRecord, Token
-from ottla.coordinator.records import StoredGroup, group_record, group_tombstone
+from ottla.coordinator.records import StoredGroup, group_record, group_tombstone, read_group
 from ottla.coordinator.requests import Joined, JoinedMember, Synced
 from ottla.coordinator.stored_time import Correction, StoredTime
 from ottla.coordinator.timers import Timers
@@ -61,6 +63,11 @@ from ottla.model.limits import CLASSIC_GROUP_MEMBERS_MAX, MIB
 GROUP_RECORD_BYTES_MAX: Final = 4 * MIB
 """The largest record in ``__consumer_offsets``: a classic group with all its subscriptions and
 assignments. Half of the largest batch, or 1,000 members with 4 KiB each.
+"""
+
+AMENDED_BYTES_MAX: Final = 4 * MIB
+"""Of a stored generation, for members that leave. Each rewrites the whole record, so a large group
+that stops would otherwise write the square of its size.
 """
 
 _NO_MEMBER_MIN_MS: Final = 1_000
@@ -103,6 +110,7 @@ class ClassicGroup:
         """What its consumers read; ``None`` if they are none, or send it in another format."""
         self.stored: GroupRecord | None = None
         """Its records in the log."""
+        self._amended_bytes = 0
         self._silent_at: Timers[str] = Timers()
         """When members were silent too long, by their ids, also of those that are expected."""
         self._join_deadline_ms: int | None = None
@@ -188,6 +196,8 @@ class ClassicGroup:
         """Rebalance without those that were taken out."""
         if not self.is_empty:
             self.rebalance(now_ms, effects)
+        if not self.is_empty and self._amended_bytes < AMENDED_BYTES_MAX:
+            self._amend(effects)
 
     def rename(self, member: ClassicMember, member_id: str) -> None:
         """Give a static member, which waits for nothing, another id."""
@@ -301,12 +311,15 @@ class ClassicGroup:
         self.protocol_name = self.members.choose_protocol()
         self.note_topics()
         self._enter(ClassicState.COMPLETING_REBALANCE, now_ms)
+        if any(member.group_instance_id is not None for member in self.members):
+            self._amend(effects)
         for member in self.members:
             member.is_new = False
             token = self.members.stop_waiting(member)
             if token is not None:
                 self.is_alive(member, now_ms)
-                effects.answer(token, self.joined(member), after_commit=False)
+                is_static = member.group_instance_id is not None
+                effects.answer(token, self.joined(member), after_commit=is_static)
             self._not_synced.add(member.member_id)
         self._sync_deadline_ms = now_ms + self.members.rebalance_timeout_ms
 
@@ -455,8 +468,17 @@ class ClassicGroup:
             generation_id=self.generation_id,
             state_since_ms=self.state_since_ms,
         )
-        self.stored = group_record(self.group_id, stored)
+        self.stored, self._amended_bytes = group_record(self.group_id, stored), 0
         effects.records.append(self.stored)
+
+    def _amend(self, effects: Effects) -> None:
+        if self.stored is None or self.stored.value is None:
+            return
+        self._amended_bytes += len(self.stored.value)
+        before = read_group(self.stored.value)
+        if (after := amended(before, self.members)) != before:
+            self.stored = group_record(self.group_id, after)
+            effects.records.append(self.stored)
 
     def correct(self, correction: Correction, effects: Effects) -> None:
         """Correct the time of the last change of state, from which an empty group expires."""

@@ -8,6 +8,7 @@ from ottla.coordinator.classic.member import ClassicMember
 from ottla.coordinator.classic.members import ClassicMembers
 from ottla.coordinator.records import StoredGroup, StoredMember
 from ottla.coordinator.requests import MemberProtocol
+from ottla.model.replacing import replace
 
 
 def as_stored(
@@ -39,6 +40,26 @@ def as_stored(
             for member in members
         ),
     )
+
+
+def amended(stored: StoredGroup, members: ClassicMembers) -> StoredGroup:
+    """Return a stored generation with what has become of its members since.
+
+    A static member has its present id. A member that is gone has a session timeout of zero, so a
+    coordinator of any version that loads the record removes it at once, and rebalances.
+    """
+    present: dict[str | None, StoredMember] = {}
+    for one in stored.members:
+        instance_id = one.group_instance_id
+        now = members.of_instance(instance_id) if instance_id else members.get(one.member_id)
+        present[one.member_id] = replace(
+            one,
+            member_id=one.member_id if now is None else now.member_id,
+            session_timeout_ms=0 if now is None else now.session_timeout_ms,
+        )
+    leader = present.get(stored.leader_id)
+    leader_id = stored.leader_id if leader is None else leader.member_id
+    return replace(stored, leader_id=leader_id, members=tuple(present.values()))
 
 
 def members_of(stored: StoredGroup) -> Iterator[ClassicMember]:

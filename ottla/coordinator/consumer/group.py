@@ -24,7 +24,9 @@ until its session expires; a successor with the same group instance id takes ove
 assignment.
 
 The group's state is in its records, so a new coordinator continues with the members' current
-epochs, and no partition moves. Only the timeouts restart.
+epochs, and no partition moves. Only the timeouts restart. A static member may have stopped while
+it had no coordinator to tell, so one that stays silent at the new coordinator counts as having
+left temporarily.
 
 Some members may use the classic protocol; :mod:`ottla.coordinator.mixed` serves them.
 """
@@ -32,9 +34,10 @@ Some members may use the classic protocol; :mod:`ottla.coordinator.mixed` serves
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from typing import Final
 
 from ottla.config.group_settings import GroupSettings
-from ottla.coordinator.consumer.assignment import Partitions, as_lists
+from ottla.coordinator.consumer.assignment import NOTHING, Partitions, as_lists
 from ottla.coordinator.consumer.current_assignment import CurrentAssignment
 from ottla.coordinator.consumer.member import ConsumerMember, MemberProfile
 from ottla.coordinator.consumer.members import check_epoch
@@ -55,6 +58,7 @@ from ottla.coordinator.requests import (
 )
 from ottla.coordinator.subscription_members import is_subscriber
 from ottla.model.errors import (
+    CoordinatorLoadInProgressError,
     GroupMaxSizeReachedError,
     IllegalGenerationError,
     InconsistentGroupProtocolError,
@@ -69,6 +73,10 @@ from ottla.model.errors import (
 from ottla.model.image import ClusterImage
 from ottla.model.limits import CONSUMER_GROUP_MEMBERS_MAX, TOPIC_EXPRESSIONS_PER_GROUP_MAX
 from ottla.wire.group_records import RecordKey, RecordValue
+
+SILENT_HEARTBEATS: Final = 2
+"""Heartbeat intervals after which a running member has reached a new coordinator: one to notice the
+change, and one to spare."""
 
 
 class ConsumerGroup:
@@ -161,6 +169,7 @@ class ConsumerGroup:
             FencedMemberEpochError: it is in another epoch, and must join again.
             FencedInstanceIdError: another member has its instance id.
             UnreleasedInstanceIdError: it joins, and a member that has its instance id is there.
+            CoordinatorLoadInProgressError: it joins, and that member may still be there.
             GroupMaxSizeReachedError: it joins, and the group is full.
             InvalidRegularExpressionError: what it subscribes by is none.
             InvalidRequestError: the group has too many different expressions.
@@ -370,7 +379,7 @@ class ConsumerGroup:
         self, request: ConsumerHeartbeat, now_ms: int, effects: Effects
     ) -> ConsumerHeartbeatResult:
         owned = _owned(request)
-        before = self._find(request, owned)
+        before = self._find(request, owned, now_ms)
         old_profile = MemberProfile()
         if before is not None and before.profile.classic is None:
             old_profile = before.profile
@@ -387,16 +396,15 @@ class ConsumerGroup:
             now_ms=now_ms,
             effects=effects,
         )
-        return self._answer(
-            member,
-            with_assignment=(
-                request.member_epoch != earlier.member_epoch
-                or _is_full(request)
-                or _are_others(earlier, member.current)
-            ),
-        )
+        has_changed = _are_others(earlier, member.current)
+        if member.is_unconfirmed or (has_changed and request.may_miss_responses):
+            member.is_unconfirmed = not _owns_just(owned, member.current)
+        is_due = has_changed or request.member_epoch != earlier.member_epoch or _is_full(request)
+        return self._answer(member, with_assignment=is_due or member.is_unconfirmed)
 
-    def _find(self, request: ConsumerHeartbeat, owned: Partitions | None) -> ConsumerMember | None:
+    def _find(
+        self, request: ConsumerHeartbeat, owned: Partitions | None, now_ms: int
+    ) -> ConsumerMember | None:
         """Return the member that speaks, or whose place it takes; ``None`` if it is new."""
         joins = request.member_epoch == ConsumerJoin.JOIN
         instance_id = request.group_instance_id
@@ -407,6 +415,8 @@ class ConsumerGroup:
                     f"member {member.member_id!r} of group {self.group_id!r} uses the classic "
                     "protocol; join with another member id"
                 )
+            if owned is None and request.may_miss_responses:
+                owned = NOTHING  # Its epoch rose only when it owned nothing beyond its assignment.
             check_epoch(member, request.member_epoch, owned)
             return member
         holder = None if instance_id is None else self._members.static(instance_id)
@@ -416,12 +426,30 @@ class ConsumerGroup:
         has_left = holder.current.member_epoch == ConsumerJoin.LEAVE_FOR_A_WHILE
         # A static member of the classic protocol stops without leaving.
         if not has_left and holder.profile.classic is None:
-            raise UnreleasedInstanceIdError(
-                f"group instance id {instance_id!r} of group {self.group_id!r} belongs to member "
-                f"{holder.member_id!r}, which has not left; {request.member_id!r} must wait until "
-                "that member's session expires"
-            )
+            self._check_released(holder, request, now_ms)
         return holder
+
+    def _check_released(
+        self, holder: ConsumerMember, request: ConsumerHeartbeat, now_ms: int
+    ) -> None:
+        """Raise unless a joining member may take the place of one that is not known to be gone."""
+        if holder.member_id == request.member_id:
+            return
+        taken = (
+            f"group instance id {request.group_instance_id!r} of group {self.group_id!r} belongs "
+            f"to member {holder.member_id!r}"
+        )
+        if holder.loaded_at_ms is None:
+            raise UnreleasedInstanceIdError(
+                f"{taken}, which has not left; {request.member_id!r} must wait until that "
+                "member's session expires"
+            )
+        interval_ms = self._state.settings.consumer_heartbeat_interval_ms
+        if now_ms < holder.loaded_at_ms + SILENT_HEARTBEATS * interval_ms:
+            # Clients retry after this error; the other one is fatal.
+            raise CoordinatorLoadInProgressError(
+                f"{taken}, which has not reached the new coordinator yet; retry"
+            )
 
     def check_room(self, member_id: str) -> None:
         """Raise :exc:`GroupMaxSizeReachedError` if the group is full, unless this is a member."""
@@ -510,6 +538,14 @@ def _is_full(request: ConsumerHeartbeat) -> bool:
             request.subscribed_topic_names is not None or request.subscribed_topic_regex is not None
         )
     )
+
+
+def _owns_just(owned: Partitions | None, current: CurrentAssignment) -> bool:
+    """Return whether a heartbeat reports exactly the member's assignment."""
+    if owned is None:
+        return False
+    assigned = {topic_id: epochs.keys() for topic_id, epochs in current.assigned.items()}
+    return assigned == {topic_id: numbers for topic_id, numbers in owned.items() if numbers}
 
 
 def _are_others(before: CurrentAssignment, after: CurrentAssignment) -> bool:

@@ -133,12 +133,17 @@ class ConsumerMember(Struct):
     topic_filter: TopicFilter = field(default_factory=TopicFilter)
     quiet_answer: ConsumerHeartbeatResult | None = None
     """What it is answered while nothing has changed; made when it is first needed."""
+    is_unconfirmed: bool = False
+    """It may have missed the response with its assignment, and has not reported that it owns it."""
+    loaded_at_ms: int | None = None
+    """When this coordinator read it from the log; ``None`` once it has sent a heartbeat here."""
 
     def changes_nothing(self, request: ConsumerHeartbeat) -> bool:
         """Return whether a heartbeat only keeps the member alive, in the right epoch."""
         profile = self.profile
         return (
             request.member_epoch == self.current.member_epoch > 0
+            and not self.is_unconfirmed
             and profile.classic is None
             and request.owned is None
             and request.subscribed_topic_names is None

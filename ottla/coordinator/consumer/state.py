@@ -220,6 +220,7 @@ class ConsumerGroupState:
         if classic is not None:
             timeout_ms = classic.session_timeout_ms
         self.sessions.set(member.member_id, now_ms + timeout_ms)
+        member.loaded_at_ms = None
 
     def await_step(self, member: ConsumerMember, now_ms: int) -> None:
         """Let a member be out unless it takes its next step within its rebalance timeout."""
@@ -352,6 +353,7 @@ class ConsumerGroupState:
             self.members.add(member)
             self.subscriptions.add(profile)
             self.begin_session(member, now_ms)
+            member.loaded_at_ms = now_ms
             self._follow_revocation(member, now_ms)
         self._expire_orphans(now_ms)
         if self.members:

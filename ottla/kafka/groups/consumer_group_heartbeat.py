@@ -66,6 +66,7 @@ def _heartbeat(
         client_id=context.client_id,
         client_host=client_host(context.connection),
         requires_member_id=context.api_version >= _OWN_MEMBER_ID_FROM,
+        may_miss_responses=True,
     )
 
 
