@@ -15,13 +15,13 @@ from typing import Final, TypeAlias
 from ottla.backup.errors import BackupError
 from ottla.backup.selection import Selection
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.copied_offsets import commit_copied_offsets
 from ottla.client.admin.session import session_of
 from ottla.client.admin.values import CreatedTopic
 from ottla.client.backoff import Retries
-from ottla.client.coordinators import GroupCoordinator
-from ottla.client.group_offsets import Committer, OffsetAndMetadata, commit_offsets
+from ottla.client.group_offsets import OffsetAndMetadata
 from ottla.coordinator.records import read_offset, read_offset_names, split_offset_key
-from ottla.model.errors import GroupIdNotFoundError, OttlaError, UnknownMemberIdError
+from ottla.model.errors import GroupIdNotFoundError, UnknownMemberIdError
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.record.records import Record, iterate_records
@@ -98,24 +98,15 @@ async def _commit(
     offsets: Mapping[TopicPartition, OffsetAndMetadata],
     topic: CreatedTopic,
 ) -> None:
-    session = session_of(admin)
-    coordinator = GroupCoordinator(group, session.connections, session.metadata, session.settings)
-    topic_ids = dict.fromkeys(offsets, topic.topic_id.bytes)
-    retries = Retries(session.connections, session.settings.request_timeout_ms)
-    while True:
-        try:
-            await commit_offsets(
-                coordinator, offsets, Committer(), topic_ids=topic_ids, forces=True
-            )
-        except UnknownMemberIdError:
-            raise BackupError(
-                f"group {group!r} has active members, which its coordinator is too old to remove; "
-                "stop them, or omit --with-offsets"
-            ) from None
-        except OttlaError as error:  # The coordinator may not have the new topic yet.
-            await retries.wait_or_raise(error)
-        else:
-            return
+    try:
+        await commit_copied_offsets(
+            session_of(admin), group, offsets, topic_id=topic.topic_id.bytes, forces=True
+        )
+    except UnknownMemberIdError:
+        raise BackupError(
+            f"group {group!r} has active members, which its coordinator is too old to remove; "
+            "stop them, or omit --with-offsets"
+        ) from None
 
 
 async def _members(admin: Admin, group: str) -> int:

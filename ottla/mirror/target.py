@@ -13,12 +13,11 @@ from msgspec import Struct
 from ottla.backup.batches import records_in
 from ottla.backup.leaders import Leaders
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.copied_offsets import commit_copied_offsets
 from ottla.client.admin.logs import Logs, describe_existing
 from ottla.client.admin.sizes import with_sizes
 from ottla.client.admin.values import NewTopic
-from ottla.client.backoff import Retries
-from ottla.client.coordinators import GroupCoordinator
-from ottla.client.group_offsets import Committer, OffsetAndMetadata, commit_offsets
+from ottla.client.group_offsets import OffsetAndMetadata
 from ottla.config.mirroring import revision_of
 from ottla.config.topic_settings import (
     MIRROR_REVISION,
@@ -29,7 +28,7 @@ from ottla.config.topic_settings import (
 from ottla.grpc_common.fields import field_start
 from ottla.mirror.origin import Origin
 from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource
-from ottla.model.errors import GroupIdNotFoundError, NonEmptyGroupError, OttlaError
+from ottla.model.errors import GroupIdNotFoundError, NonEmptyGroupError
 from ottla.model.ids import TopicPartition
 from ottla.model.mirroring import PROBLEM_CHARACTERS_MAX, MirrorStatus
 from ottla.record.batch import RecordBatch
@@ -193,23 +192,14 @@ class Target:
         self, group: str, copy: Copy, offsets: Mapping[TopicPartition, OffsetAndMetadata]
     ) -> bool:
         """Commit a group's offsets in one copy. Return false if the group has moved here."""
-        session = self._leaders.session
-        coordinator = GroupCoordinator(
-            group, session.connections, session.metadata, session.settings
-        )
-        topic_ids = dict.fromkeys(offsets, copy.topic_id.bytes)
-        retries = Retries(session.connections, session.settings.request_timeout_ms)
-        while True:
-            try:
-                await commit_offsets(
-                    coordinator, offsets, Committer(), topic_ids=topic_ids, is_mirrored=True
-                )
-            except NonEmptyGroupError:
-                return False
-            except OttlaError as error:  # The coordinator may not have the new topic yet.
-                await retries.wait_or_raise(error)
-            else:
-                return True
+        session, topic_id = self._leaders.session, copy.topic_id.bytes
+        try:
+            await commit_copied_offsets(
+                session, group, offsets, topic_id=topic_id, is_mirrored=True
+            )
+        except NonEmptyGroupError:
+            return False
+        return True
 
     async def topics_read_by(self, group: str) -> set[str]:
         """Return the topics that a group's members are assigned in this cluster."""
