@@ -12,6 +12,7 @@ from ottla.broker.control_wiring import ControlParts
 from ottla.cluster.agreement.settings import ConfirmedSettings
 from ottla.cluster.api.services import TopicsService
 from ottla.cluster.api.share_state import ShareStateStore
+from ottla.cluster.controller.catch_up import MetadataCatchUp
 from ottla.cluster.controller.lease import Lease
 from ottla.cluster.coordinator.coordinator_topic import CoordinatorTopic, CoordinatorTopicConfig
 from ottla.cluster.coordinator.lags import Measure
@@ -49,6 +50,7 @@ def wire_groups(
     partitions: ReplicaManager,
     log_context: GroupLogContext,
     lease: Lease,
+    catch_up: MetadataCatchUp,
     confirmed: ConfirmedSettings,
     machine: type[GroupShard] = GroupShard,
 ) -> GroupShards:
@@ -59,6 +61,7 @@ def wire_groups(
         metadata=metadata,
         partitions=partitions,
         log_context=log_context,
+        catch_up=catch_up.attempt,
         shard_context=ShardContext(
             new_machine=partial(
                 machine,

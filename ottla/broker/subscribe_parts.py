@@ -12,6 +12,7 @@ from ottla.cluster.api.services import Services
 from ottla.cluster.rpc.subscription_relay import RelayLinks
 from ottla.cluster.subscribe.decoding import Decoder
 from ottla.cluster.subscribe.feeds import Feeds
+from ottla.cluster.subscribe.leaves import LeaveForwarding
 from ottla.cluster.subscribe.peers import Peers
 from ottla.cluster.subscribe.queue_setup import QueueSetup
 from ottla.cluster.subscribe.relay import Handlers, RelaySession
@@ -113,7 +114,8 @@ class SubscribeParts:
         self._new_session = lambda: RelaySession(
             services, groups, gate, control.lease, service.handlers | self.other_handlers
         )
-        return replace(services, subscribe=service)
+        forwarding = LeaveForwarding(services.groups, peers, control.broker_id)
+        return replace(services, subscribe=service, groups=forwarding)
 
     async def run(self) -> None:
         """Supervise until cancelled."""

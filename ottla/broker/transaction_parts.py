@@ -154,6 +154,7 @@ def _shards(
         partitions=replicas,
         topic=TRANSACTION_STATE,
         new_shard=new_shard,
+        catch_up=control.catch_up.attempt,
     )
 
 

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
 from typing import TypeVar
 
 from ottla.cli.client_loop import run_client
 from ottla.cli.connection import Connection
+from ottla.cli.failure import CommandError
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.lists import OnIncomplete
+from ottla.model.errors import OttlaError
 
 T = TypeVar("T")
 
@@ -20,3 +24,12 @@ def with_admin(connection: Connection, call: Callable[[Admin], Awaitable[T]]) ->
             return await call(admin)
 
     return run_client(run())
+
+
+@contextmanager
+def failing_if_incomplete() -> Iterator[OnIncomplete]:
+    """Yield ``on_incomplete`` for a list. The command prints the rest, and then fails."""
+    gaps: list[OttlaError] = []
+    yield gaps.append
+    if gaps:
+        raise CommandError(str(gaps[0]))

@@ -117,7 +117,8 @@ async def _group_page(page: Page, name: str) -> Response:
 async def _listed(page: Page) -> list[GroupListing]:
     """Return the groups that match the search, those with members first."""
     wanted = page.asked("find").lower()
-    listed = await (await page.admin()).list_groups(types=CONSUMER_GROUP_TYPES)
+    admin = await page.admin()
+    listed = await admin.list_groups(types=CONSUMER_GROUP_TYPES, on_incomplete=page.gaps.append)
     found = [each for each in listed if wanted in each.group_id.lower()]
     return sorted(found, key=lambda each: each.state == "Empty")
 

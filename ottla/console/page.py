@@ -36,6 +36,8 @@ class Page:
         self.request = request
         self.clients = clients
         self.user = user
+        self.gaps: list[OttlaError] = []
+        """Why lists on the page are incomplete; shown above it."""
         self._templates = templates
 
     async def viewer(self) -> Viewer:
@@ -91,6 +93,7 @@ class Page:
             path=self.request.url.path,
             user=self.user.username,
             now_ms=now_ms(),
+            list_gaps=self.gaps,
             **values,
         )
         html = "".join(await Pacer().collect(pieces))

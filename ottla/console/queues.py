@@ -38,7 +38,8 @@ async def queues_page(page: Page) -> Response:
     if name := page.request.query_params.get("name"):  # a name that a path cannot hold
         return await _queue_page(page, name)
     admin, asked = await page.admin(), {"find": page.asked("find")}
-    names = [each for each in await admin.list_queues() if asked["find"].lower() in each.lower()]
+    listed = await admin.list_queues(on_incomplete=page.gaps.append)
+    names = [each for each in listed if asked["find"].lower() in each.lower()]
     skip = page.asked_number("skip", 0, most=len(names))
     shown = names[skip : skip + ROWS]
     found, usages = await asyncio.gather(describe_queues(admin, shown), find_usages(admin, shown))

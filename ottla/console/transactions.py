@@ -28,7 +28,9 @@ async def transactions_page(page: Page) -> Response:
     wanted = page.asked("find").lower()
     listed = [
         each
-        for each in await admin.list_transactions(states=() if wants_all else OPEN_STATES)
+        for each in await admin.list_transactions(
+            states=() if wants_all else OPEN_STATES, on_incomplete=page.gaps.append
+        )
         if wanted in each.transactional_id.lower()
     ]
     opened = await _opened(admin, listed)

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
+from ottla.cluster.api.lists import Listed
 from ottla.cluster.api.services import Services
 from ottla.coordinator.requests import (
     NO_LEADER_EPOCH,
@@ -177,11 +178,14 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
         self, request: groups_pb2.ListGroupsRequest, context: Context
     ) -> groups_pb2.ListGroupsResponse:
         async with self._calls.call("ListGroups", context):
-            listings = await self._groups.list_groups(
+            listed = await self._groups.list_groups(
                 ListGroups(states=tuple(request.states), types=tuple(request.types))
             )
             return groups_pb2.ListGroupsResponse(
-                groups=[message_of(groups_pb2.ListGroupsResponse.Group, each) for each in listings]
+                groups=[
+                    message_of(groups_pb2.ListGroupsResponse.Group, each) for each in listed.entries
+                ],
+                coverage=coverage_of(listed),
             )
 
     async def DescribeGroup(
@@ -251,6 +255,11 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
                 if answer.assignment is None:  # A complete heartbeat always gets one.
                     answer = replace(answer, assignment=assignment)
         return heartbeat_response(answer, self._cluster.image)
+
+
+def coverage_of(listed: Listed[Any]) -> groups_pb2.ListCoverage:
+    """Return the shards of a list as a message."""
+    return groups_pb2.ListCoverage(partitions=listed.shards, partition_count=listed.shard_count)
 
 
 def check_heartbeat_wait(max_wait_ms: int) -> None:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from ottla.cluster.api.services import Services
 from ottla.grpc_api.calls import Calls
-from ottla.grpc_api.groups import coordinator_response
+from ottla.grpc_api.groups import coordinator_response, coverage_of
 from ottla.grpc_common.mapping import message_of
 from ottla.model.ids import ProducerEpoch, ProducerId
 from ottla.model.transactions import ProducerIdentity
@@ -68,8 +68,9 @@ class TransactionsServicer(transactions_pb2_grpc.TransactionsServicer):
             )
             return transactions_pb2.ListTransactionsResponse(
                 transactions=[
-                    message_of(transactions_pb2.TransactionListing, each) for each in found
-                ]
+                    message_of(transactions_pb2.TransactionListing, each) for each in found.entries
+                ],
+                coverage=coverage_of(found),
             )
 
     async def Describe(

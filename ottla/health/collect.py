@@ -256,7 +256,10 @@ class Collector:
         )
 
     async def _groups(self) -> list[tuple[GroupLag, Observation]]:
-        listing = self._admin.list_groups(types=CONSUMER_GROUP_TYPES)
+        listing = self._admin.list_groups(
+            types=CONSUMER_GROUP_TYPES,
+            on_incomplete=lambda error: self._miss_readers(f"groups: {error}"),
+        )
         if (listed := await self._seen("groups", listing)) is None:
             self._has_all_readers = False
             return []
@@ -291,7 +294,11 @@ class Collector:
         return found
 
     async def _queues(self, topics: Sequence[TopicDescription]) -> list[QueueDescription]:
-        names = await list_queues(self._admin, [each.name for each in topics])
+        names = await list_queues(
+            self._admin,
+            [each.name for each in topics],
+            lambda error: self._miss_readers(f"queues: {error}"),
+        )
         self._leave_out("queues", len(names))
         self._has_all_readers &= len(names) <= DESCRIBED_MAX
         queues = []
@@ -303,7 +310,10 @@ class Collector:
         return queues
 
     async def _transactions(self) -> list[TransactionDescription]:
-        listed = await self._seen("transactions", self._admin.list_transactions(states=_OPEN)) or []
+        listing = self._admin.list_transactions(
+            states=_OPEN, on_incomplete=lambda error: self._unseen.append(f"transactions: {error}")
+        )
+        listed = await self._seen("transactions", listing) or []
         names = [each.transactional_id for each in listed]
         self._leave_out("open transactions", len(names))
         found = await for_each(

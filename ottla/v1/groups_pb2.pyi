@@ -233,7 +233,7 @@ class ListGroupsRequest(_message.Message):
     def __init__(self, states: _Optional[_Iterable[str]] = ..., types: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ListGroupsResponse(_message.Message):
-    __slots__ = ("groups",)
+    __slots__ = ("groups", "coverage")
     class Group(_message.Message):
         __slots__ = ("group_id", "type", "state", "protocol_type")
         GROUP_ID_FIELD_NUMBER: _ClassVar[int]
@@ -246,8 +246,18 @@ class ListGroupsResponse(_message.Message):
         protocol_type: str
         def __init__(self, group_id: _Optional[str] = ..., type: _Optional[str] = ..., state: _Optional[str] = ..., protocol_type: _Optional[str] = ...) -> None: ...
     GROUPS_FIELD_NUMBER: _ClassVar[int]
+    COVERAGE_FIELD_NUMBER: _ClassVar[int]
     groups: _containers.RepeatedCompositeFieldContainer[ListGroupsResponse.Group]
-    def __init__(self, groups: _Optional[_Iterable[_Union[ListGroupsResponse.Group, _Mapping]]] = ...) -> None: ...
+    coverage: ListCoverage
+    def __init__(self, groups: _Optional[_Iterable[_Union[ListGroupsResponse.Group, _Mapping]]] = ..., coverage: _Optional[_Union[ListCoverage, _Mapping]] = ...) -> None: ...
+
+class ListCoverage(_message.Message):
+    __slots__ = ("partitions", "partition_count")
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_COUNT_FIELD_NUMBER: _ClassVar[int]
+    partitions: _containers.RepeatedScalarFieldContainer[int]
+    partition_count: int
+    def __init__(self, partitions: _Optional[_Iterable[int]] = ..., partition_count: _Optional[int] = ...) -> None: ...
 
 class DescribeGroupRequest(_message.Message):
     __slots__ = ("group_id", "with_history", "include_share_groups")

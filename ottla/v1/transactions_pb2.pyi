@@ -60,10 +60,12 @@ class ListTransactionsRequest(_message.Message):
     def __init__(self, states: _Optional[_Iterable[str]] = ..., longer_than_ms: _Optional[int] = ...) -> None: ...
 
 class ListTransactionsResponse(_message.Message):
-    __slots__ = ("transactions",)
+    __slots__ = ("transactions", "coverage")
     TRANSACTIONS_FIELD_NUMBER: _ClassVar[int]
+    COVERAGE_FIELD_NUMBER: _ClassVar[int]
     transactions: _containers.RepeatedCompositeFieldContainer[TransactionListing]
-    def __init__(self, transactions: _Optional[_Iterable[_Union[TransactionListing, _Mapping]]] = ...) -> None: ...
+    coverage: _groups_pb2.ListCoverage
+    def __init__(self, transactions: _Optional[_Iterable[_Union[TransactionListing, _Mapping]]] = ..., coverage: _Optional[_Union[_groups_pb2.ListCoverage, _Mapping]] = ...) -> None: ...
 
 class DescribeTransactionRequest(_message.Message):
     __slots__ = ("transactional_id",)

@@ -11,6 +11,7 @@ from ottla.cluster.access.markers import AbortOnlyMarkersService
 from ottla.cluster.access.records import AuthorizedProducerIdsService
 from ottla.cluster.access.service import BrokerAccessService
 from ottla.cluster.api.access import CALLER, Caller
+from ottla.cluster.api.lists import Listed
 from ottla.controller.requests import AclResult
 from ottla.coordinator.requests import (
     CommitOffsets,
@@ -108,10 +109,10 @@ async def test_committed_offsets_are_fetched_only_for_the_topics_that_may_be_des
     ("right", "listed"), [("describe group a", ["a"]), ("describe cluster", ["a", "b"])]
 )
 async def test_list_has_the_groups_that_may_be_described(right, listed):
-    inner = Service(list_groups=lambda _: [SimpleNamespace(group_id=each) for each in "ab"])
+    inner = Service(list_groups=lambda _: Listed([SimpleNamespace(group_id=each) for each in "ab"]))
     service = AuthorizedGroupsService(inner, Cluster(right).authorizer, None)
 
-    assert [each.group_id for each in await service.list_groups(None)] == listed
+    assert [each.group_id for each in (await service.list_groups(None)).entries] == listed
 
 
 def group_that_reads(group_id, topic_ids):

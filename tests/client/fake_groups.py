@@ -9,12 +9,13 @@ from __future__ import annotations
 import asyncio
 import itertools
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any, TypeVar, cast
 from uuid import UUID, uuid5
 
 from ottla.cluster.api.gate import Gate
+from ottla.cluster.api.lists import Listed
 from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.effects import Effects, GroupRecord, Token
 from ottla.coordinator.requests import (
@@ -69,6 +70,7 @@ class FakeGroups:
         self.cluster = cluster
         self.coordinator = 1
         """The broker that answers."""
+        self.leaderless_shards = 0
         self.plan: Iterator[OttlaError | None] = iter(())
         """Asked once for each request to the coordinator: an error refuses it."""
         self.requested: list[GroupRequest[Any]] = []
@@ -267,10 +269,11 @@ class _GroupsAtBroker:
     async def wait_for_updates(self, group_id: str, member_id: str, *, timeout_ms: int) -> bool:
         return await self.groups.wait_for_updates(group_id, member_id, timeout_ms)
 
-    async def list_groups(self, which: ListGroups) -> Sequence[GroupListing]:
+    async def list_groups(self, which: ListGroups) -> Listed[GroupListing]:
+        count = 1 + self.groups.leaderless_shards
         if self.broker.id != self.groups.coordinator:
-            return []
-        return self.groups.list_groups(which)
+            return Listed([], shard_count=count)
+        return Listed(self.groups.list_groups(which), shards=[0], shard_count=count)
 
 
 @dataclass

@@ -16,6 +16,7 @@ from typing import Any, TypeVar
 from ottla.cluster.access.service import BrokerAccessService
 from ottla.cluster.api.admin import DescribedConfig, DescribedQuorum
 from ottla.cluster.api.gate import Gate
+from ottla.cluster.api.lists import Listed
 from ottla.cluster.api.services import (
     EpochToFind,
     FetchFailed,
@@ -484,9 +485,9 @@ class NoGroups:
         del group_id, member_id, timeout_ms
         return False
 
-    async def list_groups(self, which: ListGroups) -> Sequence[GroupListing]:
+    async def list_groups(self, which: ListGroups) -> Listed[GroupListing]:
         del which
-        return []
+        return Listed([])
 
 
 @dataclass

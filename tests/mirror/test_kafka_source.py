@@ -64,6 +64,20 @@ async def test_source_describes_the_cluster(move, old):
     assert (await source.offsets("billing", is_stable=True))[WEB].offset == 4
 
 
+@pytest.mark.parametrize("leaders", [[(0, 1), (0, 3)], [(1, 0), (0, 1)], [(-1, 1), (-1, 1)]])
+async def test_groups_are_not_listed_while_their_coordinator_changes(old, leaders):
+    seen = iter(leaders)
+
+    class MovingSource(KafkaSource):
+        async def _group_leaders(self, _address):
+            return {0: next(seen)}
+
+    with closing(MovingSource(await access_to(old))) as source:
+        await source.describe()
+        with pytest.raises(SourceUnavailableError, match="partition 0 of __consumer_offsets"):
+            await source.groups()
+
+
 @pytest.mark.parametrize("change", [{"leader_epoch": 7}, {"leader": -1}])
 async def test_requests_for_another_leader_fail(move, old, change):
     place = (await move.old.describe()).topics["web"].places[0]._replace(**change)

@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from ottla.cli.admin_call import with_admin
+from ottla.cli.admin_call import failing_if_incomplete, with_admin
 from ottla.cli.client_loop import in_words_of_the_command_line
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
@@ -14,6 +14,7 @@ from ottla.cli.output import print_json, print_table, say
 from ottla.client.admin import lags
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupMemberDescription
+from ottla.client.admin.lists import OnIncomplete
 from ottla.model.errors import GroupIdNotFoundError, OttlaError
 from ottla.model.missed_records import missed_text
 from ottla.model.wording import named
@@ -52,7 +53,9 @@ def of_groups(connection: Connection, names: Sequence[str], *, as_json: bool) ->
 
 def of_all(connection: Connection, *, as_json: bool) -> None:
     """Print the sum of each group."""
-    _print(GroupRow._fields, with_admin(connection, group_rows), as_json=as_json)
+    with failing_if_incomplete() as gap:
+        rows = with_admin(connection, lambda admin: group_rows(admin, gap))
+        _print(GroupRow._fields, rows, as_json=as_json)
 
 
 async def partition_rows(
@@ -79,9 +82,9 @@ async def partition_rows(
     return rows, [each for each in found if isinstance(each, OttlaError)]
 
 
-async def group_rows(admin: Admin) -> list[GroupRow]:
+async def group_rows(admin: Admin, on_incomplete: OnIncomplete = None) -> list[GroupRow]:
     """Return one row per group."""
-    listed = await admin.list_groups(types=lags.CONSUMER_GROUP_TYPES)
+    listed = await admin.list_groups(types=lags.CONSUMER_GROUP_TYPES, on_incomplete=on_incomplete)
     states = {each.group_id: each.state for each in listed}
     found = await lags.lags_of_groups(admin, list(states))
     _explain(each for each in found.values() if not isinstance(each, OttlaError))

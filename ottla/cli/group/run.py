@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict
 
-from ottla.cli.admin_call import with_admin
+from ottla.cli.admin_call import failing_if_incomplete, with_admin
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_facts, print_json, print_table, say
@@ -28,13 +28,16 @@ def list_(
     connection: Connection, *, states: Sequence[str], types: Sequence[str], as_json: bool
 ) -> None:
     """List groups."""
-    groups = with_admin(connection, lambda admin: admin.list_groups(states=states, types=types))
-    if as_json:
-        print_json([asdict(each) for each in groups])
-        return
-    print_table(
-        ("group", "protocol", "state"), [(each.group_id, each.type, each.state) for each in groups]
-    )
+    with failing_if_incomplete() as gap:
+        groups = with_admin(
+            connection,
+            lambda admin: admin.list_groups(states=states, types=types, on_incomplete=gap),
+        )
+        if as_json:
+            print_json([asdict(each) for each in groups])
+        else:
+            rows = [(each.group_id, each.type, each.state) for each in groups]
+            print_table(("group", "protocol", "state"), rows)
 
 
 def describe(connection: Connection, names: Sequence[str], *, as_json: bool) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from typing import Final
 
-from ottla.cli.admin_call import with_admin
+from ottla.cli.admin_call import failing_if_incomplete, with_admin
 from ottla.cli.confirmation import confirm
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
@@ -73,10 +73,15 @@ def list_(connection: Connection, *, as_json: bool) -> None:
     """List queues. One that is unavailable affects only its own row."""
 
     async def call(admin: Admin) -> dict[str, QueueDescription | OttlaError]:
-        return await queue_state.describe_queues(admin, await admin.list_queues())
+        return await queue_state.describe_queues(admin, await admin.list_queues(on_incomplete=gap))
 
+    with failing_if_incomplete() as gap:
+        _print_list(with_admin(connection, call), as_json=as_json)
+
+
+def _print_list(queues: Mapping[str, QueueDescription | OttlaError], *, as_json: bool) -> None:
     rows: list[Mapping[str, object]] = []
-    for name, found in with_admin(connection, call).items():
+    for name, found in queues.items():
         if isinstance(found, OttlaError):
             say(f"the counts of queue {name} are unknown: {found}")
             rows.append({**dict.fromkeys((*COLUMNS, "scheduled")), "queue": name})

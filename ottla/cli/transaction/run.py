@@ -6,7 +6,7 @@ import time
 from collections.abc import Sequence
 from typing import Final
 
-from ottla.cli.admin_call import with_admin
+from ottla.cli.admin_call import failing_if_incomplete, with_admin
 from ottla.cli.connection import Connection
 from ottla.cli.group.run import partitions_text
 from ottla.cli.output import print_facts, print_json, print_table
@@ -27,10 +27,14 @@ def list_(
     """List transactional ids."""
 
     async def call(admin: Admin) -> list[Row]:
-        listed = await admin.list_transactions(states=states)
+        listed = await admin.list_transactions(states=states, on_incomplete=gap)
         return [(each, await _opened(admin, each)) for each in listed]
 
-    rows = with_admin(connection, call)
+    with failing_if_incomplete() as gap:
+        _print_list(with_admin(connection, call), only_hanging=only_hanging, as_json=as_json)
+
+
+def _print_list(rows: Sequence[Row], *, only_hanging: bool, as_json: bool) -> None:
     now_ms = time.time_ns() // 1_000_000
     if only_hanging:
         rows = [row for row in rows if row[1] is not None and row[1].is_hanging(now_ms)]

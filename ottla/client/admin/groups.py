@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from ottla.client.admin.lists import OnIncomplete, from_all_coordinators
 from ottla.client.admin.session import AdminSession, SessionOwner, results_of
 from ottla.client.coordinators import GroupCoordinator
 from ottla.client.group_offsets import (
@@ -19,6 +20,7 @@ from ottla.client.rpc import error_from_message
 from ottla.grpc_common.mapping import value_of
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
+from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.v1 import groups_pb2
 
 
@@ -76,16 +78,28 @@ class GroupAdmin(SessionOwner):
     """The methods of :class:`ottla.client.Admin` for consumer groups."""
 
     async def list_groups(
-        self, *, states: Iterable[str] = (), types: Iterable[str] = ()
+        self,
+        *,
+        states: Iterable[str] = (),
+        types: Iterable[str] = (),
+        on_incomplete: OnIncomplete = None,
     ) -> list[GroupListing]:
         """Return the cluster's groups, sorted, and optionally filtered by state and type.
 
         States are Kafka's (``Stable``, ``Empty``...), types are ``classic``, ``consumer`` and
         ``share``.
+
+        While some groups have no coordinator, this waits for ``request_timeout_ms``, and then
+        raises CoordinatorNotAvailableError. With ``on_incomplete``, it passes that error to the
+        function after two seconds, and returns the other groups.
         """
         request = groups_pb2.ListGroupsRequest(states=states, types=types)
-        answers = await self._usable().call_every(
-            lambda connection: connection.groups.ListGroups, request
+        answers = await from_all_coordinators(
+            self._usable(),
+            lambda connection: connection.groups.ListGroups,
+            request,
+            topic=CONSUMER_OFFSETS,
+            on_incomplete=on_incomplete,
         )
         # Two brokers may both name a group whose coordinator is just changing.
         found = {

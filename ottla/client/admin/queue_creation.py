@@ -30,6 +30,7 @@ from ottla.model.administration import ConfigChange, ConfigEntry, ConfigResource
 from ottla.model.errors import (
     ClusterAuthorizationError,
     GroupAuthorizationError,
+    GroupIdNotFoundError,
     InvalidConfigError,
     InvalidRequestError,
     InvalidTopicError,
@@ -182,12 +183,18 @@ async def _may_keep_unfinished(admin: ShareGroupAdmin, group: ConfigResource) ->
 
 
 async def _check_group_type(admin: ShareGroupAdmin, name: str) -> None:
-    for group in await admin.list_groups():
-        if group.group_id == name and group.type != "share":
-            raise InvalidRequestError(
-                f"queue {name} needs a share group of that name, but {name} is a consumer group; "
-                "choose another name, or delete that group"
-            )
+    gaps: list[OttlaError] = []
+    types = {
+        each.group_id: each.type for each in await admin.list_groups(on_incomplete=gaps.append)
+    }
+    if gaps:  # Only this group's coordinator is needed.
+        with suppress(GroupIdNotFoundError, GroupAuthorizationError):
+            types[name] = (await admin.describe_group(name)).type
+    if types.get(name, "share") != "share":
+        raise InvalidRequestError(
+            f"queue {name} needs a share group of that name, but {name} is a consumer group; "
+            "choose another name, or delete that group"
+        )
 
 
 async def topic_exists(admin: ShareGroupAdmin, topic: str) -> bool:

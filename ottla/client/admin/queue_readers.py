@@ -8,7 +8,7 @@ from typing import Final
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.lags import lags_of_groups
 from ottla.client.admin.queue_state import describe_queues
-from ottla.model.errors import OttlaError
+from ottla.model.errors import CoordinatorNotAvailableError, OttlaError, RequestTimedOutError
 from ottla.model.wording import named, plural
 
 CHECKED_MAX: Final = 500
@@ -16,13 +16,19 @@ CHECKED_MAX: Final = 500
 
 
 async def other_readers(admin: Admin, queue: str, topics: Collection[str]) -> list[str]:
-    """Return the groups that read one of the topics, as far as the user may describe them."""
+    """Return the groups that read one of the topics, as far as the user may describe them.
+
+    Raises if a coordinator is unavailable, because one of its groups may be a reader.
+    """
     listed = [each for each in await admin.list_groups() if each.group_id != queue]
     listed = sorted(listed, key=lambda each: each.state == "Empty")[:CHECKED_MAX]
     lags = await lags_of_groups(admin, [each.group_id for each in listed if each.type != "share"])
     shared = await describe_queues(
         admin, [each.group_id for each in listed if each.type == "share"]
     )
+    for found in (*lags.values(), *shared.values()):
+        if isinstance(found, CoordinatorNotAvailableError | RequestTimedOutError):
+            raise found
     return sorted(
         name
         for name, found in (*lags.items(), *shared.items())

@@ -17,6 +17,7 @@ from ottla.client.admin.dead_letters import pending_letters
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
 from ottla.client.admin.job_requests import count_scheduled, purge_scheduled
 from ottla.client.admin.letter_topic import LetterTopic
+from ottla.client.admin.lists import OnIncomplete
 from ottla.client.admin.logs import describe_existing
 from ottla.client.admin.offset_sets import OffsetSet
 from ottla.client.admin.queue_creation import (
@@ -142,9 +143,11 @@ class _Found(NamedTuple):
     is_queue: bool
 
 
-async def list_queues(admin: ShareGroupAdmin, topics: Iterable[str]) -> list[str]:
+async def list_queues(
+    admin: ShareGroupAdmin, topics: Iterable[str], on_incomplete: OnIncomplete
+) -> list[str]:
     """Return the share groups, and the queues among ``topics`` that no member has joined yet."""
-    groups = await admin.list_groups(types=["share"])
+    groups = await admin.list_groups(types=["share"], on_incomplete=on_incomplete)
     found, present = {each.group_id for each in groups}, set(topics)
     for name in sorted(present - found):
         if DEAD_LETTER_PREFIX + name in present:

@@ -8,6 +8,7 @@ from contextlib import suppress
 from ottla.client.admin import dead_letters, queue_creation, queue_state
 from ottla.client.admin.cancelling import cancel_before_deletion, cancellation
 from ottla.client.admin.dead_letters import DeadLetter, Resolution
+from ottla.client.admin.lists import OnIncomplete
 from ottla.client.admin.protection import check_deletable
 from ottla.client.admin.queue_state import QueueDescription
 from ottla.client.admin.share_groups import ShareGroupAdmin, alter_start_offsets
@@ -38,9 +39,12 @@ class QueueAdmin(ShareGroupAdmin):
         wanted = NewTopic(name, partitions, replication_factor, configs or {})
         return await queue_creation.create_queue(self, wanted)
 
-    async def list_queues(self) -> list[str]:
-        """Return the names of all queues and other share groups, sorted."""
-        return await queue_state.list_queues(self, await self.list_topics())
+    async def list_queues(self, *, on_incomplete: OnIncomplete = None) -> list[str]:
+        """Return the names of all queues and other share groups, sorted.
+
+        Without a coordinator, it fails as :meth:`list_groups`.
+        """
+        return await queue_state.list_queues(self, await self.list_topics(), on_incomplete)
 
     async def describe_queue(self, name: str) -> QueueDescription:
         """Return a queue's members, settings and counts; raises GroupIdNotFoundError.

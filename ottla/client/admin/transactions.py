@@ -6,10 +6,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from ottla.client.admin.lists import OnIncomplete, from_all_coordinators
 from ottla.client.admin.session import AdminSession, SessionOwner
 from ottla.client.coordinators import TransactionCoordinator
 from ottla.grpc_common.mapping import value_of
 from ottla.model.ids import TopicPartition
+from ottla.model.topic_names import TRANSACTION_STATE
 from ottla.v1 import transactions_pb2
 
 ABORT_GRACE_MS: Final = 10_000
@@ -57,16 +59,23 @@ class TransactionAdmin(SessionOwner):
     """The methods of :class:`ottla.client.Admin` for transactions."""
 
     async def list_transactions(
-        self, *, states: Iterable[str] = (), longer_than_ms: int = 0
+        self,
+        *,
+        states: Iterable[str] = (),
+        longer_than_ms: int = 0,
+        on_incomplete: OnIncomplete = None,
     ) -> list[TransactionListing]:
         """Return the cluster's transactional ids, sorted.
 
         They can be filtered by Kafka's state names (``Ongoing``, ``Empty``...), and by how long
-        their transaction has been open.
+        their transaction has been open. Without a coordinator, it fails as :meth:`list_groups`.
         """
-        answers = await self._usable().call_every(
+        answers = await from_all_coordinators(
+            self._usable(),
             lambda connection: connection.transactions.List,
             transactions_pb2.ListTransactionsRequest(states=states, longer_than_ms=longer_than_ms),
+            topic=TRANSACTION_STATE,
+            on_incomplete=on_incomplete,
         )
         # Two brokers may both name an id whose coordinator is just changing.
         found = {

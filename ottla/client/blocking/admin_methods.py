@@ -13,6 +13,7 @@ from ottla.client.admin.dead_letters import DeadLetter, Resolution
 from ottla.client.admin.groups import GroupDescription, GroupListing
 from ottla.client.admin.job_lists import JobDescription, JobPage, JobState
 from ottla.client.admin.jobs import JobCounts
+from ottla.client.admin.lists import OnIncomplete
 from ottla.client.admin.queue_state import QueueDescription
 from ottla.client.admin.transactions import TransactionDescription, TransactionListing
 from ottla.client.admin.values import (
@@ -319,14 +320,24 @@ class AdminMethods(BlockingClient):
         return self._call(self._admin.list_acls, which)
 
     def list_groups(
-        self, *, states: Iterable[str] = (), types: Iterable[str] = ()
+        self,
+        *,
+        states: Iterable[str] = (),
+        types: Iterable[str] = (),
+        on_incomplete: OnIncomplete = None,
     ) -> list[GroupListing]:
         """Return the cluster's groups, sorted, and optionally filtered by state and type.
 
         States are Kafka's (``Stable``, ``Empty``...), types are ``classic``, ``consumer`` and
         ``share``.
+
+        While some groups have no coordinator, this waits for ``request_timeout_ms``, and then
+        raises CoordinatorNotAvailableError. With ``on_incomplete``, it passes that error to the
+        function after two seconds, and returns the other groups.
         """
-        return self._call(self._admin.list_groups, states=states, types=types)
+        return self._call(
+            self._admin.list_groups, states=states, types=types, on_incomplete=on_incomplete
+        )
 
     def list_jobs(
         self,
@@ -358,9 +369,12 @@ class AdminMethods(BlockingClient):
         """
         return self._call(self._admin.list_offsets, positions)
 
-    def list_queues(self) -> list[str]:
-        """Return the names of all queues and other share groups, sorted."""
-        return self._call(self._admin.list_queues)
+    def list_queues(self, *, on_incomplete: OnIncomplete = None) -> list[str]:
+        """Return the names of all queues and other share groups, sorted.
+
+        Without a coordinator, it fails as :meth:`list_groups`.
+        """
+        return self._call(self._admin.list_queues, on_incomplete=on_incomplete)
 
     def list_quotas(self) -> dict[QuotaEntity, dict[str, float]]:
         """Return all configured quotas."""
@@ -382,15 +396,22 @@ class AdminMethods(BlockingClient):
         return self._call(self._admin.list_topics, include_internal=include_internal)
 
     def list_transactions(
-        self, *, states: Iterable[str] = (), longer_than_ms: int = 0
+        self,
+        *,
+        states: Iterable[str] = (),
+        longer_than_ms: int = 0,
+        on_incomplete: OnIncomplete = None,
     ) -> list[TransactionListing]:
         """Return the cluster's transactional ids, sorted.
 
         They can be filtered by Kafka's state names (``Ongoing``, ``Empty``...), and by how long
-        their transaction has been open.
+        their transaction has been open. Without a coordinator, it fails as :meth:`list_groups`.
         """
         return self._call(
-            self._admin.list_transactions, states=states, longer_than_ms=longer_than_ms
+            self._admin.list_transactions,
+            states=states,
+            longer_than_ms=longer_than_ms,
+            on_incomplete=on_incomplete,
         )
 
     def list_users(self) -> dict[str, list[str]]:

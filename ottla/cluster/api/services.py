@@ -36,6 +36,7 @@ from ottla.cluster.api.archives import ArchivesService
 from ottla.cluster.api.backups import BackupsService
 from ottla.cluster.api.jobs import JobsService
 from ottla.cluster.api.keys import KeysService
+from ottla.cluster.api.lists import Listed
 from ottla.cluster.api.publish import PublishService
 from ottla.cluster.api.share import DeliveryService
 from ottla.cluster.api.subscribe import SubscribeService
@@ -603,10 +604,10 @@ class GroupsService(Protocol):
         sends a heartbeat, or is unknown here.
         """
 
-    async def list_groups(self, which: ListGroups) -> Sequence[GroupListing]:
+    async def list_groups(self, which: ListGroups) -> Listed[GroupListing]:
         """List the groups that this broker coordinates.
 
-        Raises :exc:`CoordinatorLoadInProgressError` while some of them are being read.
+        Raises :exc:`CoordinatorLoadInProgressError` if some of them take long to load.
         """
 
 

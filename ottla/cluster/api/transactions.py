@@ -14,6 +14,7 @@ from typing import NamedTuple, Protocol
 
 from msgspec import Struct
 
+from ottla.cluster.api.lists import Listed
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId, LeaderEpoch, ProducerId, TopicId, TopicPartition
 from ottla.model.transactions import ProducerIdentity, TransactionState
@@ -105,11 +106,12 @@ class TransactionsService(Protocol):
         producer_ids: Collection[int] = (),
         longer_than_ms: int = -1,
         pattern: str = "",
-    ) -> list[TransactionListing]:
+        reports_gaps: bool = False,
+    ) -> Listed[TransactionListing]:
         """List the transactional ids that this broker coordinates, or some of them.
 
         ``pattern`` is a regular expression of RE2 for whole ids; raises
-        :exc:`InvalidRegularExpressionError`.
+        :exc:`InvalidRegularExpressionError`. ``reports_gaps`` is as in ``ListGroups``.
         """
 
     async def describe_transaction(self, transactional_id: str) -> TransactionDescription:

@@ -11,6 +11,10 @@ Records need no lease: a replaced leader can commit nothing more, and committed 
 But a client that only reads state, such as a committed offset or its group membership, must not get
 stale responses for as long as the broker is isolated.
 
+Every election of a controller *interrupts* the lease of all brokers. For that time, callers may
+wait for it instead of failing. The time counts from the loss, so an isolated broker delays no
+client after that.
+
 The lease is not a guarantee. A leader that is replaced for another reason than silence, for example
 by an administrator, learns that from the metadata a moment later.
 """
@@ -29,6 +33,9 @@ from ottla.runtime.waiting import wait_for_event
 ENDED_SESSION_MS: Final = 100
 """Less than the grace in which the controller waits for another session."""
 
+INTERRUPTION_MAX_MS: Final = 3_000
+"""Longer than an election, and shorter than the five seconds that librdkafka gives a heartbeat."""
+
 
 class Lease:
     """One for a broker; not held before its first heartbeat was answered."""
@@ -46,6 +53,7 @@ class Lease:
         self._latest_offset: MetadataOffset = NO_METADATA
         self._answered_ms = clock.now_ms()
         self._doubted = asyncio.Event()
+        self._renewed = asyncio.Event()
 
     @property
     def is_held(self) -> bool:
@@ -53,6 +61,20 @@ class Lease:
         if self._until_ms is None or self._clock.now_ms() >= self._until_ms:
             return False
         return self._metadata.image.metadata_offset >= self._fenced_at
+
+    @property
+    def is_interrupted(self) -> bool:
+        """Whether it was lost just now, and may be renewed in a moment."""
+        if self._until_ms is None:
+            return False
+        return 0 <= self._clock.now_ms() - self._until_ms < INTERRUPTION_MAX_MS
+
+    async def wait_renewed(self) -> None:
+        """Wait while it :attr:`is_interrupted`, until the controller's next response."""
+        if self._until_ms is not None and self.is_interrupted:
+            self._renewed.clear()
+            left_ms = self._until_ms + INTERRUPTION_MAX_MS - self._clock.now_ms()
+            await wait_for_event(self._renewed, left_ms)
 
     def is_in_doubt(self, silence_ms: int) -> bool:
         """Whether it is not held, the metadata lags, or the controller was silent for so long."""
@@ -79,6 +101,7 @@ class Lease:
         """Take the answer to a heartbeat which was sent then."""
         self._until_ms = max(self._until_ms or 0, sent_ms + self._duration_ms)
         self._answered_ms, self._latest_offset = self._clock.now_ms(), answer.metadata_offset
+        self._renewed.set()
         if self._is_behind:
             self._doubted.set()
         if answer.fenced:

@@ -29,7 +29,8 @@ def find_coordinator(
         raise CoordinatorNotAvailableError(
             f"{partition}, which stores this {coordinated}, has no leader; retry"
         )
-    if shards.leads(partition.partition) and not lease.is_held:
+    # During an interruption, the client's next request waits for the lease.
+    if shards.leads(partition.partition) and not (lease.is_held or lease.is_interrupted):
         raise CoordinatorNotAvailableError(
             "this broker has lost contact with the controller and may no longer coordinate the "
             f"{coordinated}; ask another broker, or retry later"

@@ -16,6 +16,7 @@ from ottla.coordinator.effects import Effects, Token
 from ottla.coordinator.requests import (
     CommitOffsets,
     ConsumerHeartbeat,
+    ConsumerJoin,
     DescribeClassicGroup,
     DescribeConsumerGroup,
     FetchOffsets,
@@ -23,6 +24,7 @@ from ottla.coordinator.requests import (
     GroupRequest,
     GroupSummary,
     Heartbeat,
+    LeaveGroup,
     ListGroups,
 )
 from ottla.coordinator.share.requests import (
@@ -48,6 +50,13 @@ _NEEDS_NO_RECORDS: Final = (
 
 _NO_GROUP: Final = ""
 """No member can join the group with this id."""
+
+
+def needs_lease(request: GroupRequest[Any]) -> bool:
+    """Return false for commits and leaves: they succeed only once their records are committed."""
+    if isinstance(request, ConsumerHeartbeat | ShareHeartbeat):
+        return request.member_epoch >= ConsumerJoin.JOIN
+    return not isinstance(request, CommitOffsets | WriteShareState | LeaveGroup)
 
 
 class HostedGroups(HostedShard[GroupMachine]):
@@ -79,8 +88,7 @@ class HostedGroups(HostedShard[GroupMachine]):
         """Have the machine answer; see :class:`ottla.cluster.api.services.GroupsService`."""
         machine = self._usable(
             needs_records=not isinstance(request, _NEEDS_NO_RECORDS),
-            # A commit says itself whether it was in time.
-            needs_lease=not isinstance(request, CommitOffsets | WriteShareState),
+            needs_lease=needs_lease(request),
         )
         answer = await self._answer_to(
             machine,

@@ -14,12 +14,15 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import TypeVar, cast
 
+from ottla.cluster.api.lists import Listed
 from ottla.cluster.coordinator.coordinator_topic import CoordinatorTopic
 from ottla.cluster.coordinator.diverged_offsets import rewound, with_log_epochs
 from ottla.cluster.coordinator.find_coordinator import find_coordinator
 from ottla.cluster.coordinator.group_partitions import group_partition
+from ottla.cluster.coordinator.group_shard import needs_lease
 from ottla.cluster.coordinator.lags import Measure
 from ottla.cluster.coordinator.loss_watch import LossWatch
+from ottla.cluster.coordinator.pending import request_bytes
 from ottla.cluster.coordinator.shard import HeldLease
 from ottla.cluster.coordinator.shards import GroupShards
 from ottla.cluster.coordinator.share_lags import with_lags
@@ -93,6 +96,9 @@ class BrokerGroupsService:
         )
 
     async def submit(self, request: GroupRequest[T]) -> T:
+        await self._shard(request.group_id).wait_ready(
+            needs_lease=needs_lease(request), size_bytes=request_bytes(request)
+        )
         match request:
             case CommitOffsets():
                 return cast("T", await self._commit(request))
@@ -116,12 +122,10 @@ class BrokerGroupsService:
             group_id, member_id, timeout_ms=timeout_ms
         )
 
-    async def list_groups(self, which: ListGroups) -> Sequence[GroupListing]:
-        return [
-            listing
-            for shard in self._shards.shards.values()
-            for listing in shard.list_groups(which)
-        ]
+    async def list_groups(self, which: ListGroups) -> Listed[GroupListing]:
+        return await self._shards.listed(
+            lambda shard: shard.list_groups(which), reports_gaps=which.reports_gaps
+        )
 
     async def _fetch_offsets(self, request: FetchOffsets) -> Sequence[CommittedOffset]:
         shard = self._shard(request.group_id)

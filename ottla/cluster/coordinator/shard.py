@@ -22,6 +22,10 @@ A read-only request writes no record, so an isolated broker that was replaced lo
 serve it. Such requests therefore need the lease (:mod:`ottla.cluster.controller.lease`). A write
 needs none, because its commit proves the leadership.
 
+An election interrupts the lease for a moment, and a load is usually as short. Requests to groups
+and lists wait through both (:meth:`HostedShard.wait_ready`), because clients send some of them only
+once. And librdkafka forgets a coordinator that has rejected it, and then stops without leaving.
+
 A session must not expire because heartbeats could not be received. If a timer was due while the log
 was not writable or the lease was not held, the log is reloaded afterwards, which restarts all
 timers. If the whole broker was paused, due timers wait a moment for requests that members sent
@@ -58,6 +62,10 @@ from ottla.runtime.backoff import Backoff
 from ottla.runtime.clock import BrokerClock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.purgatory import Outcome
+from ottla.runtime.waiting import wait_for_event
+
+LOAD_WAIT_MS: Final = 2_000
+"""Requests wait for a load until it has taken this long; later ones are rejected at once."""
 
 GROUP_LOG_RETRY_MIN_MS: Final = 100
 """The first delay before a coordinator's log is reloaded after a read or write failed."""
@@ -88,6 +96,13 @@ class HeldLease(Protocol):
     @property
     def is_held(self) -> bool:
         """Whether no other broker can lead what this one leads."""
+
+    @property
+    def is_interrupted(self) -> bool:
+        """Whether it was lost just now, and may be renewed in a moment."""
+
+    async def wait_renewed(self) -> None:
+        """Wait while it :attr:`is_interrupted`."""
 
 
 class ShardContext(Struct, Generic[Machine], frozen=True, kw_only=True):
@@ -122,6 +137,8 @@ class HostedShard(Generic[Machine]):
         self._refusal: Callable[[], OttlaError] = self._still_reading
         self._clock = ShardClock(wall_ms=0, now_ms=0)
         self._shortener: LogShortener | None = None
+        self._load_began_ms = context.clock.now_ms()
+        self._load_ended = asyncio.Event()
         self._missed_tick = False
         self._grace_until_ms = 0
         """Nothing is due before."""
@@ -164,6 +181,7 @@ class HostedShard(Generic[Machine]):
         """Lead no more; waiting requests fail with ``error``. The task of :meth:`run` goes on."""
         self._stop_machine(error)
         self._refusal = lambda: NotCoordinatorError(str(error))
+        self._load_ended.set()
 
     async def _load(self) -> tuple[Machine, int]:
         """Return a new machine and the number of its records, once the log takes more."""
@@ -204,6 +222,7 @@ class HostedShard(Generic[Machine]):
     def _begin(self, machine: Machine, live_count: int) -> None:
         context = self._context
         self._machine = machine
+        self._load_ended.set()
         self._missed_tick = False
         self._woken.clear()
         self._grown.clear()
@@ -275,9 +294,22 @@ class HostedShard(Generic[Machine]):
         else:
             refusal = NotCoordinatorError(str(error))
         self._refusal = self._still_reading
+        self._load_began_ms = self._context.clock.now_ms()
+        self._load_ended.clear()
         self._stop_machine(refusal)
 
     # --- What is asked ---
+
+    async def wait_ready(self, *, needs_lease: bool = True, size_bytes: int = 0) -> None:
+        """Wait for the end of an election or a load that has just begun; it may not come."""
+        context = self._context
+        if needs_lease and context.lease.is_interrupted:
+            with context.waiting.admitted(size_bytes):
+                await context.lease.wait_renewed()
+        if self._machine is None:
+            left_ms = self._load_began_ms + LOAD_WAIT_MS - context.clock.now_ms()
+            with context.waiting.admitted(size_bytes):
+                await wait_for_event(self._load_ended, max(0, left_ms))
 
     async def _answer_to(
         self,

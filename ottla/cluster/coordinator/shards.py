@@ -4,25 +4,37 @@ The cluster image says which partitions of the coordinator's topic this broker l
 epoch; by the time it is published, the partitions have their roles. Each has a
 :class:`~ottla.cluster.coordinator.shard.HostedShard` for as long as this broker leads it. A new
 epoch gets a new shard, because the state from the previous one may be stale.
+
+A *list* of groups or transactions is made of one part per broker. It has a gap if a shard has no
+leader, or moves between two of the requests. So each part names its shards, for the client to check
+(:mod:`ottla.client.admin.lists`). Kafka's protocol has no field for that. There, a broker first
+catches up with the metadata, and fails the request if it knows of a gap.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Any, Final, Generic, TypeVar
 
+from ottla.cluster.api.lists import Listed
 from ottla.cluster.api.transactions import TransactionMarker
 from ottla.cluster.coordinator.group_partitions import group_partition
 from ottla.cluster.coordinator.group_shard import HostedGroups
 from ottla.cluster.coordinator.log import GroupLog, GroupLogContext
 from ottla.cluster.coordinator.machine import GroupMachine
 from ottla.cluster.coordinator.shard import HostedShard, ShardContext
+from ottla.cluster.deadline import Deadline
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
-from ottla.model.errors import NotCoordinatorError, OttlaError
-from ottla.model.ids import BrokerId, TopicPartition
+from ottla.model.errors import (
+    CoordinatorLoadInProgressError,
+    CoordinatorNotAvailableError,
+    NotCoordinatorError,
+    OttlaError,
+)
+from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.runtime.waiting import wait_for_event
@@ -30,6 +42,11 @@ from ottla.runtime.waiting import wait_for_event
 CLOCK_CHECK_MS: Final = 1_000
 """Shards follow a jump of the wall clock within this time."""
 
+HAND_OVER_MS: Final = 250
+"""A client's requests for one list arrive within this time. So it may have asked the new leader of
+a shard too early, if the old one gave it up less than this ago."""
+
+T = TypeVar("T")
 Shard = TypeVar("Shard", bound=HostedShard[Any])
 
 
@@ -44,11 +61,15 @@ class CoordinatorShards(Generic[Shard]):
         partitions: ReplicaManager,
         topic: str,
         new_shard: Callable[[Partition], Shard],
+        catch_up: Callable[[], Awaitable[object]],
     ) -> None:
         """Follow ``metadata`` from now on; shards live while :meth:`run` does.
 
-        There is one for each partition of ``topic`` that this broker leads.
+        There is one for each partition of ``topic`` that this broker leads. ``catch_up`` waits,
+        within a bound, until ``metadata`` is current.
         """
+        self._catch_up = catch_up
+        self._hand_over: Deadline | None = None
         self._broker_id = broker_id
         self._metadata = metadata
         self._partitions = partitions
@@ -81,6 +102,38 @@ class CoordinatorShards(Generic[Shard]):
                 "find the coordinator again"
             )
         return shard
+
+    # --- Lists ---
+
+    async def listed(
+        self, entries_of: Callable[[Shard], Iterable[T]], *, reports_gaps: bool
+    ) -> Listed[T]:
+        """Return this broker's part of a list; raises what ``entries_of`` does."""
+        if reports_gaps:
+            await self._catch_up()
+        for shard in list(self._shards.values()):
+            await shard.wait_ready()
+        topic = self._metadata.image.topics.get(self._topic)
+        leaders = [] if topic is None else [each.leader for each in topic.partitions]
+        if reports_gaps:
+            self._check_no_gap(leaders)
+        entries = [entry for shard in self._shards.values() for entry in entries_of(shard)]
+        return Listed(entries, shards=sorted(self._shards), shard_count=len(leaders))
+
+    def _check_no_gap(self, leaders: list[BrokerId]) -> None:
+        # Clients drop the entries of a broker that fails, so only one reports a missing leader.
+        serving = (key for key, each in self._metadata.image.brokers.items() if not each.fenced)
+        is_first = self._broker_id == min(serving, default=self._broker_id)
+        for number, leader in enumerate(leaders):
+            is_mine = leader == self._broker_id or (leader == NO_BROKER and is_first)
+            if is_mine and number not in self._shards:
+                raise CoordinatorNotAvailableError(
+                    f"partition {number} of {self._topic} has no coordinator; retry"
+                )
+        if self._hand_over is not None and self._hand_over.left_ms:
+            raise CoordinatorLoadInProgressError(
+                f"a partition of {self._topic} has just moved to another broker; retry"
+            )
 
     # --- Start and end ---
 
@@ -145,6 +198,8 @@ class CoordinatorShards(Generic[Shard]):
         for number, shard in list(self._shards.items()):
             if number not in wanted or not shard.log.is_ours:
                 self._end(number, self._leads_no_more(number))
+            if number not in wanted:
+                self._hand_over = Deadline(HAND_OVER_MS)
         if self._has_changed(image):
             self._seen = image
             for shard in self._shards.values():
@@ -185,6 +240,7 @@ class GroupShards(CoordinatorShards[HostedGroups]):
         partitions: ReplicaManager,
         log_context: GroupLogContext,
         shard_context: ShardContext[GroupMachine],
+        catch_up: Callable[[], Awaitable[object]],
     ) -> None:
         """Follow ``metadata`` from now on; shards live while :meth:`run` does."""
         super().__init__(
@@ -192,6 +248,7 @@ class GroupShards(CoordinatorShards[HostedGroups]):
             metadata=metadata,
             partitions=partitions,
             topic=CONSUMER_OFFSETS,
+            catch_up=catch_up,
             new_shard=lambda partition: HostedGroups(
                 GroupLog(partition, log_context), shard_context
             ),

@@ -6,4 +6,5 @@ group (with ``membership``), and ``queued`` in a share group. Their decisions ar
 
 A subscription reaches leaders and coordinators with the ``calls`` that ``peers`` routes and
 ``relay`` serves, on this broker or another. Reads are shared between subscriptions (``feeds``).
+``leaves`` uses the same calls for any member that leaves at its former coordinator.
 """

@@ -21,7 +21,9 @@ class ListGroupsHandler:
     ) -> ListGroupsResponse:
         """Answer with those in the states and of the types asked for."""
         del context
-        which = groups.ListGroups(states=request.states_filter, types=request.types_filter)
+        which = groups.ListGroups(
+            states=request.states_filter, types=request.types_filter, reports_gaps=True
+        )
         try:
             listed = await self._groups.list_groups(which)
         except OttlaError as error:
@@ -34,6 +36,6 @@ class ListGroupsHandler:
                     group_state=group.state,
                     group_type=group.group_type.value,
                 )
-                for group in listed
+                for group in listed.entries
             ]
         )

@@ -36,6 +36,7 @@ class ListTransactionsHandler:
                 producer_ids=request.producer_id_filters,
                 longer_than_ms=request.duration_filter,
                 pattern=request.transactional_id_pattern or "",
+                reports_gaps=True,
             )
         except OttlaError as error:
             return ListTransactionsResponse(error_code=error.code, unknown_state_filters=unknown)
@@ -47,6 +48,6 @@ class ListTransactionsHandler:
                     producer_id=one.producer_id,
                     transaction_state=one.state.value,
                 )
-                for one in found
+                for one in found.entries
             ],
         )

@@ -33,7 +33,7 @@ from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.wire.messages import describe_configs, fetch, list_offsets, offset_for_leader_epoch
 from ottla.wire.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
 from ottla.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
-from ottla.wire.messages.metadata import MetadataRequest, MetadataResponse
+from ottla.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 from ottla.wire.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 from ottla.wire.schema import NO_UUID, GeneratedMessage
 
@@ -66,7 +66,6 @@ class KafkaSource:
         self._responder: Address | None = None
         """The broker that last returned metadata."""
         self._coordinators: Mapping[str, Address] = {}
-        self._lacks_coordinator = False
 
     def close(self) -> None:
         """Disconnect."""
@@ -81,8 +80,6 @@ class KafkaSource:
         topics = {}
         for topic in response.topics:
             name = topic.name or ""
-            if name == CONSUMER_OFFSETS:
-                self._lacks_coordinator = any(each.leader_id < 0 for each in topic.partitions)
             if topic.partitions and not topic.is_internal:
                 places = sorted(
                     Place(
@@ -299,12 +296,12 @@ class KafkaSource:
     # --- Groups ---
 
     async def groups(self) -> dict[str, bool]:
-        if self._lacks_coordinator:  # Its groups would be missing from the list.
-            raise SourceUnavailableError(
-                f"a partition of {CONSUMER_OFFSETS} has no leader at the source; start its brokers"
-            )
+        # Kafka omits, without an error, the groups of a partition that moves or has no leader. So
+        # a partition counts only if a broker has led it before and after its list.
         groups, coordinators = {}, {}
-        for address in self._brokers.values():
+        is_listed: dict[int, bool] = defaultdict(bool)
+        for broker_id, address in self._brokers.items():
+            before = await self._group_leaders(address)
             response = await self._connections.call(
                 address, ListGroupsRequest(), ListGroupsResponse, range(4, 6)
             )
@@ -314,8 +311,26 @@ class KafkaSource:
                 if each.protocol_type not in {"share", "connect"}:
                     groups[each.group_id] = each.group_state.lower() not in _WITHOUT_MEMBERS
                     coordinators[each.group_id] = address
+            for number, leader in (await self._group_leaders(address)).items():
+                is_listed[number] |= leader == before.get(number) and leader[0] == broker_id
+        if missing := [number for number in is_listed if not is_listed[number]]:
+            raise SourceUnavailableError(
+                f"partition {min(missing)} of {CONSUMER_OFFSETS} has no leader at the source, or "
+                "is moving; start its brokers, or retry"
+            )
         self._coordinators = coordinators
         return groups
+
+    async def _group_leaders(self, address: Address) -> dict[int, tuple[int, int]]:
+        """Return each leader with its epoch, as one broker knows it; none without the right."""
+        topics = [MetadataRequestTopic(name=CONSUMER_OFFSETS)]
+        request = MetadataRequest(topics=topics, allow_auto_topic_creation=False)
+        response = await self._connections.call(address, request, MetadataResponse, range(10, 13))
+        return {
+            each.partition_index: (each.leader_id, each.leader_epoch)
+            for topic in response.topics
+            for each in topic.partitions
+        }
 
     async def offsets(
         self, group: str, *, is_stable: bool

@@ -8,10 +8,10 @@ from collections.abc import AsyncIterator
 import pytest
 
 from ottla.cluster.controller.broker_sessions import SessionAnswer
-from ottla.cluster.controller.lease import ENDED_SESSION_MS, Lease
+from ottla.cluster.controller.lease import ENDED_SESSION_MS, INTERRUPTION_MAX_MS, Lease
 from ottla.cluster.coordinator.shard import GRACE_MS, STOOD_STILL_MS
 from ottla.cluster.metadata_cache import MetadataCache
-from ottla.coordinator.requests import ConsumerHeartbeat
+from ottla.coordinator.requests import ConsumerHeartbeat, ConsumerJoin
 from ottla.model.errors import CoordinatorNotAvailableError
 from ottla.model.ids import ControllerEpoch, MetadataOffset
 from ottla.model.image import ClusterImage
@@ -41,6 +41,25 @@ def lease(clock: ManualClock, metadata: MetadataCache) -> Lease:
 
 def answer(*, fenced: bool = False, offset: int = 0) -> SessionAnswer:
     return SessionAnswer(ControllerEpoch(1), MetadataOffset(offset), fenced)
+
+
+def test_it_is_interrupted_only_for_a_while_after_it_was_lost(lease, clock):
+    lease.renew(lease.now_ms(), answer())
+    seen = []
+    for passed_ms in (SESSION_MS - 1, 1, INTERRUPTION_MAX_MS - 1, 1):
+        clock.passed_ms += passed_ms
+        seen.append(lease.is_interrupted)
+    assert seen == [False, True, True, False]
+
+
+async def test_wait_during_an_interruption_ends_with_the_next_answer(lease, clock):
+    lease.renew(lease.now_ms(), answer())
+    clock.passed_ms += SESSION_MS
+    waiting = asyncio.ensure_future(lease.wait_renewed())
+    await asyncio.sleep(0)
+    assert not waiting.done()
+    lease.renew(lease.now_ms(), answer())
+    await asyncio.wait_for(waiting, INTERRUPTION_MAX_MS / 2_000)
 
 
 def test_it_is_not_held_before_an_answer(lease: Lease) -> None:
@@ -150,6 +169,28 @@ async def test_no_member_learns_that_it_still_is_one(groups: GroupWorld) -> None
     )
     with pytest.raises(CoordinatorNotAvailableError):
         await groups.groups.submit(heartbeat)
+
+
+def heartbeat_in(epoch):
+    return ConsumerHeartbeat(
+        group_id="group", member_id="one", member_epoch=epoch, client_id="", client_host=""
+    )
+
+
+@pytest.mark.parametrize("epoch", [ConsumerJoin.LEAVE, ConsumerJoin.LEAVE_FOR_A_WHILE])
+async def test_member_can_leave_without_the_lease(groups, epoch):
+    groups.lease.is_held = False
+    assert await groups.groups.submit(heartbeat_in(epoch))
+
+
+async def test_heartbeat_waits_through_an_election(groups):
+    groups.lease.interrupt()
+    assert await groups.groups.coordinator_of("group") == ME
+    beating = asyncio.ensure_future(groups.groups.submit(heartbeat_in(ConsumerJoin.JOIN)))
+    await groups.commit(7)
+    assert not beating.done()
+    groups.lease.renew()
+    assert await beating
 
 
 async def test_no_client_is_sent_to_a_coordinator_that_may_have_been_replaced(

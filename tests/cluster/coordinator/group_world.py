@@ -46,6 +46,19 @@ class LeaseOfTest:
     """Held until a test says otherwise."""
 
     is_held: bool = True
+    is_interrupted: bool = False
+    _renewed: asyncio.Event = field(default_factory=asyncio.Event)
+
+    def interrupt(self):
+        self.is_held, self.is_interrupted = False, True
+        self._renewed.clear()
+
+    def renew(self):
+        self.is_held, self.is_interrupted = True, False
+        self._renewed.set()
+
+    async def wait_renewed(self):
+        await self._renewed.wait()
 
 
 @dataclass
@@ -224,10 +237,12 @@ class GroupWorld(World):
         self.topics = TopicsOfWorld(self)
         self.waiting = WaitingRequests(requests_max=requests_max)
         self.lease = LeaseOfTest()
+        self.unapplied = []
         self.shards = GroupShards(
             broker_id=self.broker_id,
             metadata=self.metadata,
             partitions=self.replicas,
+            catch_up=self.catch_up,
             log_context=GroupLogContext(
                 commits=self.waiters.commits,
                 readers=self.readers,
@@ -260,6 +275,11 @@ class GroupWorld(World):
             verifier,
         )
         self._running: asyncio.Task[None] | None = None
+
+    async def catch_up(self):
+        """Apply the metadata that the controller has, and this broker has not."""
+        while self.unapplied:
+            await self.unapplied.pop(0)()
 
     def _new_machine(self) -> SmallMachine:
         self.machines.append(SmallMachine())

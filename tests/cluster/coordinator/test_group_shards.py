@@ -8,6 +8,7 @@ from uuid import UUID
 
 import pytest
 
+from ottla.cluster.coordinator.shard import LOAD_WAIT_MS
 from ottla.coordinator.requests import CommitOffsets, FetchOffsets, Heartbeat, ListGroups
 from ottla.model.errors import (
     CoordinatorLoadInProgressError,
@@ -158,6 +159,7 @@ async def test_while_the_log_is_read_groups_have_to_wait(groups: GroupWorld) -> 
     busy = BusyReaders(groups.readers)
     await groups.change_partition(CONSUMER_OFFSETS, 0, leader=OTHER, replicas=(ME, OTHER))
     await groups.change_partition(CONSUMER_OFFSETS, 0, leader=ME)
+    groups.clock.passed_ms += LOAD_WAIT_MS
     try:
         for requested in (groups.committed(), groups.groups.list_groups(ListGroups())):
             error = await error_of(requested)
@@ -363,7 +365,7 @@ async def test_groups_of_all_shards_are_listed() -> None:
     for group_id in ("a", "b", "c"):
         await world.commit(1, group_id=group_id)
     listed = await world.groups.list_groups(ListGroups())
-    assert sorted(one.group_id for one in listed) == ["a", "b", "c"]
+    assert sorted(one.group_id for one in listed.entries) == ["a", "b", "c"]
     await world.stop()
 
 

@@ -136,4 +136,4 @@ async def test_what_was_committed_never_goes_back(groups: GroupWorld, seed: int)
     await lead_again(groups)
     for group_id, offset in acknowledged.items():
         assert await groups.committed(group_id=group_id) >= offset
-    assert len(await groups.groups.list_groups(ListGroups())) == len(acknowledged)
+    assert len((await groups.groups.list_groups(ListGroups())).entries) == len(acknowledged)

@@ -69,7 +69,7 @@ async def test_full_disk_rejects_changes_but_not_reads(world, producer):
     transactions = world.transactions
     world.directory.fail(DiskFullError("the disk is full"))
 
-    assert len(await transactions.list_transactions()) == 1
+    assert len((await transactions.list_transactions()).entries) == 1
     assert (await transactions.describe_transaction(ID)).producer == producer
     assert await transactions.add_partitions(ID, producer, (WEB,), verify_only=True) == [None]
     await world.shards.shards[0].ended(ID)
@@ -135,7 +135,8 @@ async def test_age_filter_lists_only_older_transactions(world, producer):
     world.clock.passed_ms += 1_000
 
     async def count(longer_than_ms):
-        return len(await world.transactions.list_transactions(longer_than_ms=longer_than_ms))
+        listed = await world.transactions.list_transactions(longer_than_ms=longer_than_ms)
+        return len(listed.entries)
 
     assert [await count(0), await count(999), await count(1_000)] == [1, 1, 0]
     await world.transactions.end(ID, producer, commit=True)

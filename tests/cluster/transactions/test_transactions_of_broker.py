@@ -339,10 +339,10 @@ async def test_nothing_takes_part_if_a_partition_does_not_exist(world: Transacti
 async def test_ids_are_listed(world: TransactionWorld) -> None:
     producer = await begun(world)
 
-    (listing,) = await world.transactions.list_transactions(states=["Ongoing"])
+    (listing,) = (await world.transactions.list_transactions(states=["Ongoing"])).entries
 
     assert listing == TransactionListing(ID, producer.producer_id, TransactionState.ONGOING)
-    assert await world.transactions.list_transactions(longer_than_ms=1_000) == []
+    assert (await world.transactions.list_transactions(longer_than_ms=1_000)).entries == []
 
 
 async def test_ids_are_listed_by_pattern(world: TransactionWorld) -> None:
@@ -350,7 +350,7 @@ async def test_ids_are_listed_by_pattern(world: TransactionWorld) -> None:
 
     async def matching(pattern: str) -> list[str]:
         listed = await world.transactions.list_transactions(pattern=pattern)
-        return [each.transactional_id for each in listed]
+        return [each.transactional_id for each in listed.entries]
 
     assert await matching(f"{ID[:2]}.*") == [ID]
     assert await matching(ID[:2]) == []

@@ -86,6 +86,7 @@ class TransactionWorld(World):
             partitions=self.replicas,
             topic=TRANSACTION_STATE,
             new_shard=new_shard,
+            catch_up=lambda: asyncio.sleep(0),
         )
         topics = TopicsOfWorld(self)
 

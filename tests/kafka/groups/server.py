@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, TypeVar, cast
 from uuid import UUID
 
+from ottla.cluster.api.lists import Listed
 from ottla.config.addresses import Address
 from ottla.coordinator.requests import GroupListing, GroupRequest, ListGroups
 from ottla.kafka.apis import group_handlers
@@ -46,9 +47,9 @@ class ScriptedGroups:
     async def wait_for_updates(self, group_id: str, member_id: str, *, timeout_ms: int) -> bool:
         raise AssertionError(f"no client of Kafka waits: {group_id} {member_id} {timeout_ms}")
 
-    async def list_groups(self, which: ListGroups) -> Sequence[GroupListing]:
+    async def list_groups(self, which: ListGroups) -> Listed[GroupListing]:
         self.requested.append(which)
-        return _given(self.listed)
+        return Listed(_given(self.listed))
 
 
 def _given(answer: T | OttlaError) -> T:

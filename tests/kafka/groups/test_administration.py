@@ -152,7 +152,9 @@ async def test_groups_are_listed(version: int) -> None:
 async def test_groups_are_listed_by_state_and_type() -> None:
     kafka_server = GroupServer()
     await kafka_server.ask(5, ListGroupsRequest(states_filter=["Stable"], types_filter=["classic"]))
-    assert kafka_server.requested() == groups.ListGroups(states=["Stable"], types=["classic"])
+    assert kafka_server.requested() == groups.ListGroups(
+        states=["Stable"], types=["classic"], reports_gaps=True
+    )
 
 
 async def test_groups_that_are_being_read_are_not_listed() -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from typing import TypeVar
 
+from ottla.cluster.api.lists import Listed
 from ottla.cluster.api.transactions import (
     Outcome,
     TransactionDescription,
@@ -82,9 +83,11 @@ class ScriptedTransactions:
         producer_ids: Collection[int] = (),
         longer_than_ms: int = -1,
         pattern: str = "",
-    ) -> list[TransactionListing]:
+        reports_gaps: bool = False,
+    ) -> Listed[TransactionListing]:
+        assert reports_gaps
         self.requested.append(("list", list(states), list(producer_ids), longer_than_ms, pattern))
-        return _given(self.listed)
+        return Listed(_given(self.listed))
 
     async def describe_transaction(self, transactional_id: str) -> TransactionDescription:
         found = self.described.get(transactional_id)

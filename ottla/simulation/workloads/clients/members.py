@@ -7,14 +7,17 @@ takes longer than its session timeout, it is replaced, and finds out at its next
 ``OneOwner``               a partition is never assigned to a member while another member with a
                            live session owns it, nor to two members in the same epoch
 ``CommittedOffsetIsKept``  a partition's new owner starts at the group's last committed offset
+``ListIsComplete``         a list whose parts name every shard has each group that exists
 =========================  =====================================================================
 """
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
+from ottla.cluster.api.lists import Listed
 from ottla.coordinator.requests import (
     CommitOffsets,
     CommittedOffset,
@@ -22,6 +25,7 @@ from ottla.coordinator.requests import (
     ConsumerHeartbeatResult,
     ConsumerJoin,
     FetchOffsets,
+    ListGroups,
     OffsetToCommit,
 )
 from ottla.model.errors import (
@@ -36,7 +40,7 @@ from ottla.model.ids import NO_OFFSET, Offset, TopicPartition
 from ottla.simulation.checks.history import History
 from ottla.simulation.checks.transactions import Transaction
 from ottla.simulation.workloads.clients.applications import Coordinator, CoroutineClient
-from ottla.simulation.workloads.clients.conversation import Deleted, Fetch, Fetched
+from ottla.simulation.workloads.clients.conversation import Ask, Deleted, Fetch, Fetched
 from ottla.simulation.workloads.clients.producers_consumers import values_in
 from ottla.simulation.workloads.clients.transactional_producer import (
     FencedError,
@@ -48,6 +52,8 @@ REBALANCE_TIMEOUT_MS: Final = 60_000
 """So long that a member loses its partitions by the end of its session only."""
 SESSION_LEAST_MS: Final = 1_800
 """What a session lasts on the broker with the fastest clock."""
+LISTS: Final = 1 / 20
+"""How often a member lists the groups after a heartbeat."""
 
 NO_MEMBER: Final = (
     FencedMemberEpochError,
@@ -157,6 +163,8 @@ class Member(CoroutineClient):
                 for partition in list(self.positions):
                     if partition in self.positions:
                         await self._work(partition)
+                if self.world.chance(LISTS):
+                    await self._list()
                 await self.wait(1, self._pause_max_ms)
             await self._leave()
         except FencedError:
@@ -173,6 +181,19 @@ class Member(CoroutineClient):
             self._has_committed(request)
         else:
             assert outcome is None or isinstance(outcome, RetriableError), outcome
+
+    async def _list(self) -> None:
+        """Ask every broker for its groups. Its own exists if it has offsets and a live member."""
+        has_offsets = any(map(self.group.committed_to, self.positions))
+        request = Ask(lambda services: services.groups.list_groups(ListGroups()))
+        answers = await asyncio.gather(*(self.ask(each, request) for each in self._brokers))
+        parts = [each for each in answers if isinstance(each, Listed)]
+        shards = {number for part in parts for number in part.shards}
+        if has_offsets and self.is_in_session and shards:
+            is_complete = len(shards) == max(part.shard_count for part in parts)
+            names = {each.group_id for part in parts for each in part.entries}
+            if is_complete and self.group.group_id not in names:
+                raise Violation("ListIsComplete", f"{parts} lack {self.group.group_id}")
 
     # --- Membership ---
 
