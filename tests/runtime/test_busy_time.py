@@ -12,17 +12,25 @@ from ottla.runtime.busy_time import measured
 
 async def test_waits_do_not_count() -> None:
     spent: list[float] = []
+    waited_s: list[float] = []
+
+    async def wait() -> None:
+        since_s = time.perf_counter()
+        await asyncio.sleep(0.01)
+        waited_s.append(time.perf_counter() - since_s)
 
     async def work() -> str:
         until_s = time.perf_counter() + 0.002
         while time.perf_counter() < until_s:
             pass
-        await asyncio.sleep(0.05)
+        await asyncio.create_task(wait())
         return "done"
 
+    began_s = time.perf_counter()
     assert await measured(work(), spent.append) == "done"
+
     assert len(spent) == 2
-    assert 2_000 <= sum(spent) < 45_000
+    assert 0.002 <= sum(spent) / 1e6 <= time.perf_counter() - began_s - sum(waited_s)
 
 
 async def test_error_comes_out() -> None:

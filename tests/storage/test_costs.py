@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import sys
 from pathlib import Path
-from types import FrameType
 
 import pytest
 
@@ -12,6 +10,7 @@ from ottla.model.ids import Offset
 from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.simulation.machines.inodes import FileNode
 from ottla.storage.segment.entry_file import TAIL_ENTRIES
+from tests.client.call_count import CallCount
 from tests.storage.world import World, batch
 
 
@@ -148,18 +147,10 @@ def test_reading_the_newest_batches_costs_one_read_and_no_index() -> None:
 
 def test_large_read_of_tiny_batches_calls_no_python_function_for_each() -> None:
     world, _ = filled(20_000, index_interval_bytes=4_096)
-    calls = 0
 
-    def count(_frame: FrameType, event: str, _argument: object) -> None:
-        nonlocal calls
-        calls += event == "call"
-
-    sys.setprofile(count)
-    try:
+    with CallCount("ottla/") as calls:
         read = world.log.read(Offset(7), max_bytes=1 << 20, end_offset=Offset(19_999))
-    finally:
-        sys.setprofile(None)
 
     assert read is not None
     assert read.next_offset - 7 > 10_000
-    assert calls < 2_000
+    assert calls.total < 2_000
