@@ -21,6 +21,7 @@ from tests.backup.scripted import TIMEOUT_MS, WEB, Scripted
 from tests.backup.test_batches import data, marker
 from tests.backup.test_capture import archive, compact, with_records
 from tests.cluster.world import ME, OTHER, partition
+from tests.seeds import seeds
 from tests.virtual_time import in_virtual_time
 
 PAY = TopicPartition("pay", 0)
@@ -115,7 +116,7 @@ async def test_backup_of_an_earlier_release_that_repeats_part_of_a_batch_is_rest
     assert await restored_offsets(cluster) == list(range(6))
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", seeds(40, quick=16))
 @in_virtual_time
 async def test_every_backup_restores_all_but_its_gaps_whatever_was_unreadable_before(seed):
     random = Random(seed)

@@ -395,7 +395,11 @@ def test_output_to_a_pipe_that_does_not_block_arrives_whole(tmp_path: Path) -> N
 
 
 @pytest.mark.parametrize("unbuffered", ["", "1"], ids=["at the end", "at once"])
-@pytest.mark.parametrize("arguments", [["log", "dump"], ["settings"], ["--help"]], ids=" ".join)
+@pytest.mark.parametrize(
+    "arguments",
+    [pytest.param(["log", "dump"], marks=pytest.mark.slow), ["settings"], ["--help"]],
+    ids=" ".join,
+)
 def test_full_disk_behind_standard_output_is_said(
     tmp_path: Path, arguments: list[str], unbuffered: str
 ) -> None:

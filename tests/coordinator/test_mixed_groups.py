@@ -25,11 +25,12 @@ from tests.coordinator.mixed_walk import (
 )
 from tests.coordinator.shell import Member, failure, stable
 from tests.coordinator.test_group_kinds import Consumer
+from tests.seeds import seeds
 
 ALL = write_assignment({"t": range(PARTITIONS)})
 
 
-@pytest.mark.parametrize("seed", range(25))
+@pytest.mark.parametrize("seed", seeds(25, quick=10))
 def test_each_partition_has_one_owner_who_can_commit_during_random_deploys(seed):
     draw = random.Random(seed)
     shell = shell_for_both(consumer_assignment_interval_ms=draw.choice((0, 1_000)))

@@ -36,7 +36,7 @@ class StallingMachine(BrokerMachine):
 class Cluster:
     """Three brokers; each leads one partition of ``web``, and one of unreplicated ``lone``."""
 
-    def __init__(self, *, has_archive=False, demotes=False):
+    def __init__(self, *, has_archive=False, **options):
         self.world = World(1)
         archives = Archives(self.world) if has_archive else None
         network, watcher = Network(self.world), Invariants(archives)
@@ -47,8 +47,8 @@ class Cluster:
             session_timeout_ms=3_000,
             replica_lag_time_max_ms=30_000,
             segment_bytes=1_024 if has_archive else 1 << 20,
-            demotes=demotes,
             archives=archives,
+            **{"demotes": False, **options},
         )
         self.machines = [
             StallingMachine(

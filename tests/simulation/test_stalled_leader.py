@@ -6,15 +6,15 @@ from ottla.model.ids import NO_BROKER
 from ottla.simulation.workloads.clients.conversation import AskMetadata
 from tests.simulation.small_cluster import running_cluster
 
-TIMEOUT_MS = 20_000
-"""The default of ``log.disk.timeout.ms``."""
+TIMEOUT_MS = 6_000
+"""Of ``log.disk.timeout.ms``: twice a broker's session. Idle virtual time costs CPU time too."""
 WHOLE_DISK = ("ottla-flusher", "ottla-journal", "ottla-raft", "ottla-logs", "ottla-reader")
 LOGS_ONLY = ("ottla-flusher", "ottla-journal")
 
 
 @pytest.fixture
 def cluster():
-    with running_cluster() as cluster:
+    with running_cluster(disk_timeout_ms=TIMEOUT_MS) as cluster:
         yield cluster
 
 
@@ -43,7 +43,7 @@ def test_others_lead_while_the_disk_is_stalled_and_no_longer(cluster, threads, c
 
 def test_broker_leaves_whose_metadata_log_alone_is_stalled(cluster):
     machine = cluster.choose(controller=False)
-    machine.stall(("ottla-raft",), for_ms=2 * TIMEOUT_MS)
+    machine.stall(("ottla-raft",), for_ms=TIMEOUT_MS + 20_000)
 
     cluster.until(lambda: not cluster.led_by(machine), TIMEOUT_MS + 5_000)
 
@@ -64,7 +64,7 @@ def test_slow_disk_moves_nothing(cluster):
 
 
 def test_broker_is_demoted_for_longer_after_a_second_stall():
-    with running_cluster(demotes=True) as cluster:
+    with running_cluster(demotes=True, disk_timeout_ms=TIMEOUT_MS) as cluster:
         machine, away_ms = cluster.choose(controller=False), []
         cluster.watcher.demotions.allow([machine.id])
         for _ in range(2):

@@ -94,10 +94,12 @@ def test_log_says_the_same_after_a_crash_at_any_operation_of_a_compaction(seed: 
             raise AssertionError(f"seed {seed}, crash at operation {number}") from error
 
 
-@pytest.mark.parametrize("seed", seeds(2, quick=1))
-def test_log_says_the_same_after_a_crash_while_a_swap_is_finished(seed: int) -> None:
+@pytest.mark.parametrize(
+    ("seed", "step"), [(0, 5), *(pytest.param(seed, 2, marks=pytest.mark.slow) for seed in (0, 1))]
+)
+def test_log_says_the_same_after_a_crash_while_a_swap_is_finished(seed: int, step: int) -> None:
     random = Random(seed)
-    for number in range(1 + seed % 2, OPERATIONS + 1, 2):
+    for number in range(1 + seed % 2, OPERATIONS + 1, step):
         world = written_world(seed)
         expected, end_offset = committed_table(world), world.log.log_end_offset
         disk = world.disk

@@ -12,6 +12,7 @@ from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.journal.entries import log_key
 from ottla.storage.journal.journal import JournalSettings
 from ottla.storage.log_config import LogConfig
+from tests.seeds import seeds
 from tests.storage.data_directories import (
     DATA,
     TOPIC,
@@ -254,7 +255,7 @@ def live(disk):
     stop(broker.manager)
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", seeds(2, quick=1))
 def test_power_failure_at_any_operation_is_not_reported_as_damage(seed):
     whole = new_disk()
     live(whole)

@@ -28,6 +28,7 @@ from ottla.storage.keys.listing import FIRST_DIGEST
 from tests import polling
 from tests.cluster.compactions import compactor_of, keys_in
 from tests.cluster.world import ME, NO_BROKER, START_MS
+from tests.seeds import seeds
 from tests.storage.compacting import keyed
 from tests.storage.world import marker
 
@@ -155,7 +156,7 @@ async def table(world, tmp_path):
     await indexed.stop()
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", seeds(4, quick=2))
 async def test_queries_match_the_log_through_flushes_merges_expiry_and_restarts(table, seed):
     draw, is_compacted, start, log = random.Random(seed), seed % 2, 0, []
     keys = [b"", b"long" * 20, *(b"%d" % number for number in range(40))]

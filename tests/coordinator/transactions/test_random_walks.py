@@ -22,8 +22,8 @@ from ottla.model.errors import (
 from ottla.model.ids import ProducerId, TopicPartition
 from ottla.model.transactions import ProducerIdentity
 from tests.coordinator.transactions.coordinator import MINUTE_MS, Coordinator
+from tests.seeds import seeds
 
-SEEDS = 60
 STEPS = 300
 IDS = ("payments", "orders")
 PARTITIONS = tuple(TopicPartition("web", number) for number in range(4))
@@ -188,7 +188,7 @@ class Walk:
             assert outcomes == {self.promised.get(transaction, *outcomes)}, transaction
 
 
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", seeds(60, quick=30))
 def test_every_transaction_has_one_outcome_and_the_fenced_stay_fenced(seed: int) -> None:
     walk = Walk(seed)
     for _ in range(STEPS):
