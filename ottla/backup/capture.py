@@ -3,12 +3,16 @@
 A *round* takes a consistent cut (:mod:`ottla.backup.cut`), and copies its offsets from the leaders
 (:mod:`ottla.backup.copying`). The cluster may remove records of the cut before they are copied: by
 retention, compaction, a deletion or an unclean election. Their replacements lie beyond the cut, so
-another round follows, which copies only what has changed. Logs that are likely to lose records are
-copied first. The archive also removes records, but only aborted ones, which nothing replaces.
+another round follows. It keeps what was copied, also if the cluster has removed that since, and
+fetches only the newest records. Logs that are likely to lose records are copied first. The archive
+also removes records, but only aborted ones, which nothing replaces.
+
+Some clusters lose something in every round, because records or topics live for only seconds. After
+:data:`EXACT_ROUNDS`, the backup therefore leaves out expired records and deleted topics, with a
+warning. Other losses fail it: compaction and ``DeleteRecords`` are how records move.
 
 Requests name topics, so a copy is valid only if the metadata still has the same topic afterwards.
-New topics are copied and validated before the others. Otherwise a cluster whose temporary topics
-come and go would lose one of them in every round.
+New topics are copied and validated before the others, because they are often temporary.
 """
 
 from __future__ import annotations
@@ -24,8 +28,8 @@ from msgspec import Struct
 from ottla import __version__
 from ottla.backup.attempt import Attempt
 from ottla.backup.chunks import BackupFiles
-from ottla.backup.copying import PartitionCopier, Wanted
-from ottla.backup.cut import ClusterCut, Cutter, Metadata
+from ottla.backup.copying import Copied, PartitionCopier, Wanted
+from ottla.backup.cut import ClusterCut, Counted, Cutter, LogId, Metadata
 from ottla.backup.errors import BackupError
 from ottla.backup.leaders import PARTITIONS_AT_ONCE, Leaders
 from ottla.backup.maintenance import Advance
@@ -33,11 +37,11 @@ from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.reading import Patience
 from ottla.backup.store import BackupStore
 from ottla.client.admin.admin import Admin
-from ottla.model.errors import OffsetOutOfRangeError, OttlaError
+from ottla.model.errors import OffsetOutOfRangeError, OttlaError, UnknownTopicOrPartitionError
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
-from ottla.model.topic_names import TRANSACTION_STATE
+from ottla.model.topic_names import INTERNAL_TOPICS, TRANSACTION_STATE
 from ottla.model.wording import named
 from ottla.runtime.bounded_map import for_each
 from ottla.storage.chunks.chunk import StoredFile
@@ -45,6 +49,9 @@ from ottla.storage.chunks.writer import NewFile
 
 ROUNDS_MAX: Final = 10
 """Rounds of one backup. Each is shorter than the previous one, so a third is already rare."""
+
+EXACT_ROUNDS: Final = 4
+"""If each of these loses records, the next ones would probably do so too."""
 
 
 class Created(Struct, frozen=True):
@@ -74,10 +81,18 @@ class Capture:
         self._advance = advance
         self._leaders = Leaders(admin)
         self._cutter = self.cutter_type(self._leaders)
-        self._copies: dict[tuple[UUID, int], PartitionBackup] = {}
+        self._copies: dict[LogId, PartitionBackup] = {}
         """The latest copy of each log: from the previous backup, or from a round of this one."""
+        self._extendable: set[LogId] = set()
+        """The logs whose latest copy is of this backup, and lacks nothing between its ends."""
         self._changed: set[TopicPartition] = set()
         """Partitions whose copy in this round is not of its cut."""
+        self._trimmed: set[TopicPartition] = set()
+        """Partitions whose copy in this round lacks only the first records of its cut."""
+        self._deleted: set[str] = set()
+        """Topics that were deleted in this round before they were copied."""
+        self._lost: set[UUID] = set()
+        """The ids of such topics, if they were in a cut."""
         self._ever_changed: set[TopicPartition] = set()
         self._established: set[UUID] = set()
         """The topics of the previous backup, or else those that existed when this one began."""
@@ -118,30 +133,49 @@ class Capture:
                 f"the cluster cannot read some records of {named(partitions)}, so they were taken "
                 f"from the previous backup: {self._unconfirmed[partitions[0]]}"
             )
+        if self._trimmed:
+            yield (
+                f"the backup lacks records of {named(sorted(self._trimmed))} that expired before "
+                "they could be copied; a longer retention avoids that"
+            )
+        if self._deleted:
+            deleted = named(sorted(self._deleted))
+            yield f"the backup lacks topics that were deleted during it: {deleted}"
 
-    async def _copy_a_cut(self, metadata: Metadata, files: BackupFiles) -> ClusterCut:
-        for _ in range(ROUNDS_MAX):
+    async def _copy_a_cut(self, first: Metadata, files: BackupFiles) -> ClusterCut:
+        metadata = first
+        for rounds in range(1, ROUNDS_MAX + 1):
             cut = await self._cutter.cut(metadata, self._with_gaps)
             metadata = await self._round(cut, files)
             compacted = {p for p in self._thinned if not _stayed_archived(p, cut, metadata)}
             self._with_gaps |= compacted
+            self._extendable -= set(map(cut.metadata.log_of, compacted))
             self._changed |= compacted
-            if not self._changed:
+            self._changed |= {p for p in self._trimmed if not _has_expired(p, first, metadata)}
+            self._changed = {p for p in self._changed if not self._is_lost(p, cut)}
+            is_exact = not self._trimmed and not self._deleted
+            if not self._changed and (is_exact or rounds >= EXACT_ROUNDS):
                 return cut
         raise BackupError(
-            f"{named(sorted(self._changed))} lost records by compaction, retention or deletion "
-            f"during each of {ROUNDS_MAX} attempts to copy; retry when they change less often, or "
-            "raise min.compaction.lag.ms above the duration of a backup"
+            f"{named(sorted(self._changed))} lost records by compaction or deletion during each "
+            f"of {ROUNDS_MAX} attempts to copy; retry when they change less often, or raise "
+            "min.compaction.lag.ms above the duration of a backup"
         )
+
+    def _is_lost(self, partition: TopicPartition, cut: ClusterCut) -> bool:
+        return partition in cut.offsets and cut.metadata.log_of(partition)[0] in self._lost
 
     async def _round(self, cut: ClusterCut, files: BackupFiles) -> Metadata:
         """Copy a cut, and return the metadata after that."""
-        self._ever_changed |= self._changed
-        self._changed, self._thinned = set(), set()
+        self._ever_changed |= self._changed | self._trimmed
+        self._changed, self._thinned, self._trimmed = set(), set(), set()
+        self._deleted, log_of = set(cut.deleted), cut.metadata.log_of
+        self._leaders.learn(cut.metadata.image)
         for partition, reason in cut.metadata.unavailable.items():
             copier = self._copier(self._wanted(cut, partition), files)
-            self._copies[_key(cut, partition)] = await copier.carry_over(reason)
-        new = {each for each in cut.offsets if _key(cut, each)[0] not in self._established}
+            self._copies[log_of(partition)] = await copier.carry_over(reason)
+            self._extendable.discard(log_of(partition))
+        new = {each for each in cut.offsets if log_of(each)[0] not in self._established}
         if new:
             await self._copy_and_validate(cut, new, files)
         return await self._copy_and_validate(cut, cut.offsets.keys() - new, files)
@@ -149,25 +183,30 @@ class Capture:
     async def _copy_and_validate(
         self, cut: ClusterCut, partitions: Collection[TopicPartition], files: BackupFiles
     ) -> Metadata:
+        log_of = cut.metadata.log_of
+        fetched = [p for p in partitions if self._lacks_records(log_of(p), self._wanted(cut, p))]
+
         async def copy(partition: TopicPartition) -> None:
-            key = _key(cut, partition)
             try:
-                if partition not in self._changed:
-                    await self._copy(key, self._wanted(cut, partition), files)
+                if partition not in self._changed and not self._is_lost(partition, cut):
+                    await self._copy(log_of(partition), self._wanted(cut, partition), files)
             except BackupError:
                 raise
             except OttlaError as error:
                 now = await self._cutter.export()
                 # The next cut waits for these, or leaves them out.
                 self._changed |= {p for p in now.partitions() if now.leader_of(p) == NO_BROKER}
-                if key[0] in now.image.topic_names and partition not in self._changed:
+                self._discard_other_histories(cut, fetched, now.image)
+                if isinstance(error, UnknownTopicOrPartitionError):
+                    self._changed.add(partition)  # if it still exists, the next cut shows why
+                elif partition not in self._changed and not self._is_lost(partition, cut):
                     raise BackupError(f"cannot back up {partition}: {error}") from error
 
         urgent = self._ever_changed | cut.counts.keys()
         urgent_first = sorted(partitions, key=lambda each: (each not in urgent, each))
         await for_each(urgent_first, copy, at_once=PARTITIONS_AT_ONCE)
         after = await self._cutter.export()
-        self._discard_other_histories(cut, partitions, after.image)
+        self._discard_other_histories(cut, fetched, after.image)
         return after
 
     def _wanted(self, cut: ClusterCut, partition: TopicPartition) -> Wanted:
@@ -176,42 +215,84 @@ class Capture:
             image=cut.metadata.image.topics[partition.topic].partitions[partition.partition],
             is_compacted=partition.topic in cut.metadata.compacted,
             offsets=cut.offsets.get(partition, range(0)),
-            previous=self._copies.get(_key(cut, partition)),
+            previous=self._copies.get(cut.metadata.log_of(partition)),
             counted=cut.counts.get(partition),
         )
 
     def _copier(self, wanted: Wanted, files: BackupFiles) -> PartitionCopier:
         return self.copier_type(wanted, files, self._leaders, self._patience, self._advance)
 
-    async def _copy(self, key: tuple[UUID, int], wanted: Wanted, files: BackupFiles) -> None:
+    def _can_extend(self, log: LogId, wanted: Wanted) -> bool:
+        previous, offsets = wanted.previous, wanted.offsets
+        return (
+            log in self._extendable
+            and previous is not None
+            and previous.leader_epoch == wanted.image.leader_epoch
+            and offsets.start <= previous.end_offset <= offsets.stop
+        )
+
+    def _lacks_records(self, log: LogId, wanted: Wanted) -> bool:
+        """Whether a copy needs anything from the leader."""
+        if self._can_extend(log, wanted):
+            return self._copies[log].end_offset < wanted.offsets.stop
+        return bool(wanted.offsets)
+
+    async def _copy(self, log: LogId, wanted: Wanted, files: BackupFiles) -> None:
         partition = wanted.partition
         while True:
             try:
-                copied = await self._copier(wanted, files).copy()
+                copied = await self._extend_or_copy(log, wanted, files)
+                break
             except OffsetOutOfRangeError:
-                self._changed.add(partition)
                 # The next round needs the rest, and must not be as late as this one.
-                offsets, start_offset = wanted.offsets, await self._leaders.log_start(partition)
-                if not offsets.start < start_offset <= offsets.stop:
+                if (rest := await self._rest_of(wanted)) is None:
+                    self._changed.add(partition)
                     return
-                wanted = replace(wanted, offsets=range(start_offset, offsets.stop), counted=None)
-            else:
-                self._copies[key], self._unconfirmed[partition] = copied.backup, copied.unconfirmed
-                if not copied.is_of_cut:
-                    self._thinned.add(partition)
-                return
+                wanted = rest
+                (self._changed if wanted.counted else self._trimmed).add(partition)
+        self._copies[log], self._unconfirmed[partition] = copied.backup, copied.unconfirmed
+        if copied.backup.gaps or copied.unconfirmed:
+            self._extendable.discard(log)
+        else:
+            self._extendable.add(log)
+        if not copied.is_of_cut:
+            self._thinned.add(partition)
+
+    async def _extend_or_copy(self, log: LogId, wanted: Wanted, files: BackupFiles) -> Copied:
+        if self._can_extend(log, wanted):
+            extended = await self._copier(wanted, files).extend()
+            # Otherwise compaction may have removed a tombstone for a value that the copy has.
+            if extended.is_of_cut:
+                return extended
+        return await self._copier(wanted, files).copy()
+
+    async def _rest_of(self, wanted: Wanted) -> Wanted | None:
+        """Return what the log still has of some offsets, unless it has lost none at its start."""
+        partition, stop = wanted.partition, wanted.offsets.stop
+        rest = range(min(await self._leaders.log_start(partition), stop), stop)
+        if rest.start <= wanted.offsets.start:
+            return None
+        if wanted.counted is None:
+            return replace(wanted, offsets=rest)
+        # This count is too late for this cut, but not for the next.
+        counts = await self._leaders.call(
+            partition, lambda _: self._leaders.count({partition: rest})
+        )
+        return replace(wanted, offsets=rest, counted=Counted(counts[partition], stop))
 
     def _discard_other_histories(
         self, cut: ClusterCut, partitions: Collection[TopicPartition], now: ClusterImage
     ) -> None:
         """Discard copies that may have come from another topic, or from a truncated log."""
         for partition in partitions:
-            was, key = cut.metadata.image.partition(partition), _key(cut, partition)
-            current = now.partition(partition) if key[0] in now.topic_names else None
+            was, log = cut.metadata.image.partition(partition), cut.metadata.log_of(partition)
+            current = now.partition(partition) if log[0] in now.topic_names else None
             assert was is not None, partition
-            is_other = current is None or current.unclean_epoch != was.unclean_epoch
-            if is_other and cut.offsets[partition]:
-                self._copies.pop(key, None)
+            if current is None:
+                self._lost.add(log[0])
+                self._deleted.add(partition.topic)
+            elif current.unclean_epoch != was.unclean_epoch:
+                self._copies.pop(log, None)
                 self._changed.add(partition)
 
     def _manifest(self, number: int, cut: ClusterCut, metadata: StoredFile) -> Manifest:
@@ -231,6 +312,7 @@ class Capture:
             )
             for topic in cut.metadata.topics()
             if topic.name != TRANSACTION_STATE or lacks_coordinator
+            if topic.topic_id not in self._lost
         )
         return Manifest(
             number=number,
@@ -269,6 +351,9 @@ def _stayed_archived(partition: TopicPartition, cut: ClusterCut, now: Metadata) 
     )
 
 
-def _key(cut: ClusterCut, partition: TopicPartition) -> tuple[UUID, int]:
-    """Identify a log, also if its topic is deleted and created again."""
-    return cut.metadata.image.topics[partition.topic].topic_id, partition.partition
+def _has_expired(partition: TopicPartition, first: Metadata, now: Metadata) -> bool:
+    """Whether only retention has moved the start of a log since the backup began."""
+    was, current = first.image.partition(partition), now.image.partition(partition)
+    return partition.topic not in INTERNAL_TOPICS and (
+        current is None or current.deleted_before == (was.deleted_before if was else 0)
+    )

@@ -12,6 +12,10 @@ A chunk of the previous backup is reused if all of this holds; otherwise its off
   Such a chunk may lack the first records of a batch, which is then copied whole.
 * Its file exists, has the right size, and is not marked as damaged.
 
+A copy from an earlier round of the same backup is instead *extended*: all its chunks stay, and only
+the later offsets are fetched. A log then loses nothing that the backup needs, unless it loses its
+newest records.
+
 A copy is *of the cut* if it has the records that the cut counted, and one at each other offset that
 was fetched. A reused chunk is older than the cut, and so is what superseded its missing records.
 
@@ -44,8 +48,8 @@ from ottla.storage.chunks.chunk import Chunk, LastBatch
 from ottla.storage.chunks.writer import ChunkWriter, identity_of
 
 SMALL_CHUNK_RATIO: Final = 1 / 8
-"""Of a full chunk. A smaller last one is copied again with the new records, so that chunks do not
-multiply."""
+"""Of a full chunk. Smaller ones at the end are copied again with the new records, so that chunks do
+not multiply."""
 
 
 class Wanted(Struct, frozen=True, kw_only=True):
@@ -102,11 +106,19 @@ class PartitionCopier:
         self._chunks = await self._reusable()
         self._old_records = sum(chunk.records for chunk in self._chunks)
         for missing in list(_uncovered(offsets, self._chunks)):
-            offset = missing.start
-            while offset < missing.stop:
-                offset = await self._copy_some(range(offset, missing.stop))
+            await self._copy_range(missing)
         has_all = not self._empty_offsets and (not counted or counted.records == self._old_records)
         return Copied(self._backup(offsets), has_all or bool(self._gaps), self._unconfirmed)
+
+    async def extend(self) -> Copied:
+        """Add the later offsets to the previous copy; raises like :meth:`copy`."""
+        previous, stop = self._wanted.previous, self._wanted.offsets.stop
+        assert previous is not None
+        self._chunks, self._last_batch = list(previous.chunks), previous.last_batch
+        self._new_from = previous.end_offset
+        await self._copy_range(range(previous.end_offset, stop))
+        backup = self._backup(range(previous.start_offset, stop))
+        return Copied(backup, not self._empty_offsets, self._unconfirmed)
 
     async def carry_over(self, reason: str) -> PartitionBackup:
         """Return what the previous backup has of a partition that is unavailable."""
@@ -158,7 +170,7 @@ class PartitionCopier:
             if chunk.start_offset >= offsets.start and chunk.start_offset not in maybe_inside_batch
         ]
         small_bytes = SMALL_CHUNK_RATIO * self._files.chunk_bytes
-        if (
+        while (
             chunks
             and previous.known_end_offset < offsets.stop
             and chunks[-1].file.size_bytes < small_bytes
@@ -199,6 +211,11 @@ class PartitionCopier:
         return identity_of(next(batches_in(content)).header) == last
 
     # --- Fetching ---
+
+    async def _copy_range(self, offsets: range) -> None:
+        offset = offsets.start
+        while offset < offsets.stop:
+            offset = await self._copy_some(range(offset, offsets.stop))
 
     async def _copy_some(self, offsets: range) -> int:
         """Copy up to the first unreadable records, and pass them; return the offset after that."""

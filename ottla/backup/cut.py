@@ -17,8 +17,14 @@ all commits below these ends had their markers before step 4. Then a transaction
 in all of its partitions or in none, and no later commit has had any effect. Coordinators hold their
 requests meanwhile. That lets an attempt succeed under load, but the proof does not rely on it.
 
-**The offsets are current** if both metadata have the same partitions in the same leader epochs.
-Then no deposed leader has responded, and no record went to a partition that was not read.
+**The offsets are current** if the partitions that were read have the same leader epochs in step 5.
+Then no deposed leader has responded.
+
+Topics may come and go meanwhile. One that is *deleted* is not part of the cut, which names it if
+its records may have moved beyond the ends. A *new* partition may have results, or part of a
+transaction, so the attempt fails. Later attempts then list the partitions again at the end of step
+4, and read the ends of the new ones too; only these attempts make transactions wait for that. What
+is created after the list cannot be the cause of anything in the cut, and is empty in it.
 
 If attempts fail for the whole request timeout, the cut leaves out the partitions that are
 *unavailable*, and the backup is incomplete. If commits cannot get their markers, or a
@@ -29,7 +35,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Final, NamedTuple
+from uuid import UUID
 
 from msgspec import Struct
 
@@ -44,12 +52,18 @@ from ottla.model.errors import (
     OttlaError,
     RequestTimedOutError,
     RetriableError,
+    UnknownTopicOrPartitionError,
     UnsupportedVersionError,
 )
-from ottla.model.ids import NO_BROKER, BrokerId, TopicId, TopicPartition
+from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.metadata_levels import LATEST_LEVEL
-from ottla.model.topic_names import CONSUMER_OFFSETS, SCHEDULED_RECORDS, TRANSACTION_STATE
+from ottla.model.topic_names import (
+    CONSUMER_OFFSETS,
+    INTERNAL_TOPICS,
+    SCHEDULED_RECORDS,
+    TRANSACTION_STATE,
+)
 from ottla.model.wording import named
 from ottla.runtime.bounded_map import for_each
 from ottla.v1.backups_pb2 import (
@@ -61,8 +75,15 @@ from ottla.v1.backups_pb2 import (
 HOLD_MS: Final = 2_000
 """How long transactions wait at most if the backup hangs or is killed during step 4."""
 
+LAG_POLL_MS: Final = 50
+"""A leader gets :data:`HOLD_MS` to apply some metadata. A new attempt would ask for newer metadata,
+which a busy leader lacks again."""
+
 READ_FIRST: Final = (CONSUMER_OFFSETS, SCHEDULED_RECORDS)
 """The topics whose ends are read before those of the others, in this order."""
+
+
+LogId = tuple[UUID, int]
 
 
 class Metadata(NamedTuple):
@@ -89,13 +110,22 @@ class Metadata(NamedTuple):
         """Return the leader of a partition that exists."""
         return self.image.topics[partition.topic].partitions[partition.partition].leader
 
-    def leaderships(self) -> dict[TopicPartition, tuple[TopicId, int]]:
-        """Return the topic id and the leader epoch of each partition."""
+    def log_of(self, partition: TopicPartition) -> LogId:
+        """Identify a partition that exists, also if its topic is deleted and created again."""
+        return self.image.topics[partition.topic].topic_id, partition.partition
+
+    def leader_epochs(self) -> dict[LogId, int]:
+        """Return the leader epoch of each partition of :meth:`topics`."""
         return {
-            TopicPartition(topic.name, number): (topic.topic_id, partition.leader_epoch)
+            (topic.topic_id, number): partition.leader_epoch
             for topic in self.topics()
             for number, partition in enumerate(topic.partitions)
         }
+
+    def added_since(self, earlier: Metadata) -> list[TopicPartition]:
+        """Return the partitions that were created since, or whose restore has completed."""
+        known = earlier.leader_epochs()
+        return [each for each in self.partitions() if self.log_of(each) not in known]
 
 
 class Counted(NamedTuple):
@@ -113,10 +143,27 @@ class ClusterCut(Struct, frozen=True, kw_only=True):
     counts: Mapping[TopicPartition, Counted]
     time_ms: int
     """The latest time on a broker's clock just before the cut; only a label."""
+    deleted: Collection[str]
+    """Topics that were deleted while it was taken. Their records may have moved beyond it."""
+
+
+class Ends(NamedTuple):
+    """The result of step 4."""
+
+    offsets: dict[TopicPartition, int]
+    """Of the partitions of step 1, unless they are unknown to their leaders."""
+    listed: Metadata
+    """The metadata whose partitions were all read."""
+    added: dict[TopicPartition, int]
+    """The offsets of those that step 1 lacks."""
 
 
 class _NotConsistentError(RetriableError):
     """An attempt to cut did not meet one of the proofs."""
+
+
+class _LaggingError(_NotConsistentError):
+    """A leader has not applied the metadata yet."""
 
 
 class _NoCutError(BackupError):
@@ -136,6 +183,8 @@ class Cutter:
         self._uncountable: set[TopicPartition] = set()
         """Logs with damage. Their copy finds it too."""
         self._awaits_markers = True
+        self._lists_again = False
+        """Whether partitions were created during an attempt."""
 
     async def export(self) -> Metadata:
         """Return the latest metadata."""
@@ -183,6 +232,8 @@ class Cutter:
                 if partition.topic in metadata.compacted or partition in with_gaps:
                     start = (await leaders.offsets([partition], EARLIEST))[partition]
                     await leaders.count({partition: range(start, end)})
+            except UnknownTopicOrPartitionError:
+                return  # deleted meanwhile
             except OttlaError as error:
                 if not error.retriable:
                     raise
@@ -223,45 +274,84 @@ class Cutter:
             known = await self.export()
 
     async def _attempt(self, before: Metadata, with_gaps: Collection[TopicPartition]) -> ClusterCut:
-        self._leaders.learn(before.image)
         partitions = [each for each in before.partitions() if each.topic != TRANSACTION_STATE]
-        await self._settle(before, hold_ms=0)
-        starts = await self._leaders.offsets(partitions, EARLIEST)
-        counted = [p for p in partitions if p.topic in before.compacted or p in with_gaps]
-        counted = [each for each in counted if each not in self._uncountable]
-        first_ends = await self._leaders.offsets(counted, LATEST)
-        records = await self._leaders.count({p: range(starts[p], first_ends[p]) for p in counted})
+        await self._await_leaders(before, hold_ms=0)
+        offsets = partial(self._leaders.offsets, omits_unknown=True)
+        starts = await offsets(partitions, EARLIEST)
+        counted = [p for p in starts if p.topic in before.compacted or p in with_gaps]
+        first_ends = await offsets([p for p in counted if p not in self._uncountable], LATEST)
+        ranges = {each: range(starts[each], end) for each, end in first_ends.items()}
+        records = await self._leaders.count(ranges, omits_unknown=True)
         try:
             time_ms = await self._settle(before, hold_ms=HOLD_MS)
-            ends = await self._ends_between_commits(before, partitions)
+            ends = await self._ends_between_commits(before, starts)
         finally:
             await self._release(before)
+        after = await self._same_leaders_as(before, ends.listed)
+        read = {
+            **{before.log_of(p): range(starts[p], end) for p, end in ends.offsets.items()},
+            **{ends.listed.log_of(p): range(end) for p, end in ends.added.items()},
+        }
+        remaining = after.image.topic_names
         return ClusterCut(
-            metadata=await self._same_leaders_as(before),
-            offsets={each: range(starts[each], ends[each]) for each in partitions},
-            counts={each: Counted(records[each], first_ends[each]) for each in counted},
+            metadata=after,
+            offsets=await self._offsets_in(after, read, ends.listed),
+            counts={
+                each: Counted(count, first_ends[each])
+                for each, count in records.items()
+                if before.log_of(each)[0] in remaining
+            },
             time_ms=time_ms,
+            deleted={
+                each.topic
+                for metadata, found in ((before, starts), (ends.listed, ends.added))
+                for each in found
+                if (log := metadata.log_of(each))[0] not in remaining and read.get(log, True)
+            },
         )
 
-    async def _same_leaders_as(self, before: Metadata) -> Metadata:
+    async def _same_leaders_as(self, before: Metadata, listed: Metadata) -> Metadata:
+        """Return the metadata of step 5, if it proves that the offsets are current."""
         after = await self.export()
-        if differences := before.leaderships().items() ^ after.leaderships().items():
-            changed = sorted({partition for partition, _ in differences})
+        was, now = listed.leader_epochs() | before.leader_epochs(), after.leader_epochs()
+        if elected := [
+            each
+            for each in after.partitions()
+            if (log := after.log_of(each)) in was and was[log] != now[log]
+        ]:
             raise _NotConsistentError(
-                f"{named(changed)} changed leaders, or were created or deleted; retry when the "
-                "cluster changes less often"
+                f"{named(elected)} changed leaders; retry when the cluster changes less often"
             )
+        if unread := [
+            each
+            for each in after.added_since(listed)
+            if listed is before or each.topic in INTERNAL_TOPICS or _was_hidden(each, listed)
+        ]:
+            self._lists_again = True
+            raise _were_created(unread)
         return after
+
+    async def _offsets_in(
+        self, after: Metadata, read: Mapping[LogId, range], listed: Metadata
+    ) -> dict[TopicPartition, range]:
+        offsets = dict.fromkeys(after.added_since(listed), range(0))
+        for each in after.partitions():
+            if (log := after.log_of(each)) in read:
+                offsets[each] = read[log]
+            elif each not in offsets and each.topic != TRANSACTION_STATE:
+                await self._leaders.explain_unknown(each.topic)
+                raise _NotConsistentError(f"the leader of {each} lacks it; check that broker")
+        return offsets
 
     async def _ends_between_commits(
         self, metadata: Metadata, partitions: Collection[TopicPartition]
-    ) -> dict[TopicPartition, int]:
+    ) -> Ends:
         if not self._awaits_markers:
-            return await self._ends(partitions)
+            return await self._all_ends(metadata, partitions)
         coordinators = [each for each in metadata.partitions() if each.topic == TRANSACTION_STATE]
         decided = await self._leaders.offsets(coordinators, LATEST)
         await self._settle(metadata, hold_ms=HOLD_MS)
-        ends = await self._ends(partitions)
+        ends = await self._all_ends(metadata, partitions)
         if await self._leaders.offsets(coordinators, LATEST) != decided:
             raise _NotConsistentError(
                 "transactions continued while the ends of the logs were read; "
@@ -274,11 +364,22 @@ class Cutter:
             )
         return ends
 
+    async def _all_ends(self, before: Metadata, partitions: Collection[TopicPartition]) -> Ends:
+        ends = await self._ends(partitions)
+        listed = await self.export() if self._lists_again else before
+        if listed is before or not (added := listed.added_since(before)):
+            return Ends(ends, listed, {})
+        if internal := [each for each in added if each.topic in INTERNAL_TOPICS]:
+            raise _were_created(internal)  # their ends must be read first
+        await self._await_leaders(listed, hold_ms=HOLD_MS)
+        return Ends(ends, listed, await self._ends(added))
+
     async def _ends(self, partitions: Collection[TopicPartition]) -> dict[TopicPartition, int]:
         ends: dict[TopicPartition, int] = {}
-        for topic in READ_FIRST:
-            ends |= await self._leaders.offsets([p for p in partitions if p.topic == topic], LATEST)
-        return ends | await self._leaders.offsets([p for p in partitions if p not in ends], LATEST)
+        groups = [[p for p in partitions if p.topic == topic] for topic in READ_FIRST]
+        for group in (*groups, [p for p in partitions if p.topic not in READ_FIRST]):
+            ends |= await self._leaders.offsets(group, LATEST, omits_unknown=True)
+        return ends
 
     async def _settle(self, metadata: Metadata, *, hold_ms: int) -> int:
         """Wait until every commit that is decided has its markers; return the brokers' time."""
@@ -298,10 +399,23 @@ class Cutter:
                 "replica of it"
             )
         if any(each.metadata_offset < metadata.image.metadata_offset for each in responses):
-            raise _NotConsistentError(
+            raise _LaggingError(
                 "a broker lags behind the controller; check its disk and its network"
             )
         return time_ms
+
+    async def _await_leaders(self, metadata: Metadata, *, hold_ms: int) -> None:
+        """Settle until every leader has applied ``metadata``."""
+        polls = Retries.polling(self._session.connections, HOLD_MS, interval_ms=LAG_POLL_MS)
+        while True:
+            try:
+                await self._settle(metadata, hold_ms=hold_ms)
+            except _LaggingError:
+                if not await polls.wait():
+                    raise
+            else:
+                self._leaders.learn(metadata.image)
+                return
 
     async def _release(self, metadata: Metadata) -> None:
         if self._awaits_markers:
@@ -326,6 +440,18 @@ class Cutter:
             [self._metadata_offset, *(r.metadata_offset for r in responses)]
         )
         return responses
+
+
+def _was_hidden(partition: TopicPartition, metadata: Metadata) -> bool:
+    """Whether its topic was being restored. It is then new to a backup, but not empty."""
+    topic = metadata.image.topics.get(partition.topic)
+    return topic is not None and is_being_restored(topic.configs)
+
+
+def _were_created(partitions: Collection[TopicPartition]) -> _NotConsistentError:
+    return _NotConsistentError(
+        f"{named(sorted(partitions))} did not exist yet; retry when the cluster changes less often"
+    )
 
 
 def _too_old(error: OttlaError) -> BackupError:

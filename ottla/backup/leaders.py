@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from functools import partial
 from typing import Final, TypeVar
 
 from ottla.backup.errors import BackupError
@@ -20,7 +21,7 @@ from ottla.model.errors import (
     OttlaError,
     UnknownTopicOrPartitionError,
 )
-from ottla.model.ids import TopicPartition
+from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.v1.log_pb2 import ListOffsetsRequest, ListOffsetsResponse
 
@@ -44,9 +45,14 @@ class Leaders:
         self.session: Final = session_of(admin)
         self._admin = admin
         self._by_topic: dict[str, Sequence[int]] = {}
+        self._topic_ids: dict[str, TopicId] = {}
 
     def learn(self, image: ClusterImage) -> None:
-        """Use the leaders of ``image`` until a retry looks up others."""
+        """Use the leaders of ``image`` until a retry looks up others.
+
+        Its topics are not new to their leaders, so no call waits for one that is unknown.
+        """
+        self._topic_ids = {name: topic.topic_id for name, topic in image.topics.items()}
         self._by_topic = {
             name: [each.leader for each in topic.partitions] for name, topic in image.topics.items()
         }
@@ -65,18 +71,25 @@ class Leaders:
         return await _all(self.session.call_at(addresses[b], method, request) for b in broker_ids)
 
     async def offsets(
-        self, partitions: Collection[TopicPartition], question: Question
+        self,
+        partitions: Collection[TopicPartition],
+        question: Question,
+        *,
+        omits_unknown: bool = False,
     ) -> dict[TopicPartition, int]:
         """Return one position in each partition."""
-        found = await self._list({each: question_message(each, question) for each in partitions})
+        requests = {each: question_message(each, question) for each in partitions}
+        found = await self._list(requests, omits_unknown=omits_unknown)
         return {each: response.offset for each, response in found.items()}
 
-    async def count(self, ranges: Mapping[TopicPartition, range]) -> dict[TopicPartition, int]:
+    async def count(
+        self, ranges: Mapping[TopicPartition, range], *, omits_unknown: bool = False
+    ) -> dict[TopicPartition, int]:
         """Count records exactly: also aborted ones, but no markers."""
-        counts = dict.fromkeys(ranges, 0)
+        counts = {each: 0 for each, offsets in ranges.items() if not offsets}
         left = {each: _count_request(each, offsets) for each, offsets in ranges.items() if offsets}
         for _ in range(COUNT_REQUESTS_MAX):
-            found = await self._list(left)
+            found = await self._list(left, omits_unknown=omits_unknown)
             counts |= {each: response.records for each, response in found.items()}
             left = {each: left[each] for each, response in found.items() if response.is_upper_bound}
             if not left:
@@ -90,8 +103,12 @@ class Leaders:
         found = (await self._list({partition: request}))[partition]
         return found.uncompacted_bytes if found.HasField("uncompacted_bytes") else None
 
+    async def explain_unknown(self, topic: str) -> None:
+        """To a user without rights, a topic looks missing; raise the error that names the right."""
+        await self._admin.describe_topics([topic])
+
     async def _list(
-        self, requests: Mapping[TopicPartition, _Request]
+        self, requests: Mapping[TopicPartition, _Request], *, omits_unknown: bool = False
     ) -> dict[TopicPartition, _Response]:
         async def ask(address: Address, some: Sequence[TopicPartition]) -> Sequence[_Response]:
             request = ListOffsetsRequest(partitions=[requests[each] for each in some])
@@ -100,11 +117,11 @@ class Leaders:
 
         leaders = {each: await self._address(each) for each in requests}
         found, errors = await ask_leaders(leaders, ask)
-        if errors:
-            first = min(errors)
-            if isinstance(errors[first], UnknownTopicOrPartitionError):
-                # To a user without rights, the topic looks missing; this names the right.
-                await self._admin.describe_topics([first.topic])
+        unknown = {p for p, why in errors.items() if isinstance(why, UnknownTopicOrPartitionError)}
+        if failed := errors.keys() - (unknown if omits_unknown else ()):
+            first = min(failed)
+            if first in unknown and first.topic not in self._topic_ids:
+                await self.explain_unknown(first.topic)
             raise errors[first]
         return found
 
@@ -121,7 +138,7 @@ class Leaders:
             self.session.connections,
             self.session.settings.request_timeout_ms,
             from_first_failure=True,
-            patience_ms=_patience_ms,
+            patience_ms=partial(_patience_ms, is_learned=partition.topic in self._topic_ids),
         )
         while True:
             try:
@@ -135,6 +152,8 @@ class Leaders:
         leaders = self._by_topic.get(partition.topic)
         if leaders is None:
             (topic,) = await self._admin.describe_topics([partition.topic])
+            if topic.name in self._topic_ids and topic.topic_id != self._topic_ids[topic.name]:
+                raise UnknownTopicOrPartitionError(f"{partition} was deleted and created again")
             leaders = self._by_topic[topic.name] = [each.leader for each in topic.partitions]
         if partition.partition >= len(leaders):
             raise UnknownTopicOrPartitionError(f"{partition} does not exist")
@@ -144,9 +163,11 @@ class Leaders:
         return address
 
 
-def _patience_ms(error: OttlaError) -> float:
+def _patience_ms(error: OttlaError, *, is_learned: bool) -> float:
     """Unlike a reader, a backup waits for a failed disk or archive until the request timeout."""
-    return UNKNOWN_TOPIC_WAIT_MS if isinstance(error, UnknownTopicOrPartitionError) else math.inf
+    if not isinstance(error, UnknownTopicOrPartitionError):
+        return math.inf
+    return 0 if is_learned else UNKNOWN_TOPIC_WAIT_MS
 
 
 def _count_request(partition: TopicPartition, offsets: range) -> _Request:

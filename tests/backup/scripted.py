@@ -56,6 +56,8 @@ class Scripted:
         """Fields that replace those of a response to SettleTransactions."""
         self.unreadable, self.hangs = {}, False
         """Offsets by partition, and whether they are still downloading instead of failing."""
+        self.hidden = set()
+        """Topics whose offsets the user may not see."""
         self.bucket = SimulatedStore()
         self.store = BackupStore(self.bucket, threads=Threads, chunk_bytes=chunk_bytes)
         self.backups = self.log = self.connections = self.metadata = self.snapshot = self
@@ -190,7 +192,7 @@ class Scripted:
     def _offset(self, asked):
         where = asked.topic, asked.partition
         found = log_pb2.ListOffsetsResponse.Partition(topic=asked.topic, partition=asked.partition)
-        if asked.topic not in self.image.topics:
+        if asked.topic not in self.image.topics or asked.topic in self.hidden:
             found.error.code = UnknownTopicOrPartitionError.code
         elif asked.earliest or asked.latest:
             found.offset = self.starts[where] if asked.earliest else self.end(where)

@@ -2,11 +2,9 @@
 
 import pytest
 
-from ottla.backup.capture import ROUNDS_MAX
 from ottla.backup.cut import HOLD_MS
 from ottla.backup.errors import BackupError
 from ottla.backup.leaders import Leaders
-from ottla.client.metadata import UNKNOWN_TOPIC_WAIT_MS
 from ottla.model.archive import Archive
 from ottla.model.errors import (
     LeaderNotAvailableError,
@@ -126,7 +124,8 @@ async def test_backup_without_a_consistent_cut_fails_at_its_timeout(settled, is_
     with pytest.raises(BackupError, match=f"no consistent state .* {TIMEOUT_MS} ms: .*{reason}"):
         await cluster.back_up()
 
-    assert (now_ms(), cluster.requests("settle")[-1].hold_ms) == (TIMEOUT_MS, 0)
+    assert TIMEOUT_MS <= now_ms() < TIMEOUT_MS + 4 * HOLD_MS
+    assert cluster.requests("settle")[-1].hold_ms == 0
 
 
 @in_virtual_time
@@ -347,8 +346,7 @@ async def test_topic_that_is_deleted_during_its_copy_is_left_out():
     cluster = with_records(1)
     cluster.once("fetch", lambda: cluster.delete("web"))
 
-    assert (await cluster.back_up()).topics == ()
-    assert now_ms() == UNKNOWN_TOPIC_WAIT_MS
+    assert ((await cluster.back_up()).topics, now_ms()) == ((), 0)
 
 
 @pytest.mark.parametrize("has_previous", [False, True])
@@ -403,19 +401,6 @@ async def test_backup_finishes_although_two_logs_expire_in_the_middle_of_its_rou
     manifest = await cluster.back_up()
 
     assert (cluster.backed_up(manifest), cluster.backed_up(manifest, "short")) == ([1], [1])
-
-
-@in_virtual_time
-async def test_log_that_loses_records_in_every_round_fails_the_backup():
-    cluster = with_records(1)
-    cluster.always(
-        "fetch", lambda: (cluster.starts.update({WEB: cluster.end(WEB)}), cluster.write(1))
-    )
-
-    with pytest.raises(BackupError, match=f"web-0 lost records .* each of {ROUNDS_MAX} attempts"):
-        await cluster.back_up()
-
-    assert (cluster.count("fetch"), cluster.store.sizes()) == (ROUNDS_MAX, {})
 
 
 def damage(cluster):
@@ -475,12 +460,11 @@ async def test_call_follows_a_change_of_leader():
 @in_virtual_time
 async def test_topic_that_a_leader_hides_is_described_to_learn_why():
     cluster = Scripted()
-    (leaders := Leaders(cluster)).learn(cluster.image)
-    cluster.delete("web")
+    cluster.hidden = {"web"}
     cluster.always("describe", raising(PolicyViolationError("may not describe")))
 
     with pytest.raises(PolicyViolationError):
-        await leaders.log_start(WEB)
+        await cluster.back_up()
 
 
 @in_virtual_time

@@ -300,12 +300,11 @@ async def test_error_of_one_broker_is_raised_only_after_all_have_responded():
 @in_virtual_time
 async def test_missing_permission_is_reported_by_the_first_request_for_offsets():
     cluster = Scripted()
-    (leaders := Leaders(cluster)).learn(cluster.image)
-    cluster.delete("web")
-    cluster.always("describe", raising(PolicyViolationError("may not describe")))
+    cluster.hidden = {"web"}
+    cluster.once("describe", raising(PolicyViolationError("may not describe")), skipped=1)
 
     with pytest.raises(PolicyViolationError):
-        await leaders.count({WEB: range(1)})
+        await Leaders(cluster).count({WEB: range(1)})
 
 
 @pytest.mark.slow

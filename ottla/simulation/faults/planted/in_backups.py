@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from uuid import UUID
 
 from ottla.backup.capture import Capture
 from ottla.backup.chunks import BackupFiles
-from ottla.backup.copying import PartitionCopier, Wanted
-from ottla.backup.cut import ClusterCut, Cutter, Metadata
+from ottla.backup.copying import PartitionCopier
+from ottla.backup.cut import ClusterCut, Cutter, Ends, Metadata
 from ottla.backup.manifest import Manifest
 from ottla.client.offset_lookup import LATEST
 from ottla.model.ids import TopicPartition
@@ -20,9 +19,8 @@ from ottla.storage.chunks.chunk import Chunk, StoredFile
 class _IgnoresCommits(Cutter):
     async def _ends_between_commits(
         self, metadata: Metadata, partitions: Collection[TopicPartition]
-    ) -> dict[TopicPartition, int]:
-        del metadata
-        return await self._ends(partitions)
+    ) -> Ends:
+        return await self._all_ends(metadata, partitions)
 
     async def _settle(self, metadata: Metadata, *, hold_ms: int) -> int:
         del hold_ms
@@ -30,7 +28,8 @@ class _IgnoresCommits(Cutter):
 
 
 class _KeepsFirstMetadata(Cutter):
-    async def _same_leaders_as(self, before: Metadata) -> Metadata:
+    async def _same_leaders_as(self, before: Metadata, listed: Metadata) -> Metadata:
+        del listed
         return before
 
 
@@ -73,11 +72,10 @@ class ReusesCompactedChunks(Capture):
 class SkipsDeletedRecords(Capture):
     """Leaves out the records that are deleted before they are copied."""
 
-    async def _copy(self, key: tuple[UUID, int], wanted: Wanted, files: BackupFiles) -> None:
-        await super()._copy(key, wanted, files)
-        copy = self._copies.get(key)
-        if copy and copy.start_offset > wanted.offsets.start and wanted.counted is None:
-            self._changed.discard(wanted.partition)
+    async def _round(self, cut: ClusterCut, files: BackupFiles) -> Metadata:
+        after = await super()._round(cut, files)
+        self._trimmed.clear()
+        return after
 
 
 class OrdersCommitsByTime(Capture):
