@@ -520,9 +520,12 @@ class Scenario:
 USUAL: Final = Profile()
 
 
-def run_seed(seed: int, profile: Profile = USUAL) -> Outcome:
-    """Run one seed to its end, good or bad."""
+def run_seed(
+    seed: int, profile: Profile = USUAL, *, began: Callable[[World], None] = lambda _: None
+) -> Outcome:
+    """Run one seed to its end, good or bad. ``began`` gets its world, to watch it."""
     scenario = Scenario(seed, profile)
+    began(scenario.world)
     with logged_to(scenario.world):
         try:
             return _run(scenario)

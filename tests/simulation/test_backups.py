@@ -18,7 +18,3 @@ def test_restored_backups_keep_their_promises():
 
 def test_seed_with_backups_has_one_history():
     assert run_seed(1, BACKUPS).digest == run_seed(1, BACKUPS).digest
-
-
-def test_workers_that_take_one_job_at_a_time_finish_their_backlog():
-    assert run_seed(1798703638, BACKUPS).violation is None

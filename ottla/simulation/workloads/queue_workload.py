@@ -6,7 +6,7 @@ and aborted transactions. :mod:`ottla.simulation.checks.jobs` has the invariants
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
 from ottla.controller.requests import AlterGroupConfigs, ConfigChanges
@@ -19,7 +19,7 @@ from ottla.simulation.checks.checker import committed_values, read_whole_log
 from ottla.simulation.checks.jobs import JobId, Jobs
 from ottla.simulation.checks.recovery import logs_of
 from ottla.simulation.workloads.clients.applications import Application
-from ottla.simulation.workloads.clients.share_workers import GROUP, ShareWorker
+from ottla.simulation.workloads.clients.share_workers import FETCH_RECORDS, GROUP, ShareWorker
 from ottla.simulation.workloads.service_workload import Plan, partitions_of
 from ottla.simulation.workloads.workload import Site
 
@@ -29,6 +29,8 @@ LOCK_MS: Final = (1_000, 1_500)
 
 class QueueWorkload:
     """Implements :class:`.ServiceWorkload`."""
+
+    fetch_records: Sequence[int] = FETCH_RECORDS
 
     def __init__(self, plan: Plan) -> None:
         world = plan.world
@@ -68,6 +70,7 @@ class QueueWorkload:
                 machines=self._plan.machines,
                 topics=[topic.name for topic in self._plan.topics],
                 jobs=self.jobs,
+                fetch_records=self.fetch_records,
                 is_catching_up=lambda: self._is_over,
             )
 
@@ -76,7 +79,7 @@ class QueueWorkload:
             application.start()
 
     def end(self) -> None:
-        """Let the workers live, and finish the backlog quickly."""
+        """Let the workers live, and finish the backlog."""
         self._is_over = True
         for application in self._workers:
             application.heal()

@@ -38,7 +38,8 @@ from ottla.simulation.world import Violation
 GROUP: Final = "workers"
 HEARTBEAT_INTERVAL_MS: Final = 700
 FETCH_WAIT_MS: Final = 150
-FETCH_RECORDS_MAX: Final = 20
+FETCH_RECORDS: Final = (1, 3, 20, 20)
+"""Each worker draws how many it acquires at a time."""
 FETCH_BYTES_MAX: Final = 2_000
 RETRY_AFTER_MS: Final = (1, 600)
 CLOSED_WITHIN_MS: Final = (1, 1_500)
@@ -199,6 +200,7 @@ class ShareWorker(CoroutineClient):
         topics: Sequence[str],
         jobs: Jobs,
         group: str = GROUP,
+        fetch_records: Sequence[int] = FETCH_RECORDS,
         is_catching_up: Callable[[], bool] = lambda: False,
     ) -> None:
         super().__init__(*where)
@@ -214,7 +216,7 @@ class ShareWorker(CoroutineClient):
         self._pause_max_ms = self.world.between(10, 200)
         self._limits = AcquireLimits(
             max_wait_ms=FETCH_WAIT_MS,
-            max_records=self.world.random.choice((1, 3, FETCH_RECORDS_MAX, FETCH_RECORDS_MAX)),
+            max_records=self.world.random.choice(fetch_records),
             max_bytes=FETCH_BYTES_MAX,
             is_strict=self.world.chance(1 / 2),
         )
@@ -278,11 +280,13 @@ class ShareWorker(CoroutineClient):
         elif not wanted and not connection.held:
             self._abandon(broker)
             return
-        if self._is_catching_up():  # each round also waits on the brokers that have no records
-            self._limits = replace(self._limits, max_records=FETCH_RECORDS_MAX)
+        limits = self._limits
+        if self._is_catching_up() and any(each.held for each in self._connections.values()):
+            # A real worker asks all brokers at once, so an idle one does not delay its backlog.
+            limits = replace(limits, max_wait_ms=0)
         outcomes = self._process(connection.held)
         answer = await self.ask(
-            broker, Ask(lambda served: connection.exchange(served, outcomes, wanted, self._limits))
+            broker, Ask(lambda served: connection.exchange(served, outcomes, wanted, limits))
         )
         if isinstance(answer, dict):
             connection.held |= answer

@@ -1,0 +1,69 @@
+"""However a simulation crashes or hangs, its seed is named, and the other seeds still run."""
+
+import os
+import re
+import signal
+import time
+
+import pytest
+
+from ottla.cli.main import run
+from ottla.cli.tools.seed_processes import Crash, outcomes_of
+from ottla.model.replacing import replace
+from ottla.simulation.profiles import PROFILES
+from ottla.simulation.scenario import USUAL
+from ottla.simulation.world import Violation
+
+
+def doing(action):
+    """Return a profile whose odd seeds call ``action`` while they are set up; the others fail."""
+
+    class Service:
+        def __init__(self, plan):
+            if plan.world.seed % 2:
+                action()
+            plan.world.after(0, "failure", self.fail)
+
+        def fail(self):
+            raise Violation("Planned", "it fails")
+
+        def close(self):
+            pass
+
+    return replace(USUAL, services=((1.0, Service),))
+
+
+@pytest.mark.parametrize(
+    ("action", "reason", "shown"),
+    [
+        (lambda: {}["key"], "unexpected exception", "KeyError: 'key'"),
+        (lambda: os.kill(os.getpid(), signal.SIGKILL), "the signal SIGKILL", ""),
+        (lambda: time.sleep(100), "it hung", "in <lambda>"),
+        (lambda: (time.sleep(0.05), sum(range(10**13))), "it hung", ""),
+    ],
+    ids=["exception", "signal", "blocked", "loop in C"],
+)
+def test_crash_is_the_result_of_its_seed(action, reason, shown, capfd):
+    crash, outcome = outcomes_of([1, 2], doing(action), jobs=2, hang_s=0.5)
+
+    assert (type(crash), crash.seed, outcome.violation.invariant) == (Crash, 1, "Planned")
+    assert reason in crash.reason
+    assert shown in capfd.readouterr().err
+
+
+def test_crash_at_teardown_is_reported_with_the_command_that_repeats_it(capfd, monkeypatch):
+    class Unclosable(doing(list).services[0][1]):
+        def close(self):
+            raise RuntimeError("at teardown")
+
+    monkeypatch.setitem(PROFILES, "broken", replace(USUAL, services=((1.0, Unclosable),)))
+
+    assert run(["simulate", "--seeds", "7-8", "--profile", "broken", "--jobs", "1"]) == 1
+
+    output, errors = capfd.readouterr()
+    assert re.match(
+        r"seed 7 of the profile broken crashed:\n.*\n"
+        r"repeat it with: ottla simulate --seeds 7-7 --profile broken\nseed 8 ",
+        output,
+    )
+    assert ("2 seeds, 2 failed" in output, errors.count("RuntimeError: at teardown")) == (True, 2)
