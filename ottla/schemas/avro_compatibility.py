@@ -47,6 +47,13 @@ def incompatibilities(
     return _Comparison(reader, writer, direction).run()
 
 
+def added_logical_types(new: AvroSchema, old: AvroSchema) -> list[str]:
+    """Describe each logical type that gives old values a meaning, which Avro's rules accept."""
+    comparison = _Comparison(new, old, Direction.BACKWARD)
+    deque(comparison.run(), maxlen=0)
+    return comparison.added_logical_types
+
+
 def _short_name(node: Json) -> str:
     name: str = node["name"]
     return name.rpartition(".")[2]
@@ -119,6 +126,7 @@ class _Comparison:
         self._direction = direction
         self._pending: deque[tuple[Json, Json, str]] = deque([(reader.root, writer.root, "")])
         self._visited: set[tuple[str, str]] = set()
+        self.added_logical_types: list[str] = []
 
     def run(self) -> Iterator[Incompatibility]:
         while self._pending:
@@ -167,7 +175,13 @@ class _Comparison:
             )
 
     def _logical_types(self, reader: Json, writer: Json, path: str) -> Iterator[Incompatibility]:
-        if "logicalType" not in reader or "logicalType" not in writer:
+        if "logicalType" not in reader:
+            return
+        if "logicalType" not in writer:
+            self.added_logical_types.append(
+                f"{abbreviated(path)}: old values of the type {_described(writer)} are read as "
+                f"{_logical_type(reader)}, which they may not be; unless all are, add a new field"
+            )
             return
         read, written = _logical_type(reader), _logical_type(writer)
         is_wider_decimal = (

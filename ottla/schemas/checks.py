@@ -79,6 +79,17 @@ def compare(
     return ()
 
 
+def added_logical_types(schema: ResolvedSchema, earlier: ResolvedSchema) -> list[str]:
+    """Return warnings for a compatible Avro schema that gives the data of another a meaning."""
+    if not schema.schema.type == earlier.schema.type == SchemaType.AVRO:
+        return []
+    with requiring_libraries(), refusing_deep_recursion():
+        from ottla.schemas import avro_compatibility
+
+        found = avro_compatibility.added_logical_types(_parse(schema)[0], _parse(earlier)[0])
+    return found[:INCOMPATIBILITIES_MAX]
+
+
 def serialize(schema: ResolvedSchema) -> str:
     """Return Protobuf as a descriptor in base64, and Avro with the types of its references."""
     kind = schema.schema.type

@@ -80,6 +80,17 @@ def test_check_has_a_status_for_each_outcome_and_registers_nothing(user, subject
     assert len(document(user, "list", subject)) == 2
 
 
+@pytest.mark.parametrize("command", ["check", "register"])
+def test_added_logical_type_is_a_warning_and_fails_only_with_strict(user, subject, command):
+    day = {"type": "int", "logicalType": "date"}
+    Path("dated.avsc").write_text(record(id={"type": day}).text)
+    arguments, what = ("schema", command, subject, "dated.avsc"), "Order.id: old values of"
+
+    assert what in user.run(*arguments, "--strict", status=3)
+    assert len(document(user, "list", subject)) == 2
+    assert f"warning: {what}" in user.run(*arguments)
+
+
 def test_subject_level_decides_what_is_registered(user, subject):
     assert "Order.id" in user.run("schema", "register", subject, "broken.avsc", status=3)
     user.run("schema", "compatibility", subject, "--set", "none")

@@ -202,6 +202,19 @@ def test_field_whose_type_was_changed_is_json_text(topics):
     assert topics.column(topic, "a") == ["1", '"1"']
 
 
+def test_values_from_before_a_logical_type_keep_their_own_meaning(topics):
+    topic, cents = topics.new(), {"type": "bytes", "logicalType": "decimal", "precision": 6}
+    for kind, value in (
+        ("string", "12.50"),
+        (cents | {"scale": 2}, Decimal("1.25")),
+        (cents, Decimal(7)),
+    ):
+        schema = record(a=kind)
+        topics.send(topic, [topics.register(f"{topic}-value", schema) + avro(schema, {"a": value})])
+
+    assert topics.column(topic, "a") == ['"12.50"', "1.25", "7"]
+
+
 def test_long_that_a_later_double_would_round_is_kept(topics):
     topic = topics.new()
     for schema, value in ((record(a="long"), 2**53 + 1), (record(a="double"), 0.5)):

@@ -142,7 +142,6 @@ def test_versions_in_other_formats_are_skipped():
         (record(), {}, X, A, "field x: it is missing in the record"),
         (record(x=array("int")), {"x": [1, 2]}, X, A, "field x: Expected `int`, got `array`"),
         (enum("C"), "C", enum("A", "B", name="Unrelated", default="B"), E, "Invalid enum value"),
-        (["string"], "abc", [logical("bytes", "decimal", precision=9)], Decimal, "Invalid decimal"),
     ],
     ids=repr,
 )

@@ -15,13 +15,15 @@ from ottla.cli.schema.files import InvalidSchemaFileError, SchemaFile
 from ottla.client.schemas.errors import (
     IncompatibleSchemaError,
     SchemaNotFoundError,
+    SchemaRegistryAccessError,
     SchemaRegistryError,
 )
 from ottla.client.schemas.listing import version_numbers
 from ottla.client.schemas.registry import RegisteredSchema, SchemaRegistry
 from ottla.model.registry import Code
 from ottla.model.wording import counted
-from ottla.schemas.errors import InvalidSchemaError
+from ottla.schemas.checks import added_logical_types
+from ottla.schemas.errors import InvalidSchemaError, SchemaLibraryMissingError
 from ottla.schemas.model import Reference, Schema, SchemaType, check_size
 
 
@@ -32,7 +34,13 @@ class IncompatibleSchemaFileError(CommandError):
 
 
 def register(
-    registry: SchemaRegistry, subject: str, file: SchemaFile, *, normalize: bool, as_json: bool
+    registry: SchemaRegistry,
+    subject: str,
+    file: SchemaFile,
+    *,
+    normalize: bool,
+    strict: bool,
+    as_json: bool,
 ) -> None:
     """Register a schema, and print its version and id."""
     schema_type, text = file.read()
@@ -42,6 +50,8 @@ def register(
             schema = await _with_references(registry, schema_type, text, file)
             with suppress(SchemaNotFoundError):
                 return await registry.look_up(subject, schema, normalize=normalize), False
+            if reasons := await _warn(registry, subject, schema, "latest", strict=strict):
+                raise IncompatibleSchemaFileError(printable(f"{file.name}: {'; '.join(reasons)}"))
             await registry.register(subject, schema, normalize=normalize)
             return await registry.look_up(subject, schema, normalize=normalize), True
 
@@ -59,6 +69,7 @@ def check(
     file: SchemaFile,
     *,
     version: int | str | None,
+    strict: bool,
     as_json: bool,
 ) -> None:
     """Print whether a schema is compatible, and why not."""
@@ -74,6 +85,7 @@ def check(
                 if version is not None or error.error_code != Code.SUBJECT_NOT_FOUND:
                     raise
                 reasons = []
+            reasons += await _warn(registry, subject, schema, version or "latest", strict=strict)
         try:
             return reasons, bool(await registry.versions(subject))
         except SchemaNotFoundError:
@@ -93,6 +105,26 @@ def check(
         print(printable(f"{file.name} would be the first version of {subject}"))
     if reasons:
         raise click.exceptions.Exit(IncompatibleSchemaFileError.exit_code)
+
+
+async def _warn(
+    registry: SchemaRegistry, subject: str, schema: Schema, version: int | str, *, strict: bool
+) -> list[str]:
+    """Print what a registry accepts although it is doubtful; with ``strict``, return it instead."""
+    if schema.type is not SchemaType.AVRO:
+        return []
+    try:
+        earlier = await registry.resolved((await registry.version(subject, version)).id)
+        found = added_logical_types(await registry.resolve(schema), earlier)
+    except (SchemaNotFoundError, InvalidSchemaError):  # which the registry reports, if it matters
+        return []
+    except (SchemaLibraryMissingError, SchemaRegistryAccessError):
+        if strict:
+            raise
+        return []
+    for each in () if strict else found:
+        say(printable(f"warning: {each}"))
+    return found if strict else []
 
 
 async def _with_references(

@@ -71,6 +71,11 @@ def _registry_options(function: Callable[..., R]) -> Callable[..., R]:
     return schema_registry_option(connection_options(with_registry))
 
 
+_strict_option = click.option(
+    "--strict",
+    is_flag=True,
+    help="Also reject an Avro schema that adds a logical type to existing values.",
+)
 _type_option = click.option(
     "--type",
     "schema_type",
@@ -168,6 +173,7 @@ def show(
 @_type_option
 @_reference_option
 @click.option("--normalize", is_flag=True, help="Register the schema's normal form.")
+@_strict_option
 @json_option
 @_registry_options
 def register(
@@ -178,6 +184,7 @@ def register(
     schema_type: str | None,
     references: Sequence[tuple[str, str, int | str]],
     normalize: bool,
+    strict: bool,
     as_json: bool,
 ) -> None:
     """Add the schema in FILE to SUBJECT, if it is new.
@@ -187,7 +194,9 @@ def register(
     from ottla.cli.schema import changing  # noqa: PLC0415 -- brings gRPC along
 
     source = SchemaFile(file, schema_type, references)
-    changing.register(registry, subject, source, normalize=normalize, as_json=as_json)
+    changing.register(
+        registry, subject, source, normalize=normalize, strict=strict, as_json=as_json
+    )
 
 
 @schema.command
@@ -201,6 +210,7 @@ def register(
     metavar="N",
     help="Compare only with this version.  [default: those that the subject's level requires]",
 )
+@_strict_option
 @json_option
 @_registry_options
 def check(
@@ -211,6 +221,7 @@ def check(
     schema_type: str | None,
     references: Sequence[tuple[str, str, int | str]],
     version: int | str | None,
+    strict: bool,
     as_json: bool,
 ) -> None:
     """Check that FILE is valid and compatible with SUBJECT.
@@ -226,7 +237,7 @@ def check(
     from ottla.cli.schema import changing  # noqa: PLC0415 -- brings gRPC along
 
     source = SchemaFile(file, schema_type, references)
-    changing.check(registry, subject, source, version=version, as_json=as_json)
+    changing.check(registry, subject, source, version=version, strict=strict, as_json=as_json)
 
 
 @schema.command

@@ -6,14 +6,18 @@ unknown ones are skipped, missing ones get the class's defaults, and scalars are
 A class has no aliases, field numbers or enum defaults. Where it does not match the writer's
 schema, those come from the subject's other versions, which every step here has as ``others``,
 newest first. A part that cannot be read fails only for the records that have it.
+
+A later version may narrow a scalar, such as from a string to a UUID, and still be compatible. An
+old value that the narrower type cannot hold then arrives as it was written, with a warning.
 """
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from decimal import Decimal
-from functools import partial
+from functools import cache, partial
 from types import NoneType
 from typing import Any, Final, TypeAlias
 from uuid import UUID
@@ -53,6 +57,9 @@ _Step: TypeAlias = tuple[str, str, Convert, Convert]
 _PLAIN: Final = shapes.Anything()
 _ABSENT: Final = object()
 _CONVERSION_ERRORS: Final = (ValueError, TypeError, ArithmeticError)
+_TEXT: Final = (str, bytes)
+
+_log = logging.getLogger("ottla.values")
 
 
 def loader(
@@ -63,7 +70,7 @@ def loader(
     ``rivals`` name the records and enums that the writer could have chosen instead. Raises
     :exc:`VersionsNeededError` if ``versions`` is ``None``, and they might supply something.
     """
-    builder = _Loaders()
+    builder = _Loaders(has_versions=versions is not None)
     load = builder.of(shape, written, tuple(versions or ()), rivals)
     while builder.pending:
         builder.pending.pop()()
@@ -73,7 +80,8 @@ def loader(
 
 
 class _Loaders:
-    def __init__(self) -> None:
+    def __init__(self, *, has_versions: bool) -> None:
+        self._has_versions = has_versions
         self.has_gaps = False
         self._omissions = 0
         """Counts the fields that may be left out of their record."""
@@ -83,6 +91,20 @@ class _Loaders:
 
     def of(
         self, shape: Shape, written: Type, others: Others = (), rivals: Collection[str] = ()
+    ) -> Convert:
+        load = self._strictly(shape, written, others, rivals)
+        if not isinstance(written, Single) or not _may_be_narrowed(shape, written):
+            return load
+        if not self._has_versions:
+            return _first([load, _ask_for_versions])
+        narrower = (each for each in _counterparts(written, others) if _narrows(each, written))
+        members = shapes.members_of(shape)
+        if all(fit(member, each)[0] > Fit.SIMILAR for each in narrower for member in members):
+            return load
+        return _first([load, _as_written(shape, written)])
+
+    def _strictly(
+        self, shape: Shape, written: Type, others: Others, rivals: Collection[str] = ()
     ) -> Convert:
         if isinstance(shape, shapes.Wrapper):
             return _chain(self.of(shape.inner, written, others, rivals), _checked(shape.wrap))
@@ -179,7 +201,7 @@ class _Loaders:
         if len(best) > 1 and all(each in classes for each in best):
             return _only_one([self.of(each, written, others) for each in best], written)
         tried = best if ranked[0][0][0] is Fit.EXACT else [each for _, each in ranked]
-        return _first([self.of(each, written, others) for each in tried])
+        return _first([self._strictly(each, written, others) for each in tried])
 
     def _by_tag(
         self,
@@ -396,9 +418,8 @@ class _Loaders:
         is_text = shape.cls in shapes.RICH_TYPES and type_name(written) == "string"
         self.has_gaps |= not is_text and not is_null(written)
         for other in others:
-            if _reads(other, written) and fit(shape, other)[0] <= Fit.SIMILAR:
-                cast = other.raw if isinstance(other, Single) else int
-                return _chain(cast, self._pair(shape, other, ()))
+            if _reinterprets(other, written) and fit(shape, other)[0] <= Fit.SIMILAR:
+                return _chain(_cast_to(other), self._pair(shape, other, ()))
         if isinstance(written, Single) and shape.cls is str and written.python in shapes.RICH_TYPES:
             return _chain(written.plain, _text)
         return self._converted(shape, written)
@@ -474,11 +495,77 @@ def _reads(other: Type, written: Type) -> bool:
     return _encoding(other) == _encoding(written) != ""
 
 
+def _is_logical(kind: Type) -> bool:
+    return isinstance(kind, Single) and kind.base not in ("", kind.name)
+
+
+def _reinterprets(other: Type, written: Type) -> bool:
+    """Whether a raw value takes the meaning of another version; days never become milliseconds."""
+    if not _is_logical(written):
+        return _reads(other, written)
+    is_fraction = _encoding(written) == "long" and isinstance(other, Single) and other.raw is float
+    return is_fraction or (_reads(other, written) and not _is_logical(other))
+
+
+def _cast_to(other: Type) -> Convert:
+    """Return the conversion to a raw value of a type that reinterprets another."""
+    if not isinstance(other, Single):
+        return int
+    if other.python is not Decimal:
+        return other.raw
+
+    def decimal(raw: bytes) -> bytes:
+        """Any bytes are some number, so only the precision can tell that they were not one."""
+        if not raw:
+            raise ValueError("expected a decimal, but got no bytes")
+        other.store(other.load(raw))
+        return raw
+
+    return _checked(decimal)
+
+
+def _narrows(other: Type, written: Single) -> bool:
+    """Whether another version's type takes the data of ``written``, but maybe not all of it."""
+    if isinstance(other, Single) and other.base and {other.raw, written.raw} <= set(_TEXT):
+        return other.name != written.name
+    return _reads(other, written) and type_name(other) != written.name
+
+
+def _may_be_narrowed(shape: Shape, written: Single) -> bool:
+    """Whether a reader may reject some values, and can take others instead; pydantic cannot."""
+    return (
+        written.raw in (int, *_TEXT)
+        and isinstance(shape, shapes.Scalar | shapes.Choice | shapes.Either)
+        and not shape.in_pydantic
+        and all(fit(each, written)[0] is not Fit.EXACT for each in shapes.members_of(shape))
+    )
+
+
+def _ask_for_versions(_: object) -> object:
+    raise VersionsNeededError
+
+
+def _as_written(shape: Shape, written: Single) -> Convert:
+    @cache
+    def warn_once() -> None:
+        _log.warning(
+            "a value of the type %s, from another version of its schema, is not a valid %s, and is "
+            "read as it was written; add %s to the field's annotation. This is logged once",
+            *(written.name, _described(shape), written.python.__name__),
+        )
+
+    def load(raw: object) -> object:
+        warn_once()
+        return written.plain(raw)
+
+    return load
+
+
 def _fit(shape: Shape, written: Type, names: list[str], others: Others) -> tuple[Fit, int]:
     """Return the fit of a member of a union, which is better if a later version promotes to it."""
     rank = fit(shape, written, names)
     if rank[0] is Fit.CONVERTED and any(
-        _reads(each, written) and fit(shape, each)[0] is Fit.EXACT for each in others
+        _reinterprets(each, written) and fit(shape, each)[0] is Fit.EXACT for each in others
     ):
         return Fit.PROMOTED, 1
     return rank
