@@ -26,6 +26,7 @@ from ottla.controller.records import level_needed
 from ottla.controller.snapshot import encode_snapshot
 from ottla.controller.state import MetadataState
 from ottla.model.dead_letters import AUTHOR_KEYS
+from ottla.model.deleted_topics import DeletedTopics
 from ottla.model.errors import PolicyViolationError
 from ottla.model.image import ClusterImage
 from ottla.model.metadata_levels import (
@@ -56,7 +57,8 @@ def exported_snapshot(state: MetadataState, level_max: int) -> bytes:
 
     Released commands would answer ``UnsupportedVersionError`` with advice to upgrade the brokers.
     """
-    image = state.image
+    image = replace(state.image, deleted_topics=DeletedTopics())  # no restore uses them
+    state = replace(state, image=image)
     if image.metadata_level <= level_max:
         return encode_snapshot(state, RecentResponses())
     lowered = replace(state, feature_levels={**state.feature_levels, METADATA_FEATURE: level_max})

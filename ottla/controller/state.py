@@ -31,6 +31,7 @@ from ottla.controller.records import (
     topic_id_in,
 )
 from ottla.controller.schema_records import REGISTRY_KINDS, RegistryReplay
+from ottla.model.deleted_topics import DeletedTopics
 from ottla.model.errors import UnsupportedVersionError
 from ottla.model.ids import (
     NO_BROKER,
@@ -47,7 +48,7 @@ from ottla.model.image import (
     QuotaEntity,
     TopicImage,
 )
-from ottla.model.metadata_levels import FIRST_LEVEL, LATEST_LEVEL, METADATA_FEATURE
+from ottla.model.metadata_levels import DELETED_TOPICS, FIRST_LEVEL, LATEST_LEVEL, METADATA_FEATURE
 from ottla.model.replacing import replace
 from ottla.v1 import metadata_record_pb2 as pb
 
@@ -95,6 +96,7 @@ class Replay:
         self._drafts: dict[TopicId, _TopicDraft] = {}
         self._created: set[str] = set()
         self._deleted: dict[TopicId, str] = {}
+        self._deleted_topics = state.image.deleted_topics
         self._features = state.feature_levels
         self._next_producer_id = state.next_producer_id
         self._controller = (state.image.controller_id, state.image.controller_epoch)
@@ -141,6 +143,7 @@ class Replay:
             brokers=self._image.brokers if self._brokers is None else self._brokers,
             topics=topics,
             topic_names=topic_names,
+            deleted_topics=self._deleted_topics,
             voters=self._voters,
             voter_ids=self._voter_ids,
             broker_configs=self._broker_configs,
@@ -359,6 +362,7 @@ class Replay:
         del self._drafts[topic_id]
         self._created.discard(name)
         self._deleted[topic_id] = name
+        self._deleted_topics = self._deleted_topics.with_added(topic_id)
         self._move_goals = tuple(goal for goal in self._move_goals if goal.topic != name)
 
     def _producer_ids_allocated(self, whole: pb.MetadataRecord) -> None:
@@ -377,6 +381,8 @@ class Replay:
                 f"supports up to level {highest}; start this broker with that version. Its data "
                 "was not changed"
             )
+        if self._features.get(METADATA_FEATURE, FIRST_LEVEL) < DELETED_TOPICS <= record.level:
+            self._deleted_topics = DeletedTopics()  # from now on, all replicas have the same
         self._features = {**self._features, record.name: record.level}
 
     # --- Copies, made when first needed ---

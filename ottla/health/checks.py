@@ -40,6 +40,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     cluster_checks.check_partitions,
     cluster_checks.check_placement,
     cluster_checks.check_kept_records,
+    cluster_checks.check_stray_directories,
     key_index_checks.check_failures,
     size_limit_checks.check_size_limits,
     mirror_checks.check_mirrors,

@@ -307,6 +307,22 @@ def check_kept_records(facts: Facts) -> Iterator[Finding]:
             )
 
 
+def check_stray_directories(facts: Facts) -> Iterator[Finding]:
+    """Find logs that belong to no topic, and that their brokers cannot prove to be deleted."""
+    for broker_id, answer in sorted(facts.answers.items()):
+        paths = [each for one in answer.broker.log_directories for each in one.stray_directories]
+        if paths:
+            yield Finding(
+                severity=Severity.WARNING,
+                check="partitions",
+                problem=f"Broker {broker_id} keeps {counted(len(paths), 'stray log')} whose topic "
+                f"is unknown, but not recorded as deleted: {named(paths)}.",
+                remedy="The topic was deleted long ago, or the metadata lost it. Inspect the "
+                "records on that broker, and remove each directory that you do not need.",
+                command=f"ottla log dump --records {shlex.quote(paths[0])}",
+            )
+
+
 def check_replication(facts: Facts) -> Iterator[Finding]:
     """Find topics that the loss of one broker would destroy or make read-only."""
     if len(facts.cluster.brokers) < 2:  # noqa: PLR2004 -- a single one is what there is

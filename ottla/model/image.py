@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 
 from ottla.model.acls import Acl
 from ottla.model.archive import Archive, ClusterArchive
+from ottla.model.deleted_topics import DeletedTopics
 from ottla.model.demotion import Demotion
 from ottla.model.ids import (
     NO_BROKER,
@@ -239,6 +240,8 @@ class ClusterImage:
     brokers: Mapping[BrokerId, BrokerImage] = field(default_factory=dict)
     topics: Mapping[str, TopicImage] = field(default_factory=dict)
     topic_names: Mapping[TopicId, str] = field(default_factory=dict)
+    deleted_topics: DeletedTopics = field(default_factory=DeletedTopics, compare=False, repr=False)
+    """Below level ``DELETED_TOPICS``, only those that this broker has replayed since a snapshot."""
     voters: Mapping[BrokerId, bytes] = field(default_factory=dict)
     """The data directory that each voter of the metadata quorum is known to have."""
     voter_ids: frozenset[BrokerId] = frozenset()

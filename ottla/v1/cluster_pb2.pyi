@@ -294,7 +294,7 @@ class KafkaListener(_message.Message):
     def __init__(self, name: _Optional[str] = ..., host: _Optional[str] = ..., port: _Optional[int] = ..., security_protocol: _Optional[str] = ..., any_address: _Optional[bool] = ...) -> None: ...
 
 class LogDirectory(_message.Message):
-    __slots__ = ("path", "error", "total_bytes", "usable_bytes", "partitions", "full", "kept_truncations", "stalled", "contents")
+    __slots__ = ("path", "error", "total_bytes", "usable_bytes", "partitions", "full", "kept_truncations", "stalled", "contents", "stray_directories")
     PATH_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     TOTAL_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -304,6 +304,7 @@ class LogDirectory(_message.Message):
     KEPT_TRUNCATIONS_FIELD_NUMBER: _ClassVar[int]
     STALLED_FIELD_NUMBER: _ClassVar[int]
     CONTENTS_FIELD_NUMBER: _ClassVar[int]
+    STRAY_DIRECTORIES_FIELD_NUMBER: _ClassVar[int]
     path: str
     error: _types_pb2.Error
     total_bytes: int
@@ -313,7 +314,8 @@ class LogDirectory(_message.Message):
     kept_truncations: _containers.RepeatedCompositeFieldContainer[KeptTruncation]
     stalled: bool
     contents: DirectoryContents
-    def __init__(self, path: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., total_bytes: _Optional[int] = ..., usable_bytes: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[HostedPartition, _Mapping]]] = ..., full: _Optional[bool] = ..., kept_truncations: _Optional[_Iterable[_Union[KeptTruncation, _Mapping]]] = ..., stalled: _Optional[bool] = ..., contents: _Optional[_Union[DirectoryContents, _Mapping]] = ...) -> None: ...
+    stray_directories: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, path: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., total_bytes: _Optional[int] = ..., usable_bytes: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[HostedPartition, _Mapping]]] = ..., full: _Optional[bool] = ..., kept_truncations: _Optional[_Iterable[_Union[KeptTruncation, _Mapping]]] = ..., stalled: _Optional[bool] = ..., contents: _Optional[_Union[DirectoryContents, _Mapping]] = ..., stray_directories: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class DirectoryContents(_message.Message):
     __slots__ = ("live_bytes", "deleted_bytes", "kept_bytes", "archive_cache_bytes", "files")

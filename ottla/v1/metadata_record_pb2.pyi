@@ -468,7 +468,7 @@ class FeatureLevel(_message.Message):
     def __init__(self, name: _Optional[str] = ..., level: _Optional[int] = ..., needs_version: _Optional[str] = ...) -> None: ...
 
 class MetadataSnapshot(_message.Message):
-    __slots__ = ("metadata_offset", "records", "version", "applied")
+    __slots__ = ("metadata_offset", "records", "version", "applied", "deleted_topic_ids")
     class AppliedBatch(_message.Message):
         __slots__ = ("client_id", "sequence", "answer")
         CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
@@ -482,11 +482,13 @@ class MetadataSnapshot(_message.Message):
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     APPLIED_FIELD_NUMBER: _ClassVar[int]
+    DELETED_TOPIC_IDS_FIELD_NUMBER: _ClassVar[int]
     metadata_offset: int
     records: _containers.RepeatedCompositeFieldContainer[MetadataRecord]
     version: int
     applied: _containers.RepeatedCompositeFieldContainer[MetadataSnapshot.AppliedBatch]
-    def __init__(self, metadata_offset: _Optional[int] = ..., records: _Optional[_Iterable[_Union[MetadataRecord, _Mapping]]] = ..., version: _Optional[int] = ..., applied: _Optional[_Iterable[_Union[MetadataSnapshot.AppliedBatch, _Mapping]]] = ...) -> None: ...
+    deleted_topic_ids: bytes
+    def __init__(self, metadata_offset: _Optional[int] = ..., records: _Optional[_Iterable[_Union[MetadataRecord, _Mapping]]] = ..., version: _Optional[int] = ..., applied: _Optional[_Iterable[_Union[MetadataSnapshot.AppliedBatch, _Mapping]]] = ..., deleted_topic_ids: _Optional[bytes] = ...) -> None: ...
 
 class Archive(_message.Message):
     __slots__ = ("version", "start_offset", "end_offset", "manifest", "epochs")

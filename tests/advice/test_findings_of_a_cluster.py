@@ -172,3 +172,23 @@ def test_kept_records_are_dumped_and_removed(user, cluster):
     ) as advice:
         assert "only on one" in advice.follow()
         shutil.rmtree(advice.arguments()[-1])
+
+
+def test_stray_of_a_deleted_topic_is_removed_and_another_is_dumped_first(user, cluster, tmp_path):
+    place_record(user, cluster, 2)
+    directory = cluster.directory_of(2)
+    shutil.copytree(directory / "web-0", tmp_path / "web-0")
+    user.run("topic", "delete", "web")
+    stop(user, cluster, 2)
+    deleted, unknown = (directory / f"web-0.{number:032x}-stray" for number in (1, 2))
+    for stray in (deleted, unknown):
+        shutil.copytree(tmp_path / "web-0", stray)
+    (unknown / "partition.metadata").write_text(f"version: 0\ntopic_id: {'Q' * 22}")
+    cluster.brokers[2].start()
+    eventually(lambda: not deleted.exists())
+
+    with user.resolving(
+        "health/cluster_checks.py:check_stray_directories", "log dump --records", "1 stray log"
+    ) as advice:
+        assert "first" in advice.follow()
+        shutil.rmtree(advice.arguments()[-1])

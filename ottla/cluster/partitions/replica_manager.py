@@ -21,11 +21,12 @@ runs on the event loop. A partition whose log cannot be opened or created is *of
 fail with the reason, and other partitions are still served. If the reason is transient, such as a
 full disk, it is retried when the directory has recovered.
 
-Only data that is known to be deleted is removed: a partition that was hosted until now, or one
-whose topic was in an earlier image and is not in this one. A directory of any other topic may be
-good data with a damaged ``partition.metadata``, so it is set aside as a stray. If it has records
-and a partition of that name belongs here, it stays in place until other replicas have the
-partition's records, and the partition is offline meanwhile.
+Only data that is known to be deleted is removed: a partition that was hosted until now, one whose
+topic was in an earlier image and is not in this one, or any log of a topic whose deletion is
+recorded (:mod:`ottla.model.deleted_topics`). A directory of any other topic may be good data with a
+damaged ``partition.metadata``, so it is set aside as a stray. If it has records and a partition of
+that name belongs here, it stays in place until other replicas have the partition's records, and the
+partition is offline meanwhile.
 
 Damage
 ------
@@ -314,6 +315,11 @@ class ReplicaManager:
         change = comparison.change()
         await self._remove(change.gone, image)
         await self._set_aside(change.stray)
+        if self._is_first or image.deleted_topics is not comparison.before.deleted_topics:
+            now_ms = self._context.clock.now_ms()
+            for removal in self._logs.kept.take_deleted(image.deleted_topics, now_ms=now_ms):
+                self._logs.retention.removals.add(removal)
+                emit(PARTITION_DELETED, partition=removal.what)
         await self._replace(change.damaged)
         await self._accept(change.accepted, image)
         unmade = await self._make_until_interrupted(change.new, image)

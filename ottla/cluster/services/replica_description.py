@@ -111,6 +111,7 @@ class ReplicaDescription:
                 is_full=self._directory.is_full,
                 is_stalled=self._directory.stall is not None,
                 kept_truncations=self._kept_truncations(),
+                stray_directories=self._stray_directories(),
                 total_bytes=total_bytes,
                 usable_bytes=usable_bytes,
                 partitions=tuple(partitions),
@@ -184,6 +185,12 @@ class ReplicaDescription:
             return self._kept.truncations()
         except OSError:
             return ()  # an operator removes one, or the disk has failed, which is reported
+
+    def _stray_directories(self) -> tuple[str, ...]:
+        try:
+            return tuple(map(str, self._kept.strays()))
+        except OSError:
+            return ()  # the disk has failed, which is reported
 
     def _space(self) -> tuple[int, int]:
         """Return usable and total bytes; -1 each if the disk does not report them."""

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from uuid import UUID
 
 from ottla.model.administration import KeptTruncation
+from ottla.model.deleted_topics import DeletedTopics
+from ottla.model.errors import StorageError
 from ottla.model.ids import (
     Offset,
     TopicId,
@@ -14,11 +18,16 @@ from ottla.model.ids import (
 )
 from ottla.runtime.files import FileSystem
 from ottla.storage.directory.kept_records import KeptRecords, keep_records, list_kept
+from ottla.storage.directory.log_removals import Removal
 from ottla.storage.directory.partition_directories import (
+    DirectoryListing,
     damaged_directories,
+    is_stray_directory,
     truncated_directory,
+    unique_part,
 )
 from ottla.storage.directory.partition_files import remove_partition
+from ottla.storage.directory.partition_metadata import read_topic_id
 from ottla.storage.io_errors import storage_error
 from ottla.storage.log.log import PartitionLog
 
@@ -39,8 +48,39 @@ class KeptDirectories:
         self._file_system = file_system
         self._kept_ends = 0
         self._kept_ends_when_empty: int | None = None
-        self.damaged_at_start: tuple[str, ...] = ()
+        self._damaged_at_start: tuple[str, ...] = ()
         """The directories of damaged replicas that existed when the logs were opened."""
+        self._topics_of: dict[str, TopicId | None] = {}
+        """The topic of each stray or damaged directory; ``None`` if its files do not tell."""
+
+    def found(self, listing: DirectoryListing) -> None:
+        """Note the directories that exist when the logs are opened. Waits for the disk."""
+        self._damaged_at_start = listing.damaged
+        for name in (*listing.stray, *listing.damaged):
+            self.add(self._directory / name)
+
+    def add(self, path: Path) -> None:
+        """Note a stray or damaged directory. Waits for the disk."""
+        topic_id = None
+        with suppress(StorageError):  # an interrupted removal leaves only the id in the name
+            topic_id = read_topic_id(path, self._file_system) or TopicId(unique_part(path.name))
+        self._topics_of = {**self._topics_of, path.name: topic_id}
+
+    def strays(self) -> tuple[Path, ...]:
+        """List the stray directories that are left for the operator; raises :exc:`OSError`."""
+        paths = (self._directory / name for name in filter(is_stray_directory, self._topics_of))
+        return tuple(sorted(filter(self._file_system.exists, paths)))
+
+    def take_deleted(self, deleted: DeletedTopics, *, now_ms: int) -> Iterator[Removal]:
+        """Yield the removals of the stray and damaged directories of deleted topics."""
+        for name, topic_id in list(self._topics_of.items()):
+            if topic_id is not None and topic_id in deleted:
+                del self._topics_of[name]
+                yield Removal(name, now_ms, partial(self._remove, name), lambda: None)
+
+    def _remove(self, name: str) -> None:
+        if self._file_system.exists(path := self._directory / name):
+            remove_partition(path, file_system=self._file_system)
 
     def unused_name(
         self, topic_partition: TopicPartition, name: Callable[[TopicPartition, UUID], str]
@@ -84,7 +124,7 @@ class KeptDirectories:
 
     def keeps_damaged(self, topic_partition: TopicPartition) -> bool:
         """Whether a damaged replica of the partition was set aside before the start."""
-        return bool(damaged_directories(topic_partition, self.damaged_at_start))
+        return bool(damaged_directories(topic_partition, self._damaged_at_start))
 
     def forget_damaged(self, topic_partition: TopicPartition) -> None:
         """Remove the damaged replicas of a partition, because the new one is in sync.

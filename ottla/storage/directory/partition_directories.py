@@ -8,8 +8,9 @@
     orders-eu-12                                     partition 12 of topic orders-eu
 
 A deleted partition is renamed at once, so that a topic with the same name can be created before the
-old files are removed. Stray partitions and truncated records are kept until the operator removes
-them. A damaged partition is kept until the new replica is in sync.
+old files are removed. Truncated records are kept until the operator removes them, and so are stray
+partitions, unless their topic is known to be deleted. A damaged partition is kept until the new
+replica is in sync, or its topic is deleted.
 
 The first file that is written and synced in a new directory holds the topic id. If a directory is
 empty, or that file is incomplete, the broker crashed before it confirmed the creation. Such
@@ -63,10 +64,20 @@ def is_kept_directory(name: str) -> bool:
     return _KEPT.match(name) is not None
 
 
+def is_stray_directory(name: str) -> bool:
+    """Whether a directory of this name holds a log of an unknown topic."""
+    return name.endswith("-stray") and is_kept_directory(name)
+
+
+def unique_part(name: str) -> UUID:
+    """Return the number in the name of a directory that was set aside; usually its topic's id."""
+    return UUID(name.rpartition("-")[0][-32:])
+
+
 def was_deleted(topic_partition: TopicPartition, names: Iterable[str]) -> bool:
     """Whether one of these directories was this partition's until it was deleted."""
     deleted = [name for name in names if is_deleted_directory(name)]
-    uniques = (UUID(name.removesuffix("-delete")[-32:]) for name in deleted)
+    uniques = map(unique_part, deleted)
     return any(
         name == deleted_directory(topic_partition, unique)
         for name, unique in zip(deleted, uniques, strict=True)
@@ -77,9 +88,7 @@ def damaged_directories(topic_partition: TopicPartition, names: Iterable[str]) -
     """Return those of the names that damaged copies of this partition have."""
     damaged = [name for name in names if _DAMAGED.match(name)]
     return [
-        name
-        for name in damaged
-        if name == damaged_directory(topic_partition, UUID(name.removesuffix("-damaged")[-32:]))
+        name for name in damaged if name == damaged_directory(topic_partition, unique_part(name))
     ]
 
 
@@ -128,6 +137,7 @@ class DirectoryListing(NamedTuple):
     """What has the name of a partition, or of a deleted one, and holds something else."""
     damaged: tuple[str, ...]
     """Directories of damaged copies."""
+    stray: tuple[str, ...]
     deleted: tuple[str, ...]
     """Directories of deleted partitions; see :func:`remove_deleted_directories`."""
 
@@ -142,7 +152,8 @@ def tidy_data_directory(directory: Path, *, file_system: FileSystem) -> Director
     ignored: list[str] = []
     damaged: list[str] = []
     deleted: list[str] = []
-    for name in file_system.list(directory):
+    names = file_system.list(directory)
+    for name in names:
         path = directory / name
         topic_partition = parse_partition_directory(name)
         if _DAMAGED.match(name):
@@ -162,8 +173,9 @@ def tidy_data_directory(directory: Path, *, file_system: FileSystem) -> Director
             removed.append(name)
         else:
             ignored.append(name)
+    stray = tuple(filter(is_stray_directory, names))
     return DirectoryListing(
-        partitions, tuple(removed), tuple(ignored), tuple(damaged), tuple(deleted)
+        partitions, tuple(removed), tuple(ignored), tuple(damaged), stray, tuple(deleted)
     )
 
 

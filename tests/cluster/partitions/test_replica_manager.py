@@ -9,6 +9,7 @@ from uuid import UUID
 
 import pytest
 
+from ottla.model.deleted_topics import DeletedTopics
 from ottla.model.errors import (
     NotLeaderOrFollowerError,
     StorageError,
@@ -302,6 +303,67 @@ async def test_log_of_a_topic_deleted_while_the_broker_was_down_is_removed(
     await restarted.maintenance.run_due()
 
     assert not [name for name in restarted.disk.list(DIRECTORY) if name.startswith("web-")]
+
+
+async def kept_after_start(disk: SlowDisk, *deleted: TopicId) -> tuple[list[str], list[str]]:
+    """Start without topics; return the directories of ``web``, and the strays that are reported."""
+    world = World(disk=disk)
+    packed = b"".join(each.bytes for each in deleted)
+    world.image = replace(world.image, deleted_topics=DeletedTopics(packed))
+    await world.start()
+    world.clock.passed_ms += 3_600_000
+    await world.maintenance.run_due()
+    strays = [each.name for each in world.logs.kept.strays()]
+    await world.stop()
+    disk.sync_directory(DIRECTORY)
+    disk.crash()
+    return sorted(name for name in disk.list(DIRECTORY) if name.startswith("web-")), strays
+
+
+@pytest.mark.parametrize("was_set_aside", [False, True])
+async def test_log_is_removed_only_if_the_deletion_of_its_topic_is_recorded(
+    world: World, *, was_set_aside: bool
+) -> None:
+    topic_id = world.image.topics["web"].topic_id
+    world.disk.crash()
+    if was_set_aside:
+        kept, reported = await kept_after_start(world.disk, TopicId(UUID(int=777)))
+        assert (len(kept), reported) == (2, kept)
+
+    assert await kept_after_start(world.disk, topic_id) == ([], [])
+
+
+async def test_stray_whose_file_names_another_topic_is_kept(world: World) -> None:
+    topic_id = world.image.topics["web"].topic_id
+    world.disk.crash()
+    (first, second), _ = await kept_after_start(world.disk)
+    world.disk.replace(DIRECTORY / first / "partition.metadata", b"garbage")
+    other = f"version: 0\ntopic_id: {uuid_to_text(UUID(int=777))}"
+    world.disk.replace(DIRECTORY / second / "partition.metadata", other.encode())
+
+    assert await kept_after_start(world.disk, topic_id) == ([first, second], [first, second])
+
+
+async def test_log_of_a_deleted_topic_does_not_block_its_successor(restarted: World) -> None:
+    deleted = DeletedTopics().with_added(restarted.image.topics["web"].topic_id)
+    restarted.image = replace(restarted.image, deleted_topics=deleted)
+
+    await with_another_topic_id(restarted)
+
+    assert (await restarted.appended()).base_offset == 0
+
+
+async def test_damaged_replica_is_removed_with_its_topic(restarted: World) -> None:
+    topic_id = restarted.image.topics["web"].topic_id
+    kept = DIRECTORY / f"web-1.{topic_id.hex}-damaged"
+    restarted.disk.rename(DIRECTORY / "web-1", kept)
+    await restarted.start()
+
+    deleted = DeletedTopics().with_added(topic_id)
+    await restarted.publish(topics={}, topic_names={}, deleted_topics=deleted)
+    await restarted.maintenance.run_due()
+
+    assert not restarted.disk.exists(kept)
 
 
 async def with_another_topic_id(world: World) -> TopicId:
