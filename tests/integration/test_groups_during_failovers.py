@@ -94,6 +94,33 @@ def test_members_leave_during_the_election_of_a_controller(site):
     site.check_left(members)
 
 
+def test_last_commit_and_acknowledgement_are_stored_during_an_election(site):
+    controller = site.admin.describe_cluster().controller_id
+    partition = next(n for n in range(3) if site.queries.leader_of("orders", n) != controller)
+    group, queue = (site.group_at(each, lambda broker: broker != controller) for each in "gq")
+    consumer, worker = site.member("classic", group), site.member("share", queue)
+    producer = Producer({"bootstrap.servers": site.cluster.kafka_bootstrap})
+
+    def receives(member):
+        producer.produce("orders", b"order", partition=partition)
+        return not producer.flush(10) and member.poll(0.5)
+
+    poll((), lambda: receives(consumer))
+    poll((), lambda: (received := receives(worker)) and len(received))
+    before = site.admin.describe_queue(queue).unfinished
+    site.cluster.brokers[controller].kill()
+    time.sleep(0.12)
+
+    with ThreadPoolExecutor() as threads:
+        closing = threads.submit(consumer.close)
+        assert not any(worker.commit_sync(20).values())
+        closing.result()
+    site.check_left({queue: worker})
+
+    assert site.admin.group_offsets(group)
+    assert site.admin.describe_queue(queue).unfinished < before
+
+
 def test_members_leave_at_a_coordinator_that_has_just_been_replaced(site):
     former = (site.admin.describe_cluster().controller_id + 1) % 3
     members = site.joined(lambda broker: broker == former)
