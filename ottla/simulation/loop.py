@@ -15,6 +15,7 @@ otherwise differ from run to run.
 from __future__ import annotations
 
 import asyncio
+import inspect
 import logging
 from collections import deque
 from collections.abc import Callable, Coroutine, Generator
@@ -154,7 +155,7 @@ class SimulatedLoop(asyncio.BaseEventLoop):
                 del self._tasks[task := next(iter(self._tasks))]
                 task._log_destroy_pending = False  # type: ignore[attr-defined]  # noqa: SLF001
                 with suppress(BaseException):
-                    task.get_coro().close()
+                    _close(task.get_coro())
             _resume(*outer)
 
     def is_closed(self) -> bool:
@@ -254,6 +255,14 @@ class SimulatedLoop(asyncio.BaseEventLoop):
         """Report an exception that no task retrieved, unless the process has ended."""
         if not self._closed:
             _LOGGER.error("%s", context.get("message"), exc_info=context.get("exception"))
+
+
+def _close(work: Work[Any]) -> None:
+    """Close a task's coroutine. If it never began, also close those that it was to await."""
+    if inspect.iscoroutine(work) and inspect.getcoroutinestate(work) == inspect.CORO_CREATED:
+        for given in filter(inspect.iscoroutine, inspect.getcoroutinelocals(work).values()):
+            _close(given)
+    work.close()
 
 
 def _resume(loop: asyncio.AbstractEventLoop | None, task: asyncio.Task[Any] | None) -> None:

@@ -52,3 +52,19 @@ def test_closing_a_loop_also_ends_the_tasks_that_this_creates():
     run_in_virtual_time(leave_a_task())
 
     assert inspect.getcoroutinestate(clean_up) == inspect.CORO_CLOSED
+
+
+def test_closing_a_loop_closes_the_coroutine_that_an_unstarted_task_would_await():
+    work = asyncio.sleep(1)
+
+    async def wrapper():
+        await work
+
+    async def die_while_busy():
+        loop = asyncio.get_running_loop()
+        loop.create_task(wrapper())  # noqa: RUF006 -- this loop keeps its tasks
+        loop.spend(1_000)
+
+    run_in_virtual_time(die_while_busy())
+
+    assert inspect.getcoroutinestate(work) == inspect.CORO_CLOSED
