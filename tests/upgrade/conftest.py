@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import re
+import subprocess
+
 import pytest
 
 from tests.upgrade.release import RELEASES, Release, UnavailableError
@@ -25,6 +28,15 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         if (mark := item.get_closest_marker("from_level")) is None
         or item.callspec.params["release"].metadata_level >= mark.args[0]
     ]
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport():
+    """Show who has a port that a broker found in use, while that may still be true."""
+    report = yield
+    if found := re.search(r"(\d+)\D{0,20}(already|address) in use", report.longreprtext):
+        report.sections.append(("sockets", subprocess.getoutput(f"ss -tanp sport = :{found[1]}")))
+    return report
 
 
 @pytest.fixture(scope="session")
