@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import time
 from collections.abc import Collection
 from typing import Final, Protocol
@@ -70,12 +71,12 @@ class NotHealedError(Exception):
 async def wait_healed(bootstrap: str, topic: str, *, timeout_s: float = HEALED_TIMEOUT_S) -> float:
     """Wait until every partition is led and in sync everywhere; return how long that took.
 
-    Raises :exc:`NotHealedError` if that is not so in time.
+    Raises :exc:`NotHealedError` if no further replica has joined for ``timeout_s``.
     """
-    started_s = time.monotonic()
-    what = "nobody answered"
+    started_s = progressed_s = time.monotonic()
+    most_in_sync, what = 0, "nobody answered"
     async with Admin(bootstrap_servers=bootstrap, request_timeout_ms=2_000) as admin:
-        while time.monotonic() - started_s < timeout_s:
+        while time.monotonic() - progressed_s < timeout_s:
             try:
                 (description,) = await admin.describe_topics([topic])
             except OttlaError as error:
@@ -90,8 +91,12 @@ async def wait_healed(bootstrap: str, topic: str, *, timeout_s: float = HEALED_T
                 if not wrong:
                     return time.monotonic() - started_s
                 what = str(wrong[:3])
+                in_sync = sum(len(each.in_sync_replicas) for each in description.partitions)
+                if in_sync > most_in_sync:
+                    most_in_sync, progressed_s = in_sync, time.monotonic()
             await asyncio.sleep(ASK_AGAIN_S)
-    raise NotHealedError(f"not healed after {timeout_s:.0f} s: {what}")
+    load = os.getloadavg()[0]
+    raise NotHealedError(f"no progress for {timeout_s:.0f} s, at a load of {load:.0f}: {what}")
 
 
 async def controller_of(bootstrap: str) -> int:

@@ -5,9 +5,11 @@
 The observations go to the file ``outcome``. A line on standard output is a call of the broker.
 """
 
+import faulthandler
 import json
 import os
 import pickle
+import signal
 import subprocess
 import sys
 import time
@@ -20,6 +22,9 @@ from tests.polling import wait_until
 
 PATIENCE_S = 60
 """For what must happen, also across a change of leader on a busy machine."""
+
+STALL_MAX_S = 300
+"""A scenario that observes nothing for this long is ended, with its stacks in the log."""
 
 QUIET_S = 1.5
 """For what must not happen."""
@@ -95,6 +100,7 @@ class Stage:
     def see(self, name, value):
         assert name not in self.outcome
         self.outcome[name] = value
+        signal.alarm(STALL_MAX_S)
 
     def error_of(self, function, *arguments, **options):
         """Return the name of the exception that a call raises, or ``None``."""
@@ -153,6 +159,8 @@ def numbered(name, count):
 
 if __name__ == "__main__":
     module, _, function = sys.argv[1].partition(".")
+    faulthandler.register(signal.SIGALRM, chain=True)
+    signal.alarm(STALL_MAX_S)
     stage = Stage(sys.argv[2])
     getattr(import_module(f"tests.comparison.scenarios.{module}"), function)(stage)
     Path("outcome").write_text(json.dumps(stage.outcome))

@@ -22,7 +22,8 @@ for library in ("eventlet", "flower", "gevent", "playwright", "redis", "sqlalche
     if find_spec(library) is None:
         pytest.skip(f"`make celery` installs {library}", allow_module_level=True)
 
-pytestmark = pytest.mark.timeout(300)
+# A test plays its scenario twice, in many steps. What stands still ends earlier: see the stage.
+pytestmark = pytest.mark.timeout(1200)
 
 SCENARIOS = [
     f"{path.stem}.{name}"

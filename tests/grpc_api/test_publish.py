@@ -1,5 +1,7 @@
 """A broker commits published records, and appends a numbered request once."""
 
+import asyncio
+
 import grpc
 import pytest
 
@@ -54,11 +56,13 @@ async def test_published_record_is_stored_whole(broker):
 
 async def test_stream_responds_in_order_until_a_request_fails(broker):
     requests = [request(b"a", b"b"), request(b"c", topic="new"), request(), request(b"d")]
-    stream = pubsub_pb2_grpc.PubSubStub(broker.channel).PublishStream(iter(requests))
+    # Not grpc.aio: if the stream ends before the last write, it replaces the status with INTERNAL.
+    with grpc.insecure_channel(str(broker.broker.grpc_address)) as channel:
+        stream = pubsub_pb2_grpc.PubSubStub(channel).PublishStream(iter(requests))
 
-    assert positions(await stream.read()) == [(0, 0), (0, 1)]
-    assert positions(await stream.read())[0][1] == 0
-    assert (await refusal(stream.read()))[0] is grpc.StatusCode.INVALID_ARGUMENT
+        assert positions(await asyncio.to_thread(next, stream)) == [(0, 0), (0, 1)]
+        assert positions(await asyncio.to_thread(next, stream))[0][1] == 0
+        assert await asyncio.to_thread(stream.code) is grpc.StatusCode.INVALID_ARGUMENT
     assert (await broker.log_ends())["web-0"] == 2
 
 

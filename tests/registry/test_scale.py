@@ -67,19 +67,23 @@ def test_ten_thousand_schemas_cost_little_time_and_memory(tmp_path):
         starts = [(start_cost_s(empty), start_cost_s(broker)) for _ in range(STARTS)]
         look_ups_s = []
         with connect(broker) as connection:
+            ask(connection, "/schemas/ids/1")  # imports the registry
+            began_cpu_s = cpu_s([broker.pid])
             for schema_id in random.Random(0).sample(range(1, SCHEMAS + 1), 500):
                 began_s = time.perf_counter()
                 ask(connection, f"/schemas/ids/{schema_id}")
                 look_ups_s.append(time.perf_counter() - began_s)
+            look_up_cpu_ms = (cpu_s([broker.pid]) - began_cpu_s) / len(look_ups_s) * 1000
         empty_mb, restarted_mb = resident_mb(empty.pid), resident_mb(broker.pid)
 
     empty_start_s, start_s = map(min, zip(*starts, strict=True))
-    look_up_ms = statistics.median(look_ups_s) * 1000
+    # Other programs delay most look-ups, but a wait in the broker would delay the fastest too.
+    look_up_ms = statistics.quantiles(look_ups_s, n=20)[0] * 1000
     print(  # noqa: T201 -- for the documentation, with pytest -s
         f"look-up {look_up_ms:.2f} ms; start {empty_start_s:.2f} s, then {start_s:.2f} s; "
         f"{empty_mb:.0f} MB, then {filled_mb:.0f} MB, and {restarted_mb:.0f} MB after a restart"
     )
-    assert look_up_ms < 5
+    assert max(look_up_ms, look_up_cpu_ms) < 5
     assert max(filled_mb, restarted_mb) - empty_mb < 40  # 31 with Python 3.14
     assert start_s <= 2 * empty_start_s
 

@@ -7,10 +7,17 @@ import pytest
 from ottla.simulation.faults.planted.catalogue import PLANTED_FAULTS
 from ottla.simulation.scenario import Outcome, run_seed
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
+pytestmark = pytest.mark.slow
+
+SEED_TIMEOUT_S = 120
+"""Any change can move a fault to a later seed, so the time allowed grows with their number."""
+SEARCHES = [
+    pytest.param(name, marks=pytest.mark.timeout(SEED_TIMEOUT_S * planted.seeds_max))
+    for name, planted in PLANTED_FAULTS.items()
+]
 
 
-@pytest.mark.parametrize("name", PLANTED_FAULTS)
+@pytest.mark.parametrize("name", SEARCHES)
 def test_a_planted_fault_is_found(name: str) -> None:
     planted = PLANTED_FAULTS[name]
 
