@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import random
+
 import pytest
 
 from ottla.controller.agreement import JUMP_MS, AgreedTime, Electorate
@@ -204,3 +206,24 @@ def test_a_jump_after_the_delay_starts_from_the_time_that_was_accepted():
     counting.now_ms += DELAY_MS
     counting.hears(TRUE + 2 * YEAR)
     assert counting.time.offset_before_jump_ms == TRUE + YEAR
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_deletions_go_by_the_last_trusted_time_until_the_delay_after_the_last_jump(seed):
+    chance, counting = random.Random(seed), Counting(ALONE)
+    clock_ms = trusted_ms = counting.hears(TRUE, for_ms=0)
+    until_ms = 0
+
+    for _ in range(30):
+        counting.now_ms += chance.choice([0, HOUR, DELAY_MS // 2, DELAY_MS])
+        step_ms = chance.choice([0, HOUR, JUMP_MS, JUMP_MS + 1, YEAR]) * chance.choice([1, -1])
+        counting.hears(clock_ms + step_ms, for_ms=0)
+        if abs(step_ms) > JUMP_MS:
+            trusted_ms = trusted_ms if counting.now_ms < until_ms else clock_ms
+            is_correction = abs(clock_ms + step_ms - trusted_ms) <= JUMP_MS
+            until_ms = 0 if is_correction else counting.now_ms + DELAY_MS
+        clock_ms += step_ms
+
+        expected_ms = max(0, until_ms - counting.now_ms) if clock_ms >= trusted_ms else 0
+        assert (counting.time.offset_ms, counting.postponed_ms) == (clock_ms, expected_ms)
+        assert not expected_ms or counting.time.offset_before_jump_ms == trusted_ms

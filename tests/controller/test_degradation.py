@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import random
+
 import pytest
 
 from ottla.controller.degradation import (
     BAD_REPORTS_MIN,
     PROBATION_FIRST_MS,
     RELAPSE_WITHIN_MS,
+    REPORTS_KEPT,
     STALLS_WITHIN_MS,
     SUSPECT_MAX_MS,
     Degradation,
@@ -26,11 +29,11 @@ SILENT = None
 class Cluster:
     """Brokers 0 to ``size - 1``, and a judge whose decisions are carried out."""
 
-    def __init__(self, size=3, racks=""):
+    def __init__(self, size=3, racks="", now_ms=0):
         self.metadata, self.size = Metadata(), size
         for broker in range(size):
             self.metadata.start(broker, incarnation=broker + 1, rack=racks[broker : broker + 1])
-        self.judge, self.now_ms = Degradation(), 0
+        self.judge, self.now_ms = Degradation(), now_ms
         self.changes = []
         self.reports({}, 5_000)
 
@@ -313,3 +316,71 @@ def test_a_suspect_that_falls_silent_is_demoted_for_what_it_reported_last():
 
 def test_a_suspect_that_keeps_its_session_without_reports_is_demoted():
     assert Cluster().reports(PAUSED, SUSPECT_MAX_MS + BEAT_MS) == {2}
+
+
+# --- Generated faults ---
+
+FAULTS = (
+    {"disk_ms": 210},
+    {"disk_ms": 1_500},
+    {"loop_ms": 300},
+    {"loop_ms": 2_000},
+    {"clock_ahead_ms": 60_000},
+    FULL,
+)
+
+
+def generated_cluster(chance, size=3):
+    """Its monotonic clock begins anywhere."""
+    return Cluster(size, now_ms=chance.randrange(10**9))
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_only_faulty_brokers_are_demoted_never_a_majority_and_all_return(seed):
+    chance, size = random.Random(seed), 3 + seed % 3
+    cluster, faulty = generated_cluster(chance, size), chance.sample(range(size), 2)
+
+    for _ in range(20):
+        delays = {each: chance.choice(FAULTS) for each in faulty if chance.random() < 0.4}
+        demoted = cluster.reports(delays, chance.choice([1, 2, 8]) * BEAT_MS)
+        assert demoted <= set(faulty)
+        assert 2 * len(demoted) < size
+    probations_ms = [cluster.demotion(each).probation_ms for each in demoted]
+
+    assert cluster.reports({}, max(probations_ms, default=0) + STEADY_MS) == set()
+    assert {each.is_automatic for each in cluster.changes} == {True}
+
+
+@pytest.mark.parametrize(
+    ("reports_between", "is_demoted"),
+    [(0, False), (2, False), (3, True), (119, True), (120, False)],
+)
+@pytest.mark.parametrize(
+    ("stall", "cause"),
+    [({"disk_ms": 1_002}, DemotionCause.DISK), ({"loop_ms": 1_000}, DemotionCause.PROCESSOR)],
+)
+def test_two_separate_stalls_within_a_minute_demote(reports_between, is_demoted, stall, cause):
+    cluster = generated_cluster(random.Random(reports_between))
+    cluster.reports({2: stall}, BEAT_MS)
+    cluster.reports({}, reports_between * BEAT_MS)
+    cluster.reports({2: stall}, BEAT_MS)
+
+    assert [each.demotion.cause for each in cluster.changes] == [cause] * is_demoted
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_probation_begins_again_with_a_stall_or_a_second_bad_report(seed):
+    chance = random.Random(seed)
+    cluster = generated_cluster(chance)
+    cluster.reports(SLOW_DISK)
+    healthy_ms, is_bad = 0, [True] * BAD_REPORTS_MIN
+
+    while healthy_ms < PROBATION_FIRST_MS:
+        assert cluster.demoted == {2}
+        (disk_ms,) = chance.choices([2, 210, 1_500], weights=[40, 3, 1])
+        cluster.reports({2: {"disk_ms": disk_ms}}, BEAT_MS)
+        is_bad.append(disk_ms > 2)
+        relapses = disk_ms > 1_000 or (is_bad[-1] and sum(is_bad[-REPORTS_KEPT:]) > 1)
+        healthy_ms = 0 if relapses else healthy_ms + BEAT_MS
+
+    assert cluster.demoted == set()

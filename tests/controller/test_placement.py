@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from collections import Counter
 
 import pytest
@@ -12,6 +13,7 @@ from ottla.controller.placement import place
 from ottla.model.errors import InvalidReplicationFactorError
 from ottla.model.ids import BrokerEpoch, BrokerId
 from ottla.model.image import BrokerImage
+from ottla.model.replacing import replace
 
 
 def broker(number: int, *, rack: str = "", host: str = "", fenced: bool = False) -> BrokerImage:
@@ -209,3 +211,19 @@ def test_servers_with_several_brokers_get_one_replica_each_in_any_racks(racks, f
         for replicas in placed(brokers, 100, factor):
             assert len({each % count for each in replicas}) == factor
             assert {racks[each % count] for each in replicas} == set(racks)
+
+
+def test_brokers_that_serve_are_preferred_to_stopping_ones_and_those_to_fenced_ones() -> None:
+    chance = random.Random(1)
+    for _ in range(60):
+        states = chance.choices(["serves", "stops", "is fenced"], k=chance.randint(2, 5))
+        brokers = [
+            replace(broker(number, fenced=state == "is fenced"), shutting_down=state == "stops")
+            for number, state in enumerate(states)
+        ]
+        best = sorted(states, key=["serves", "stops", "is fenced"].index)
+        if best[0] != "is fenced":
+            factor = chance.randint(1, len(states))
+            (replicas,) = placed(brokers, 1, factor, rotation=chance.randrange(9))
+
+            assert [states[each] for each in replicas] == best[:factor]

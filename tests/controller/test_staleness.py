@@ -1,14 +1,19 @@
 """Metadata is stale if a peer shows that the broker was replaced, or if all peers are silent."""
 
+import random
+from itertools import product
+
 import pytest
 
 from ottla.controller.staleness import (
+    EXPIRED_ROUNDS,
     PRESUMED,
     SILENT_ROUNDS,
     NoResponse,
     StalenessJudge,
     Standing,
 )
+from tests.controller.metadata import Metadata
 
 OWN = Standing(10)
 SILENT, REFUSED = NoResponse.SILENT, NoResponse.REFUSED
@@ -89,3 +94,43 @@ def test_presumption_ends_with_the_first_response():
     judge.responded(1, OWN)
 
     assert judge.verdict(OWN, VOTERS) is None
+
+
+def test_verdict_follows_from_the_last_responses_of_the_peers_that_are_not_silent():
+    chance = random.Random(1)
+    standings = [Standing(*each) for each in product((9, 10, 11), (False, True), (False, True))]
+    for _ in range(500):
+        judge, own = StalenessJudge(), Standing(10, is_demoted=chance.random() < 0.3)
+        rounds, leased_rounds = chance.randint(1, 8), chance.randint(0, 8)
+        last = {peer: chance.choice([REFUSED, *standings]) for peer in (1, 2, 3)}
+        responding_rounds = {peer: chance.choice([0, 0, 1, 3, 8]) for peer in last}
+        for number in range(rounds):
+            for peer, response in last.items():
+                judge.responded(peer, response if number < responding_rounds[peer] else SILENT)
+            judge.round_ended(list(last), holds_lease=number < leased_rounds)
+        silent = {
+            p for p, n in responding_rounds.items() if rounds - max(0, n - 1) >= SILENT_ROUNDS
+        }
+        heard = [last[p] for p in last.keys() - silent if responding_rounds[p]]
+        heard = [each for each in heard if each is not REFUSED]
+        is_replaced = any(
+            each.metadata_offset > 10 and (each.is_fenced or each.is_demoted > own.is_demoted)
+            for each in heard
+        )
+        is_cut_off = not heard and silent >= {1, 2} and rounds - leased_rounds >= EXPIRED_ROUNDS
+
+        verdict = judge.verdict(own, VOTERS)
+
+        assert (verdict is not None, verdict is PRESUMED) == (is_replaced or is_cut_off, is_cut_off)
+
+
+def test_standing_is_that_in_the_image_and_an_unknown_broker_is_fenced():
+    metadata = Metadata(brokers=3)
+    metadata.fence(2)
+    metadata.demote(3)
+    image = metadata.machine.image
+
+    assert [Standing.of(each, image) for each in (1, 2, 3, 4)] == [
+        Standing(image.metadata_offset, is_fenced=each in {2, 4}, is_demoted=each == 3)
+        for each in (1, 2, 3, 4)
+    ]

@@ -1,5 +1,6 @@
 """What is selected, which settings are copied, and when a source no longer continues a copy."""
 
+import random
 import re
 from uuid import uuid4
 
@@ -77,3 +78,22 @@ def test_own_settings_and_defaults_for_retention_are_copied():
         "confluent.tier.enable=true",
         "unheard.of=1",
     ]
+
+
+def test_copy_is_continued_exactly_if_it_is_a_prefix_of_the_source_that_reaches_its_start():
+    chance = random.Random(1)
+    for _ in range(300):
+        copied_end, written_end = sorted(chance.choices(range(6), k=2))
+        kept_end = chance.randint(0, written_end)  # by the source's next leader
+        end = kept_end + chance.randrange(4)
+        start = chance.randint(0, end)
+
+        stop = stop_at(copied_end, Bounds(start, end, end), epoch_end=kept_end)
+
+        assert (stop is Stop.DIVERGED) == (copied_end > kept_end)
+        assert (stop is None) == (copied_end == 0 or start <= copied_end <= kept_end)
+
+
+@pytest.mark.parametrize("stop", Stop)
+def test_only_an_expired_source_is_told_to_raise_its_retention(stop):
+    assert ("retention" in stop.text) == (stop is Stop.EXPIRED)

@@ -3,6 +3,7 @@
 import asyncio
 import gc
 import itertools
+import random
 import weakref
 from collections import Counter
 from contextlib import suppress
@@ -296,3 +297,22 @@ def test_costs_of_too_many_clients_are_counted_together(machine):
 
     machine.run(scenario())
     assert machine.scheduler.take_costs()[OTHERS] == 5
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_lane_saves_up_no_time_for_a_later_burst(machine, seed):
+    chance = random.Random(seed)
+    work, iteration_s = chance.choice(list(Work)), chance.choice([1, 5, 20]) * MS
+    allowance = ALLOWANCES[work]
+    granted_s = allowance.fixed_s + allowance.share * iteration_s
+    lane = machine.scheduler.lanes[work]
+
+    for _ in range(200):
+        for _ in range(chance.choice([0, 0, 0, 0, 1, 30])):
+            lane.queue(lambda: machine.work(chance.uniform(0, granted_s / 4)))
+        before_s = machine.now_s
+        lane.serve(1, iteration_s)
+
+        assert machine.now_s - before_s <= granted_s * 1.25
+        assert not (lane.is_free and lane.waiting)
+        assert not lane.waiting or machine.now_s - before_s >= granted_s * 0.75

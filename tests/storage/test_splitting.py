@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import random
 import threading
+from itertools import accumulate
 
 import pytest
 
@@ -222,3 +224,45 @@ def test_damaged_batch_is_reported_and_not_copied() -> None:
     with pytest.raises(DamagedLogError):
         free(world)
     assert len(world.segment_bases()) == 2
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_split_at_any_start_frees_exactly_the_batches_before_it(seed) -> None:
+    chance, world = random.Random(seed), World()
+    sizes = chance.choices([1, 1, 3], k=chance.randint(1, 15))
+    for size in sizes:
+        world.append(batch(*[chance.randbytes(chance.choice([5, 400]))] * size))
+    world.log.roll(now_ms=NOW_MS)
+    world.log.flush()
+    start = chance.randrange(sum(sizes)) if seed else 0
+    world.log.delete_records_before(Offset(start))
+    world.checkpoint()
+    expected = visible(world)
+
+    free(world)
+
+    assert visible(world) == expected
+    assert world.segment_bases()[0] == max(n for n in accumulate([0, *sizes]) if n <= start)
+    assert world.findings() == []
+
+
+def test_split_begins_only_on_a_closed_and_synced_segment_and_only_once() -> None:
+    world = World()
+    world.append(batch(b"a"))
+    world.log.flush()
+
+    def begins():
+        return Split.begin(world.log, piece_bytes=PIECE_BYTES, now_ms=NOW_MS) is not None
+
+    assert not begins()
+    world.append(batch(b"b"))
+    world.log.roll(now_ms=NOW_MS)
+    assert not begins()
+    world.log.flush()
+    assert (begins(), begins()) == (True, False)
+
+
+def test_split_that_has_ended_takes_no_step() -> None:
+    split = begin(world_with_deleted_beginning())
+    split.end()
+    assert not split.step()

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import random
+
 import pytest
 
 from ottla.cluster.agreement.exchange import ROUND_TRIP_MAX_MS
 from ottla.cluster.agreement.settings import ConfirmedSettings
+from ottla.cluster.controller.broker_sessions import SessionAnswer
 from ottla.config.keeping import UNCLEAN_ELECTIONS
+from ottla.model.confirmation import Confirmation
+from ottla.model.replacing import replace
 from ottla.simulation.loop import let_pass
 from tests.cluster.controller.controllers import JUMP_DELAY_MS, VirtualClock, with_cluster
 from tests.events import events  # noqa: F401
@@ -244,3 +249,63 @@ def test_settings_keep_everything_until_a_peer_is_heard():
         return seen
 
     assert with_cluster(scenario) == ["-1", "false", "604800000", "true"]
+
+
+def rounded(confirmation):
+    return replace(
+        confirmation,
+        clock_ahead_ms=round(confirmation.clock_ahead_ms, -2),
+        jumped_by_ms=round(confirmation.jumped_by_ms, -2),
+    )
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_each_broker_keeps_a_clock_that_is_near_and_replaces_one_that_is_far(seed):
+    chance = random.Random(seed)
+    errors_ms = [0, 3_000, chance.choice([-9_000, 9_000, HOUR_MS, -YEAR_MS])]
+    chance.shuffle(errors_ms)
+    median_ms = sorted(errors_ms)[1]
+
+    async def scenario(cluster):
+        for node, its_error_ms in zip(cluster.nodes.values(), errors_ms, strict=True):
+            node.clock.ahead_ms = chance.randrange(YEAR_MS)  # Machines are started at any time.
+            node.clock.wall_set_by_ms = its_error_ms - node.clock.ahead_ms
+        assert [error_ms(n.cluster_clock.wall_ms()) for n in cluster.nodes.values()] == errors_ms
+        await started(cluster)
+        await let_pass(SETTLED_MS)
+        return [
+            (error_ms(node.cluster_clock.expiry_ms()), rounded(node.views.confirmation()))
+            for node in cluster.nodes.values()
+        ]
+
+    assert with_cluster(scenario) == [
+        (each if each in {0, 3_000} else median_ms, Confirmation(clock_ahead_ms=each - median_ms))
+        for each in errors_ms
+    ]
+
+
+def test_a_broker_reports_a_postponed_jump_and_the_settings_that_it_does_not_use():
+    async def scenario(cluster):
+        configure(cluster, "log.retention.ms", "1", None, None)
+        await started(cluster)
+        await set_clocks(cluster, range(3), YEAR_MS)
+        return rounded(cluster[0].views.confirmation())
+
+    confirmation = with_cluster(scenario)
+
+    assert (confirmation.jumped_by_ms, confirmation.replaced_settings) == (
+        YEAR_MS,
+        {"log.retention.ms": "604800000"},
+    )
+    assert JUMP_DELAY_MS - SETTLED_MS < confirmation.postponed_ms <= JUMP_DELAY_MS
+
+
+def test_a_broker_reports_no_clock_once_its_responses_are_slow():
+    async def scenario(cluster):
+        await started(cluster)
+        slow = SessionAnswer(1, 0, fenced=False)
+        sent_ms = cluster[1].clock.now_ms() - ROUND_TRIP_MAX_MS - 1
+        cluster[1].views.answered(slow, controller=CONTROLLER, sent_ms=sent_ms)
+        return cluster[1].views.view(None).clock_ms
+
+    assert with_cluster(scenario) is None

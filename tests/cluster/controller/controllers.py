@@ -251,7 +251,7 @@ class Node:
         epoch = await self.membership.register(
             registration(self.broker_id, incarnation=incarnation), timeout_ms=LONG_MS
         )
-        views = ViewExchange(
+        self.views = ViewExchange(
             self.broker_id,
             self.cluster_clock,
             self.settings,
@@ -267,7 +267,7 @@ class Node:
             metadata=self.metadata,
             session_timeout_ms=SESSION_TIMEOUT_MS,
             lease=self.lease,
-            views=views,
+            views=self.views,
             answered=self.membership.answered,
         )
         task = asyncio.create_task(session.run())

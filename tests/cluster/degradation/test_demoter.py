@@ -9,6 +9,8 @@ from ottla.cluster.degradation.demoter import RESIGN_INTERVAL_MS, Demoter
 from ottla.controller.agreement import BrokerView
 from ottla.controller.degradation import Degradation
 from ottla.model.delays import Delays
+from ottla.model.metadata_levels import DEMOTIONS
+from ottla.model.replacing import replace
 from ottla.simulation.loop import let_pass, now_ms
 from tests.cluster.controller.controllers import with_cluster
 
@@ -110,3 +112,28 @@ def test_an_idle_broker_probes_once_another_reports_a_delay():
         return healthy, judge.prober.wakings
 
     assert judging(scenario) == (0, 1)
+
+
+def test_a_healthy_controller_does_not_resign_for_another_broker():
+    async def scenario(judge):
+        await judge.hears(slow_disk=2)
+        return judge.resignations
+
+    assert judging(scenario) == []
+
+
+def test_a_broker_that_measures_nothing_is_judged_as_silent():
+    async def scenario(judge):
+        views = (view_of(0, Delays(number=1)), view_of(1, None))
+        judge.demoter.answered(SessionAnswer(1, 0, fenced=False, views=views))
+        return await judge.hears(slow_disk=None, for_ms=BEAT_MS)
+
+    assert judging(scenario) == []
+
+
+def test_nothing_is_reported_before_the_upgrade_is_finished():
+    async def scenario(judge):
+        judge.node.metadata.publish(replace(judge.node.image, metadata_level=DEMOTIONS - 1))
+        return judge.demoter.report()
+
+    assert judging(scenario) is None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import random
 from pathlib import Path
 
 from ottla.cluster.agreement.clock import ClusterClock
@@ -13,6 +14,7 @@ from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.controller.agreement import AgreedTime
 from ottla.metrics.load import ThreadTimes
 from ottla.model.errors import DiskFullError
+from ottla.model.replacing import replace
 from ottla.simulation.loop import let_pass, run_in_virtual_time
 from tests.cluster.controller.controllers import VirtualClock
 from tests.controller.metadata import Metadata
@@ -211,3 +213,43 @@ def test_a_broker_that_hardly_gets_a_processor_is_not_busy():
 
 def test_a_broker_that_is_stopped_most_of_the_time_is_not_busy():
     assert not is_busy(running=0.2, waiting=0)
+
+
+def test_each_report_has_the_rates_of_its_own_interval():
+    async def scenario(machine):
+        chance, running_s, waiting_s = random.Random(1), 0, 0
+        for _ in range(40):
+            interval_ms, rate = chance.choice([250, 500, 2_000]), chance.randrange(9) * 1_000
+            running, waiting = chance.choice([0.05, 0.15, 0.6]), chance.choice([0, 0.2, 0.4])
+            running_s += running * interval_ms / 1000
+            waiting_s += waiting * interval_ms / 1000
+            machine.times = ThreadTimes(running_s, waiting_s)
+            machine.directory.written_bytes += rate * interval_ms // 1000
+            await let_pass(interval_ms)
+            report = machine.prober.report()
+
+            assert report.written_bytes_per_second == rate
+            assert report.is_busy == (running > 0.1 and running + waiting > 0.5)
+
+    on_machine(scenario)
+
+
+def test_a_peer_on_another_host_is_not_compared_with_its_past():
+    async def scenario(machine):
+        image = machine.applied.image
+        moved = replace(image.brokers[2], host="far-away")
+        machine.applied.publish(replace(image, brokers={**image.brokers, 2: moved}))
+        machine.round_trips_ms[2] = 200
+        return await machine.report_after(5_000)
+
+    assert on_machine(scenario).links_ms == {}
+
+
+def test_a_probe_that_hangs_is_no_delay_once_its_peer_is_fenced():
+    async def scenario(machine):
+        machine.round_trips_ms[3] = 60_000
+        await machine.report_after(4_000)
+        machine.change("fence", 3)
+        return await machine.report_after(BEAT_MS)
+
+    assert on_machine(scenario).links_ms == {}

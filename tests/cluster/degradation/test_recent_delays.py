@@ -1,7 +1,10 @@
 """Operators see the delays that last, not those of one pause or of the past."""
 
+import random
+
 from ottla.cluster.degradation.recent_delays import REPORTS_MIN, WINDOW_MS, RecentDelays
 from ottla.model.delays import Delays
+from ottla.model.replacing import replace
 
 SOUND = Delays(disk_ms=2)
 SLOW = Delays(disk_ms=210, loop_ms=40, links_ms={1: 90}, is_busy=True)
@@ -29,3 +32,27 @@ def test_too_few_reports_show_nothing():
 
 def test_reports_expire_when_measuring_stops():
     assert after(*[SLOW] * REPORTS_MIN, waiting_ms=WINDOW_MS + 1) is None
+
+
+def test_delays_are_medians_and_lasting_faults_are_those_of_the_last_report():
+    chance = random.Random(1)
+    for _ in range(30):
+        reports = [
+            Delays(
+                number=number,
+                disk_ms=chance.randrange(99),
+                loop_ms=chance.randrange(99),
+                written_bytes_per_second=chance.randrange(99),
+                is_busy=chance.random() < 0.5,
+                clock_ahead_ms=chance.randrange(99),
+                is_disk_full=chance.random() < 0.5,
+                has_disk_failed=chance.random() < 0.5,
+            )
+            for number in range(chance.choice([REPORTS_MIN, 7, 9]))
+        ]
+        medians = {
+            name: sorted(getattr(each, name) for each in reports)[len(reports) // 2]
+            for name in ("disk_ms", "loop_ms", "written_bytes_per_second", "is_busy")
+        }
+
+        assert after(*reports) == replace(reports[-1], **medians)
