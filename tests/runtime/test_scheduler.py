@@ -22,6 +22,7 @@ from ottla.runtime.scheduler import (
     Scheduler,
     Work,
     give_way,
+    in_slices,
     paced,
     running_scheduler,
     scheduled,
@@ -216,6 +217,35 @@ def test_consecutive_pauses_leave_most_of_the_time_to_waiting_turns(machine):
     machine.flood("reader", Work.BULK)
     machine.run(sync_all_the_time())
     assert machine.used_s["reader"] > 0.6 * machine.now_s
+
+
+@pytest.mark.parametrize("gap_ms", [1, 3, 5])
+@pytest.mark.parametrize("first_ms", [1, 2])
+def test_next_pause_is_granted_in_full_after_twice_the_length_of_the_last(first_ms, gap_ms):
+    async def scenario():
+        loop, served_ms = asyncio.get_running_loop(), []
+        scheduler = Scheduler(loop, loop.time)
+        for paused_ms in (first_ms, 10):
+            scheduler.lanes[Work.BULK].queue(lambda: served_ms.append(now_ms()))
+            scheduler.pause()
+            await let_pass(paused_ms)
+            scheduler.resume()
+            await let_pass(gap_ms)
+        return served_ms
+
+    second_ms = PAUSE_MAX_S * 1000 * (gap_ms > 2 * first_ms)
+    assert run_in_virtual_time(scenario()) == [first_ms, first_ms + gap_ms + second_ms]
+
+
+def test_computation_takes_a_turn_per_slice_and_returns_its_result(machine):
+    def steps():
+        for _ in range(21):
+            machine.work(SLICE_S * 0.3)
+            yield
+        return "result"
+
+    assert machine.run(in_slices(steps())) == "result"
+    assert machine.scheduler.lanes[Work.BULK].turns == 6
 
 
 def test_giving_way_within_a_slice_takes_no_further_turn(machine):
