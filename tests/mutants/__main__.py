@@ -143,6 +143,83 @@ PACKAGES = {
             "tests/storage/test_*.py",
         ],
     ),
+    "demotion": Package(
+        [
+            "ottla/controller/degradation.py",
+            "ottla/controller/demotions.py",
+            "ottla/controller/suspects.py",
+            "ottla/cluster/degradation/*.py",
+        ],
+        [
+            "tests/controller/test_degradation.py",
+            "tests/controller/test_demotions.py",
+            "tests/cluster/degradation/test_*.py",
+        ],
+    ),
+    "clocks": Package(
+        [
+            "ottla/controller/agreement.py",
+            "ottla/controller/staleness.py",
+            "ottla/cluster/agreement/*.py",
+            "ottla/coordinator/stored_time.py",
+        ],
+        [
+            "tests/controller/test_agreement.py",
+            "tests/controller/test_staleness.py",
+            "tests/cluster/agreement/test_*.py",
+            "tests/coordinator/**/test_clock_jumps.py",
+            "tests/coordinator/test_stored_time.py",
+        ],
+    ),
+    "balancing": Package(
+        ["ottla/controller/*balancing.py", "ottla/controller/placement.py"],
+        [
+            "tests/controller/test_*balancing.py",
+            "tests/controller/test_generated_goals.py",
+            "tests/controller/test_placement.py",
+            "tests/controller/test_filling.py",
+            "tests/controller/test_demotions.py",
+            "tests/controller/test_mover.py",
+        ],
+    ),
+    "mirror": Package(["ottla/mirror/*.py"], ["tests/mirror/test_*.py"]),
+    "groups": Package(
+        [
+            "ottla/coordinator/mixed/*.py",
+            "ottla/coordinator/losses.py",
+            "ottla/coordinator/mirrored_commits.py",
+        ],
+        [
+            "tests/coordinator/test_mi*.py",
+            "tests/coordinator/test_converted_members.py",
+            "tests/coordinator/test_group_kinds.py",
+            "tests/coordinator/test_losses.py",
+            "tests/cluster/coordinator/test_missed_records.py",
+        ],
+    ),
+    "space": Package(
+        [
+            "ottla/cluster/partitions/reclaiming.py",
+            "ottla/cluster/partitions/size_limits.py",
+            "ottla/cluster/partitions/spare_space.py",
+            "ottla/cluster/compaction/space.py",
+            "ottla/storage/log/exact_retention.py",
+            "ottla/storage/log/split*.py",
+        ],
+        [
+            "tests/cluster/partitions/test_reclaiming.py",
+            "tests/cluster/partitions/test_size_limits.py",
+            "tests/cluster/*/test_*space.py",
+            "tests/cluster/compaction/test_size_limit.py",
+            "tests/cluster/delivery/test_finished_jobs.py",
+            "tests/storage/test_splitting.py",
+            "tests/storage/test_*retention.py",
+        ],
+    ),
+    "scheduler": Package(
+        ["ottla/runtime/scheduler.py", "ottla/runtime/fair_queue.py"],
+        ["tests/runtime/test_scheduler.py", "tests/runtime/test_fair_queue.py"],
+    ),
 }
 
 
