@@ -1,10 +1,13 @@
 """Subscriptions: the broker that a client is connected to reads, and joins groups, on its behalf.
 
-``service`` opens them. There are three kinds: ``plain`` without a group, ``ordered`` in a consumer
-group (with ``membership``), and ``queued`` in a share group. Their decisions are in ``options``,
-``ledger``, ``progress``, ``demand`` and ``classic_assignment``, which do no I/O.
+Read in this order:
 
-A subscription reaches leaders and coordinators with the ``calls`` that ``peers`` routes and
-``relay`` serves, on this broker or another. Reads are shared between subscriptions (``feeds``).
-``leaves`` uses the same calls for any member that leaves at its former coordinator.
+* ``service.py`` opens them. There are three kinds: ``plain.py`` without a group, ``ordered.py`` in
+  a consumer group, and ``queued.py`` in a share group.
+* ``options.py``, ``ledger.py``, ``progress.py``, ``demand.py`` and ``classic_assignment.py``: their
+  decisions, without I/O.
+* ``calls.py``: how a subscription reaches leaders and coordinators. ``peers.py`` routes the calls,
+  and ``relay.py`` serves them, on this broker or another. ``leaves.py`` uses the same calls for any
+  member that leaves at its former coordinator.
+* ``feeds.py`` shares reads between subscriptions.
 """
