@@ -27,6 +27,7 @@ from ottla.cli.connection import options_to_reach
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, say
 from ottla.cli.server.archive import archive_line
+from ottla.cli.server.broker_loop import BrokerLoop
 from ottla.cli.server.console import http_lines
 from ottla.cli.server.console_process import isolated_console_of
 from ottla.cli.server.ports import Endpoint, check_port
@@ -93,7 +94,7 @@ def serve(
         serving = _Serving(
             config, as_json=as_json, supervised=supervised, administrator=administrator, log=log
         )
-        uvloop.run(_exit_if_stalled(serving))
+        uvloop.run(_exit_if_stalled(serving), loop_factory=BrokerLoop)
     except OttlaError as error:
         raise CommandError(f"{error}{_as_whom(error.__cause__)}") from error
     except BlockingIOError as error:
