@@ -416,6 +416,9 @@ class OffsetsService(Protocol):
     async def list_offsets(self, queries: Sequence[OffsetToFind]) -> list[Result[OffsetFound]]:
         """Answer each query; may read from the disk."""
 
+    def known_offset(self, query: OffsetToFind) -> Result[OffsetFound] | None:
+        """Answer a query at once; ``None`` if that needs :meth:`list_offsets`."""
+
     def end_offsets_of_epochs(
         self, queries: Sequence[EpochToFind]
     ) -> list[Result[EpochEnd | None]]:

@@ -117,6 +117,12 @@ class BrokerOffsetsService:
             async for query in paced(queries, Work.REQUEST)
         ]
 
+    def known_offset(self, query: OffsetToFind) -> Result[OffsetFound] | None:
+        try:
+            return _known(self._led(query), query)
+        except OttlaError as error:
+            return error.with_traceback(None)
+
     async def delete_records(
         self,
         before: Sequence[tuple[TopicPartition, Offset]],
@@ -161,26 +167,21 @@ class BrokerOffsetsService:
         if isinstance(query.position, FirstFrom) and query.position.count_until is not None:
             await turn(Work.BULK)
         try:
-            partition = self._partitions.led(query.topic_partition)
-            partition.check_leader_epoch(query.leader_epoch)
-            return await self._find(partition, query, counting_until_ms)
+            partition = self._led(query)
+            return _known(partition, query) or await self._find(partition, query, counting_until_ms)
         except OttlaError as error:
             return error
+
+    def _led(self, query: OffsetToFind | EpochToFind) -> Partition:
+        partition = self._partitions.led(query.topic_partition)
+        partition.check_leader_epoch(query.leader_epoch)
+        return partition
 
     async def _find(
         self, partition: Partition, query: OffsetToFind, counting_until_ms: int
     ) -> OffsetFound:
-        position, current_epoch = query.position, partition.leader.leader_epoch
-        nothing = OffsetFound(NO_OFFSET, NO_TIMESTAMP_MS, current_epoch)
-        # These are known even to a new leader that does not know yet how much is committed.
-        if (offset := _boundary(partition, position)) is not None:
-            epoch = leader_epochs(partition).epoch_at(offset)
-            return OffsetFound(offset, NO_TIMESTAMP_MS, current_epoch if epoch is None else epoch)
-        end_offset = partition.served_high_watermark
-        if query.read_committed:
-            end_offset = partition.log.last_stable_offset(end_offset)
-        if position is SpecialPosition.LATEST:
-            return OffsetFound(end_offset, NO_TIMESTAMP_MS, current_epoch)
+        position, end_offset = query.position, _end_offset(partition, query)
+        nothing = OffsetFound(NO_OFFSET, NO_TIMESTAMP_MS, partition.leader.leader_epoch)
         lookups = Lookups(partition, end_offset, self._readers)
         if isinstance(position, FirstFrom) and position.count_until is not None:
             lookups = Lookups(partition, min(position.count_until, end_offset), self._readers)
@@ -209,8 +210,7 @@ class BrokerOffsetsService:
 
     def _end_of_epoch(self, query: EpochToFind) -> Result[EpochEnd | None]:
         try:
-            partition = self._partitions.led(query.topic_partition)
-            partition.check_leader_epoch(query.leader_epoch)
+            partition = self._led(query)
         except OttlaError as error:
             return error
         epochs = leader_epochs(partition)
@@ -295,6 +295,23 @@ class BrokerOffsetsService:
         except OttlaError as error:
             return error
         return partition.start_offset
+
+
+def _known(partition: Partition, query: OffsetToFind) -> OffsetFound | None:
+    """Return a position that needs no read of the log."""
+    current_epoch = partition.leader.leader_epoch
+    if query.position is SpecialPosition.LATEST:
+        return OffsetFound(_end_offset(partition, query), NO_TIMESTAMP_MS, current_epoch)
+    # These are known even to a new leader that does not know yet how much is committed.
+    if (offset := _boundary(partition, query.position)) is None:
+        return None
+    epoch = leader_epochs(partition).epoch_at(offset)
+    return OffsetFound(offset, NO_TIMESTAMP_MS, current_epoch if epoch is None else epoch)
+
+
+def _end_offset(partition: Partition, query: OffsetToFind) -> Offset:
+    end_offset = partition.served_high_watermark
+    return partition.log.last_stable_offset(end_offset) if query.read_committed else end_offset
 
 
 def _boundary(partition: Partition, position: object) -> Offset | None:

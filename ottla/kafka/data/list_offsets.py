@@ -6,11 +6,12 @@ Kafka encodes special positions as negative timestamps, and adds more every few 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Awaitable
 from typing import Final
 
 from ottla.cluster.api.request_errors import named_twice
 from ottla.cluster.api.services import OffsetFound, OffsetsService, OffsetToFind, SpecialPosition
-from ottla.kafka.handling import Api, RequestContext
+from ottla.kafka.handling import Api, Begun, KnownResponse, RequestContext
 from ottla.model.errors import (
     LeaderNotAvailableError,
     OffsetNotAvailableError,
@@ -49,11 +50,34 @@ class ListOffsetsHandler:
     def __init__(self, offsets: OffsetsService) -> None:
         self._offsets = offsets
 
-    async def __call__(
+    def __call__(
         self, context: RequestContext, request: ListOffsetsRequest
-    ) -> ListOffsetsResponse:
+    ) -> Awaitable[ListOffsetsResponse] | Begun[ListOffsetsResponse]:
         """Respond with each partition's offset, or its error."""
-        version = context.api_version
+        known = self._known(request, context.api_version)
+        return (
+            self._look_up(request, context.api_version) if known is None else KnownResponse(known)
+        )
+
+    def _known(self, request: ListOffsetsRequest, version: int) -> ListOffsetsResponse | None:
+        """Respond without a task to what librdkafka asks: the start or end of one partition."""
+        if len(request.topics) != 1 or len(request.topics[0].partitions) != 1:
+            return None
+        name, requested = request.topics[0].name, request.topics[0].partitions[0]
+        if requested.timestamp >= 0:
+            return None
+        partition = TopicPartition(name, requested.partition_index)
+        read_committed = request.isolation_level == _READ_COMMITTED
+        query = _query(partition, requested, version, read_committed=read_committed)
+        result = self._offsets.known_offset(query) if isinstance(query, OffsetToFind) else query
+        if result is None:
+            return None
+        response = ListOffsetsPartitionResponse(partition_index=requested.partition_index)
+        _fill(response, result, version)
+        topic = ListOffsetsTopicResponse(name=name, partitions=[response])
+        return ListOffsetsResponse(topics=[topic])
+
+    async def _look_up(self, request: ListOffsetsRequest, version: int) -> ListOffsetsResponse:
         named = Counter(
             (topic.name, partition.partition_index)
             for topic in request.topics

@@ -273,7 +273,8 @@ class DataServer:
             ),
             version,
         )
-        response = await self.list_offsets_handler(context(version), request)
+        outcome = self.list_offsets_handler(context(version), request)
+        response = await (outcome.response() if isinstance(outcome, Begun) else outcome)
         return received(response, version).topics[0].partitions[0]
 
     # --- The world ---
