@@ -72,6 +72,16 @@ def others_s(pids: Iterable[int]) -> float:
     return ticks / _TICKS_PER_S
 
 
+def stolen_s() -> float:
+    """The part of :func:`others_s` that a hypervisor took."""
+    return int(Path("/proc/stat").read_text().split()[8]) / _TICKS_PER_S
+
+
+def written_mb() -> float:
+    """What the machine has written to its disks."""
+    return int(Path("/proc/vmstat").read_text().partition("pgpgout")[2].split()[0]) * 1024 / 1e6
+
+
 def strangers_s() -> float:
     """Like :func:`others_s`, for all but this process and its descendants, running or ended."""
     ours = sum(int(fields[11]) + int(fields[13]) for fields in _family([os.getpid()]).values())

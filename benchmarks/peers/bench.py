@@ -37,6 +37,9 @@ WORK_WARM_UP_PART: Final = 0.3
 _CORES: Final = os.cpu_count() or 1
 _TICKS_S: Final = 0.05
 """What the kernel's counts may be off by."""
+_STOLEN_S_PER_MB: Final = 0.001
+"""What a hypervisor takes to write to its virtual disk. On two busy cores, a plain loop of synced
+writes at 200 MB/s raised the stolen time from 2 to 12 % of the cores."""
 
 
 class Meter:
@@ -46,6 +49,7 @@ class Meter:
         self._system = system
         self._compiling_s = processes.compiling_s(system.pids)
         self._others_s = processes.others_s(system.pids)
+        self._stolen_s, self._written_mb = processes.stolen_s(), processes.written_mb()
         self._brokers_s = processes.cpu_s(system.pids)
         self._client_s = sum(os.times()[2:4])
         self._began_s = time.monotonic()
@@ -72,11 +76,24 @@ class Meter:
             self.seconds(),
             others_s=processes.others_s(self._system.pids) - self._others_s,
             compiling_s=self.compiling_s() if must_be_warm else 0,
+            stolen_s=processes.stolen_s() - self._stolen_s,
+            written_mb=processes.written_mb() - self._written_mb,
         )
 
 
-def doubts_about(seconds: float, *, others_s: float, compiling_s: float) -> list[str]:
-    """Return why a measurement cannot be trusted, given the processor time that others took."""
+def doubts_about(
+    seconds: float,
+    *,
+    others_s: float,
+    compiling_s: float,
+    stolen_s: float = 0,
+    written_mb: float = 0,
+) -> list[str]:
+    """Return why a measurement cannot be trusted, given the processor time that others took.
+
+    What a hypervisor took for the disk is no disturbance, but a cost of the system that writes.
+    """
+    others_s -= min(stolen_s, written_mb * _STOLEN_S_PER_MB)
     taken_s = {"other processes": others_s - _TICKS_S, "the JVM's compilers": compiling_s}
     return [
         f"{who} took {share:.0%} of the cores"

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from benchmarks.peers.bench import Bench
+from benchmarks.peers.bench import Bench, doubts_about
 from benchmarks.peers.results import Results
 
 
@@ -27,6 +27,20 @@ def test_all_systems_take_spare_turns_until_each_has_a_reliable_round(
         bench.record("work", SimpleNamespace(name=name, version="", home=None), {}, doubts)
 
     assert taken == turns
+
+
+@pytest.mark.parametrize(
+    ("stolen_s", "written_mb", "is_doubted"),
+    [
+        pytest.param(50, 50_000, False, id="a hypervisor writes"),
+        pytest.param(50, 0, True, id="a hypervisor does something else"),
+        pytest.param(0, 50_000, True, id="another process"),
+    ],
+)
+def test_only_a_hypervisors_work_for_the_disk_is_no_disturbance(stolen_s, written_mb, is_doubted):
+    doubts = doubts_about(1, others_s=50, compiling_s=0, stolen_s=stolen_s, written_mb=written_mb)
+
+    assert bool(doubts) is is_doubted
 
 
 def test_brokers_run_until_another_setup_is_requested(bench):
