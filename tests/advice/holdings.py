@@ -57,7 +57,7 @@ async def holdings(admin):
         held |= {
             (group.group_id, "offset", name, at.offset) for name, at in committed.items() if at
         }
-    for name in await list_queues(admin, topics):
+    for name in await list_queues(admin, topics, None):
         queue = await describe_queue(admin, name)
         if queue.unavailable:
             raise RequestTimedOutError(queue.unavailable[0].error)
