@@ -211,6 +211,7 @@ PACKAGES = {
             "tests/cluster/partitions/test_size_limits.py",
             "tests/cluster/*/test_*space.py",
             "tests/cluster/compaction/test_size_limit.py",
+            "tests/cluster/delivery/test_backlogs.py",
             "tests/cluster/delivery/test_finished_jobs.py",
             "tests/storage/test_splitting.py",
             "tests/storage/test_*retention.py",
