@@ -14,6 +14,7 @@ from benchmarks.peers.table import Row
 _ZONES: Final = distance.work_of(*distance.ZONES)
 _SLOW_DISK: Final = degraded.work_of("disk-100ms", "kafka")
 _SLOW_LINKS: Final = degraded.work_of("link-200ms", "kafka")
+_STEADY: Final = f"p90 after {degraded.ONSET_S:g} s, ms"
 
 ROWS: Final = {
     Heading.LATENCY: (
@@ -75,8 +76,9 @@ due until a consumer has it. *Across zones*, a round trip between brokers takes
 """,
     Heading.DEGRADED: f"""\
 Links and syncs take 1 ms, until those of one broker become slow. That broker is not the controller.
-librdkafka writes {degraded.RATE} records/s to {degraded.PARTITIONS} partitions. Times are
-milliseconds, of one round; a fault's p90 omits its first {degraded.ONSET_S:g} s.
+librdkafka writes {degraded.RATE} records/s to {degraded.PARTITIONS} partitions, with its linger \
+of 5 ms. Times are milliseconds, of one round.
+A fault's p90 omits its first {degraded.ONSET_S:g} s.
 """,
     Heading.THROUGHPUT: """\
 These loads have small batches. Each client or task waits for every record. The tasks share one
@@ -100,9 +102,9 @@ connections, so a machine that goes silent takes longer. Kafka has its start scr
 README_ROWS: Final = (
     Row("one record at a time, median latency, ms", "lone", "p50"),
     Row("... across zones", _ZONES, "lone p50"),
-    Row("one machine's syncs take 100 ms: p90 latency, ms", _SLOW_DISK, "degraded p90"),
+    Row(f"one machine's syncs take 100 ms: {_STEADY}", _SLOW_DISK, "degraded p90"),
     Row("... slowest write", _SLOW_DISK, "slowest"),
-    Row("one machine's round trips take 200 ms: p90 latency, ms", _SLOW_LINKS, "degraded p90"),
+    Row(f"one machine's round trips take 200 ms: {_STEADY}", _SLOW_LINKS, "degraded p90"),
     Row("... slowest write", _SLOW_LINKS, "slowest"),
     Row("64 clients that wait for each record, records/s", "waiting", "records/s"),
     Row("64 such tasks in one Python process, records/s", "tasks", "records/s"),

@@ -239,10 +239,10 @@ class Bench:
         is_separate: bool = False,
     ) -> None:
         """Keep a round, and show it. A separate work stays when its scenario runs without it."""
-        if self._is_cold.get(system.home):
-            doubts = [*doubts, "the rate was still rising after the warm-up"]
         key = (work, system.name)
         self._is_reliable[key] = self._is_reliable.get(key) or not doubts
+        if self._is_cold.get(system.home):  # no spare round would change that
+            doubts = [*doubts, "the rate was still rising after the warm-up"]
         found = Round(
             work=work,
             system=system.name,
