@@ -23,7 +23,7 @@ from ottla.model.metadata_levels import ACCESS_CONTROL, TRANSACTIONS
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.v1 import transactions_pb2, transactions_pb2_grpc
 from tests.chaos.cluster import wait_healed
-from tests.upgrade.release import Release
+from tests.upgrade.release import RELEASES, Release
 from tests.upgrade.states.raw_batches import ATTEMPTS_MAX, append
 from tests.upgrade.versions import NEW, Version, cluster_of, versions_in, wait_in_sync
 
@@ -106,8 +106,17 @@ def values(records: list[Any]) -> list[bytes]:
     return [bytes.fromhex(record[3]) for record in records]
 
 
-@pytest.mark.smoke
+@pytest.mark.parametrize(
+    "release",
+    [
+        pytest.param(each, marks=pytest.mark.smoke if each in (RELEASES[0], RELEASES[-1]) else ())
+        for each in RELEASES
+    ],
+    ids=str,
+    indirect=True,
+)
 def test_data_of_a_release_opens(release: Release, tmp_path: Path) -> None:
+    """The gate tries the oldest release, and the newest, which writes the state of every level."""
     with cluster_of(Version.of(release), release, 1, tmp_path) as cluster:
         assert versions_in(cluster) == {release.version}
         before, _ = write(release, cluster)
