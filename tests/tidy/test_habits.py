@@ -90,12 +90,14 @@ ALL = read_modules("ottla", "tests", "scripts", "benchmarks", "compat", "example
 OURS = [module for module in ALL if module.path.is_relative_to(PACKAGE)]
 
 
-def statements(node: ast.AST) -> Iterator[ast.AST]:
+@cache
+def statements(tree: ast.Module) -> list[ast.AST]:
     """Like ``ast.walk`` without expressions, which are most nodes and contain no statements."""
-    for block in ("body", "handlers", "cases", "orelse", "finalbody"):
-        for child in getattr(node, block, ()):
-            yield child
-            yield from statements(child)
+    found: list[ast.AST] = list(tree.body)
+    for node in found:  # grows
+        for block in ("body", "handlers", "cases", "orelse", "finalbody"):
+            found += getattr(node, block, ())
+    return found
 
 
 def functions(tree: ast.Module) -> Iterator[ast.FunctionDef | ast.AsyncFunctionDef]:
@@ -218,7 +220,7 @@ def test_only_the_command_line_prints() -> None:
     printed = [
         module.place(call)
         for module in OURS
-        if not module.path.is_relative_to(MAY_PRINT)
+        if "print(" in module.text and not module.path.is_relative_to(MAY_PRINT)
         for call in calls_of_print(module.tree)
     ]
 

@@ -5,6 +5,7 @@ them in silence, so it must use ``Partition.start_offset``, ``ConsumerReader`` a
 """
 
 import ast
+import re
 from pathlib import Path
 
 PACKAGE = Path(__file__).resolve().parents[2] / "ottla"
@@ -18,6 +19,8 @@ LOCAL_ONLY = {
     "record_with_max_timestamp",
     "count_records",
 }
+MENTION = re.compile(rf"log\s*\.({'|'.join(LOCAL_ONLY)})\b")
+"""Other files are not worth parsing."""
 
 MAY_USE_THE_LOCAL_LOG = (
     "storage/",
@@ -64,7 +67,7 @@ def test_only_storage_and_replication_use_the_local_log_start():
         f"{name}:{line}"
         for path in sorted(PACKAGE.rglob("*.py"))
         if not (name := path.relative_to(PACKAGE).as_posix()).startswith(MAY_USE_THE_LOCAL_LOG)
-        and "log." in (source := path.read_text())
+        and MENTION.search(source := path.read_text())
         for line in local_uses(source)
     ]
     assert found == []

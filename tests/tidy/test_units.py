@@ -104,7 +104,10 @@ def mistaken(tree: ast.AST) -> list[str]:
 
 
 def test_no_seconds_are_taken_for_milliseconds() -> None:
-    assert {module.place(): found for module in OURS if (found := mistaken(module.tree))} == {}
+    """Every mistake involves a name that ends in ``_ms``."""
+    modules = [module for module in OURS if "_ms" in module.text.lower()]
+
+    assert {module.place(): found for module in modules if (found := mistaken(module.tree))} == {}
 
 
 @pytest.mark.parametrize(
