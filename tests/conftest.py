@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import gc
 import itertools
-import logging
 import signal
 from collections.abc import Iterator
 
@@ -13,6 +12,7 @@ import pytest
 from hypothesis import settings
 
 from ottla.runtime.scheduler import SLICE_S, Scheduler
+from tests.unheard import no_exception_is_lost
 
 # A property test may take as long as a busy machine makes it.
 settings.register_profile("quick", deadline=None, derandomize=True, max_examples=12)
@@ -43,7 +43,6 @@ def pytest_collection():
     try:
         return (yield)
     finally:
-        gc.collect()
         gc.freeze()
         gc.set_threshold(YOUNG_OBJECTS_MAX)
         gc.enable()
@@ -61,24 +60,7 @@ def pytest_asyncio_loop_factories():
     return {"asyncio": _loop_with_counted_time}
 
 
-class Unheard(logging.Handler):
-    """Records the event loop's complaints of exceptions that were never retrieved."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.complaints: list[str] = []
-
-    def emit(self, record: logging.LogRecord) -> None:
-        if "never retrieved" in record.getMessage():
-            self.complaints.append(self.format(record))
-
-
 @pytest.fixture(autouse=True)
 def _no_exception_is_lost() -> Iterator[None]:
-    """Fail where a task or future failed and its exception was never retrieved."""
-    unheard = Unheard()
-    logger = logging.getLogger("asyncio")
-    logger.addHandler(unheard)
-    yield
-    logger.removeHandler(unheard)
-    assert not unheard.complaints, "\n".join(unheard.complaints)
+    with no_exception_is_lost():
+        yield

@@ -5,10 +5,14 @@ Modules are dealt out in turn, so that each worker gets its part of every direct
 """
 
 import fcntl
+import gc
 from pathlib import Path
 
 import pytest
 from _pytest.runner import runtestprotocol
+
+from ottla.runtime.memory import keep_freed_memory
+from tests.unheard import no_exception_is_lost
 
 
 def pytest_addoption(parser):
@@ -19,6 +23,7 @@ def pytest_configure(config):
     if not config.getoption("shards"):
         return
     if hasattr(config, "workerinput"):
+        keep_freed_memory()  # as a broker does: it saves page faults
         config.pluginmanager.register(Shard(config))
     elif config.getoption("numprocesses"):
         config.option.dist = "each"  # a worker runs all that it has collected
@@ -45,15 +50,29 @@ class Shard:
             fcntl.flock(lock, fcntl.LOCK_EX)
             return (yield)
 
+    @pytest.hookimpl(wrapper=True, trylast=True)
+    def pytest_runtest_teardown(self, item, nextitem):
+        """Free the garbage of each module, and spare later collections what remains.
+
+        Otherwise old tasks accumulate, and every event loop goes through them when it closes.
+        """
+        yield
+        if nextitem is None or nextitem.path != item.path:
+            with no_exception_is_lost():
+                gc.collect()
+            gc.freeze()
+
     def pytest_runtest_protocol(self, item, nextitem):
         """Report a pass in one message instead of five, which cost more than most tests.
 
-        A module's last teardown is always reported, for ``--slowest``.
+        Nobody reads its output and keywords. A module's last teardown is always reported, for
+        ``--slowest``.
         """
         reports = runtestprotocol(item, log=False, nextitem=nextitem)
         if nextitem and nextitem.path == item.path and all(each.passed for each in reports):
             setup, call, teardown = reports
             call.duration += setup.duration + teardown.duration
+            call.sections, call.keywords = [], {}
             reports = [call]
         for report in reports:
             item.ihook.pytest_runtest_logreport(report=report)

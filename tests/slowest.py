@@ -32,22 +32,23 @@ class CpuClock:
     """Seconds of CPU time used by this process and by the descendants that it starts."""
 
     def __init__(self):
-        self._older = processes()
+        self._others = processes()
 
     def __call__(self):
         running = processes()
-        self._older &= running
+        self._others &= running
         children, ticks = defaultdict(list), {}
-        for pid in running - self._older:
+        for pid in running - self._others:
             with suppress(OSError):  # it has exited
                 fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
                 children[int(fields[1])].append(pid)
                 ticks[pid] = sum(map(int, fields[11:15]))  # with the children that it has reaped
 
-        def below(pid):
-            return sum(ticks[child] + below(child) for child in children[pid])
-
-        return sum(os.times()[:4]) + below(os.getpid()) / os.sysconf("SC_CLK_TCK")
+        ours = [*children[os.getpid()]]
+        for pid in ours:  # grows
+            ours += children[pid]
+        self._others |= ticks.keys() - ours
+        return sum(os.times()[:4]) + sum(map(ticks.get, ours)) / os.sysconf("SC_CLK_TCK")
 
 
 class SlowestModules:

@@ -11,6 +11,16 @@ pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).resolve().parents[2]
 PASSES = "def test_it(): pass\n"
+LOSES_AN_EXCEPTION = """
+import asyncio, gc
+async def fail():
+    cycle = [asyncio.Future()]
+    cycle[0].set_exception(ValueError())
+    cycle.append(cycle)
+def test_it():
+    gc.disable()
+    asyncio.run(fail())
+"""
 OPTIONS = "-q -p xdist -p tests.shards -p tests.slowest -n 2 --shards --slowest 9"
 
 
@@ -46,11 +56,12 @@ def test_every_module_is_imported_and_run_once(run, count):
     [
         "def test_it(): assert False",
         "def test_first(request): request.addfinalizer(lambda: 1 / 0)\n" + PASSES,
+        LOSES_AN_EXCEPTION,
         "import missing",
         "import os\nos._exit(0)",
         "import os\ndef test_first(): os._exit(0)\n" + PASSES,
     ],
-    ids=["failure", "teardown", "import error", "crash in collection", "crash in a test"],
+    ids=["failure", "teardown", "garbage", "import", "crash in collection", "crash in a test"],
 )
 def test_fault_in_one_shard_fails_the_run(run, source):
     assert run(PASSES, source).returncode == 1
