@@ -251,6 +251,7 @@ chaos: $(READY)      ## hurt three brokers under plain and transactional load, i
 
 .PHONY: soak
 soak: $(BENCH)       ## all features on three secured brokers; memory, descriptors, threads and disk must level off; MINUTES=120
+	@$(PY) -m compat.system_packages faketime || [ $$? = 77 ]
 	@$(PY) -m tests.soak $(if $(MINUTES),--minutes $(MINUTES))
 
 .PHONY: linearizability

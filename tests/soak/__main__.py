@@ -1,8 +1,8 @@
 """Run all features on three secured brokers, account for every record, and check for growth.
 
-Broker 0 stays up, while the others restart. The plot, the samples and the brokers' logs are written
-to build/soak; after a failure, the data stays there too. A run that is too short to judge growth
-exits with status 77.
+Broker 0 stays up, while the others restart or have wrong clocks, and each is degraded in turn. The
+plot, the samples and the logs are written to build/soak; after a failure, the data stays there too.
+A run that is too short to judge growth exits with status 77.
 """
 
 from __future__ import annotations
@@ -14,20 +14,26 @@ import shutil
 import signal
 import sys
 import time
+from contextlib import closing
+from functools import partial
 from pathlib import Path
 from typing import Final
+
+import pytest
 
 from benchmarks.processes import family_cpu_s
 from compat.verdict import conclude
 from ottla.testing.broker_process import spawn
 from ottla.testing.cluster_processes import ClusterProcesses
-from tests.soak.deployment import SHORTENED, prepare
+from tests.integration.wall_clocks import WallClocks
+from tests.soak.deployment import SHORTENED, flags_to_reach, prepare
 from tests.soak.measurements import judge
+from tests.soak.mirroring import mirroring
 from tests.soak.plot import plot
 from tests.soak.run import Run
 
 OUTPUT: Final = Path(__file__).resolve().parents[2] / "build" / "soak"
-MINUTES_MIN: Final = 3
+MINUTES_MIN: Final = 5
 """Every feature has had a turn by then."""
 
 
@@ -43,6 +49,10 @@ def main() -> int:
     data = OUTPUT / "data"
     shutil.rmtree(OUTPUT, ignore_errors=True)
     data.mkdir(parents=True)
+    try:
+        clocks = WallClocks(data)
+    except pytest.skip.Exception as missing:
+        return conclude(has_failed=False, not_run=[str(missing)])
     print(f"soak: {minutes} minutes, in {OUTPUT}. So that state expires within the run:")
     print(*(f"  {key}={value}" for key, value in SHORTENED.items()), sep="\n", flush=True)
     cluster = ClusterProcesses(
@@ -50,11 +60,16 @@ def main() -> int:
         settings=prepare(data),
         certificates=data / "certs",
         start_timeout_s=180,
-        launcher=_launch,
+        launcher=partial(_launch, clocks),
     )
     began_s = time.monotonic()
-    with cluster, (OUTPUT / "samples.csv").open("w") as samples:
-        run = Run(cluster, samples)
+    with (
+        closing(clocks),
+        cluster,
+        mirroring(flags_to_reach(cluster), OUTPUT / "mirror.log") as mirror,
+        (OUTPUT / "samples.csv").open("w") as samples,
+    ):
+        run = Run(cluster, clocks, mirror, samples)
         try:
             asyncio.run(run.run(minutes))
         finally:
@@ -75,11 +90,11 @@ def main() -> int:
     return status
 
 
-def _launch(arguments, environment, _stderr):
+def _launch(clocks, arguments, environment, _stderr):
     """Start a broker with a log that can be read during the run, and after a failed start."""
     (node,) = (each for each in arguments if each.startswith("node.id="))
     with (OUTPUT / f"broker-{node.removeprefix('node.id=')}.log").open("ab") as log:
-        return spawn(arguments, environment, log)
+        return (spawn if node == "node.id=0" else clocks)(arguments, environment, log)
 
 
 if __name__ == "__main__":

@@ -16,6 +16,7 @@ from ottla.cli.tools.certs_create import make_certificates
 from ottla.client import Admin, NewTopic
 from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceType
 from ottla.model.errors import TopicAlreadyExistsError
+from ottla.testing.cluster_processes import ClusterProcesses
 from tests.chaos.transaction_clients import CLIENT_ERRORS
 from tests.soak.ledger import SoakError
 
@@ -68,6 +69,11 @@ def prepare(directory: Path) -> dict[str, str]:
         "auto.create.topics.enable": "false",
         "archive.location": str(directory / "archive"),
     }
+
+
+def flags_to_reach(cluster: ClusterProcesses) -> tuple[object, ...]:
+    """Return the flags with which an ``ottla`` command acts as the super user."""
+    return "--bootstrap", cluster.bootstrap, "--certs", cluster.certificates
 
 
 @dataclass

@@ -16,14 +16,15 @@ from ottla.testing.cluster_processes import ClusterProcesses
 from tests.soak.growth import JUDGED_MINUTES_MIN, peaks_of
 
 STEADY: Final = "broker 0"
-"""Never restarts."""
+MIRROR: Final = "mirror"
+"""These two never restart."""
 
 
 class Measure(NamedTuple):
     name: str
     tolerance: float
     survives_restart: bool = False
-    """If not, only the steady broker is judged."""
+    """If not, only processes that never restart are judged."""
 
 
 MEMORY: Final = Measure("memory (MB)", 3)
@@ -44,15 +45,12 @@ def measure(cluster: ClusterProcesses, pids: dict[int, int]) -> dict[tuple[Measu
     """Take one sample. Descriptors and threads include those of child processes.
 
     Children come and go within seconds, so the sum of their memory would be a matter of chance.
-    Memory omits mapped files, because their eviction would hide growth.
     """
     sample = {}
     for broker_id, pid in pids.items():
         name, children = f"broker {broker_id}", descendants(pid)
-        sample[MEMORY, name] = _total(anonymous_mb, [pid])
-        sample[CHILD_MEMORY, name] = max(
-            (_total(anonymous_mb, [each]) for each in children), default=0
-        )
+        sample[MEMORY, name] = memory_mb(pid)
+        sample[CHILD_MEMORY, name] = max(map(memory_mb, children), default=0)
         for kind, listing in ((DESCRIPTORS, "fd"), (THREADS, "task")):
             paths = [Path(f"/proc/{each}/{listing}") for each in (pid, *children)]
             sample[kind, name] = _total(lambda path: len(list(path.iterdir())), paths)
@@ -68,13 +66,18 @@ def measure(cluster: ClusterProcesses, pids: dict[int, int]) -> dict[tuple[Measu
     return sample
 
 
+def memory_mb(pid: int) -> float:
+    """Mapped files are omitted, because their eviction would hide growth."""
+    return _total(anonymous_mb, [pid])
+
+
 def judge(series: Series, minutes: float) -> int:
     """Print the peaks, and return the exit status."""
     is_short = minutes < JUDGED_MINUTES_MIN
     has_failed = not series
     print(f"{'peak of':<44}{'middle third':>13}{'last third':>12}{'tolerance':>11}")
     for (kind, name), points in sorted(series.items()):
-        if name != STEADY and not kind.survives_restart:
+        if name not in (STEADY, MIRROR) and not kind.survives_restart:
             continue
         peaks = peaks_of(points, minutes)
         is_level = peaks is not None and peaks.is_level(kind.tolerance)

@@ -11,7 +11,7 @@ from tests.soak.measurements import MEASURES, STEADY, Series
 
 def plot(series: Series, minutes: float, path: Path) -> None:
     figure = Figure(figsize=(14, 12), layout="constrained")
-    figure.suptitle(f"Only {STEADY} never restarts. The two shaded thirds are compared.")
+    figure.suptitle(f"The brokers restart, except {STEADY}. The two shaded thirds are compared.")
     panels = dict(zip(MEASURES, figure.subplots(len(MEASURES) // 2, 2).flat, strict=True))
     for (kind, name), points in sorted(series.items()):
         style = {"linewidth": 1.6, "zorder": 3} if name == STEADY else {"linewidth": 0.7}

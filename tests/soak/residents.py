@@ -16,6 +16,7 @@ from ottla.model.limits import MIB
 from ottla.model.topic_names import SCHEDULED_RECORDS
 from tests.soak.deployment import TRANSIENT, Site
 from tests.soak.ledger import ABORTED, Ledger, SoakError
+from tests.soak.mirroring import MIRRORED_TOPIC, MirroredLedger
 from tests.soak.visits import member, receive, send
 
 USER: Final = "shop"
@@ -39,20 +40,24 @@ _ARCHIVED: Final = {
 
 
 class Residents:
-    """Writers and readers of a group, a queue, transactions, the archive and keys."""
+    """Writers and readers of a group, a queue, transactions, the archive, keys and a copy."""
 
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: Site, source: str) -> None:
+        """``source`` is the address of the cluster that is mirrored."""
         self._site = site
+        self._source = source
         self._login = site.login(USER)
         self._events = Ledger("shop-events")
         self._payments = Ledger("shop-payments")
         self._jobs = Ledger("shop-jobs")
         self._archived = Ledger("shop-archived")
+        self._mirrored = MirroredLedger(MIRRORED_TOPIC)
         self._ledgers = {
             "group records": self._events,
             "committed records": self._payments,
             "jobs": self._jobs,
             "archived records": self._archived,
+            "mirrored records": self._mirrored,
         }
         self._done: asyncio.Queue[bytes] = asyncio.Queue()
         self._next_key = 0
@@ -78,6 +83,7 @@ class Residents:
         readers = [
             (self._read, self._events),
             (self._read, self._payments),
+            (self._read, self._mirrored),
             (self._read_at_times, self._events),
             (self._read_at_times, self._archived),
             (self._work,),
@@ -87,6 +93,7 @@ class Residents:
             reading = [tasks.create_task(self._restarting(*each)) for each in readers]
             writers = (self._produce, self._transact, self._write_keys)
             writing = [tasks.create_task(self._restarting(each)) for each in writers]
+            writing.append(tasks.create_task(self._produce_at_source()))
             await ending.wait()
             self._is_writing = False
             if (await asyncio.wait(writing, timeout=DRAIN_TIMEOUT_S))[1]:
@@ -132,6 +139,13 @@ class Residents:
                     await send(producer, ledger, count)
                 await send(producer, self._jobs, 1, delay=2)
                 self._site.work["scheduled jobs"] += 1
+                await asyncio.sleep(PAUSE_S)
+
+    async def _produce_at_source(self) -> None:
+        """Not restarted, because a record that failed would shift the offsets."""
+        async with Producer(self._source) as producer:
+            for count in self._counts():
+                await send(producer, self._mirrored, count)
                 await asyncio.sleep(PAUSE_S)
 
     async def _transact(self) -> None:

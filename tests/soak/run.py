@@ -1,4 +1,4 @@
-"""One run: the applications, the operator's work and the restarts, while samples are taken."""
+"""One run: the applications, the operator's work and the mishaps, while samples are taken."""
 
 from __future__ import annotations
 
@@ -17,9 +17,12 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from ottla.model.image import QuotaEntity
 from ottla.testing.cluster_processes import ClusterProcesses
-from tests.soak.deployment import ATTEMPT_TIMEOUT_S, AttemptFailedError, Site
+from tests.integration.wall_clocks import WallClocks
+from tests.soak.deployment import AttemptFailedError, Site, flags_to_reach
 from tests.soak.ledger import SoakError
-from tests.soak.measurements import STORES, Series, measure
+from tests.soak.measurements import MEMORY, MIRROR, STORES, Series, measure, memory_mb
+from tests.soak.mirroring import Mirroring
+from tests.soak.mishaps import RESTARTS, WHILE_CLOCK_WRONG, WHILE_DEGRADED, Mishaps
 from tests.soak.residents import KEYS_TOPIC, Residents
 from tests.soak.visits import VISITS, visit
 
@@ -36,7 +39,8 @@ COUNTERS: Final = {
 }
 FEATURES: Final = (
     *("group records", "committed records", "aborted transactions", "jobs", "retried jobs", "keys"),
-    *("scheduled jobs", "archived records", "verified backups", "quotas", "denials", "restarts"),
+    *("scheduled jobs", "archived records", "verified backups", "quotas", "denials"),
+    *("mirrored records", RESTARTS, WHILE_DEGRADED, WHILE_CLOCK_WRONG),
     *(kind.feature for kind in VISITS),
     *COUNTERS.values(),
 )
@@ -51,19 +55,23 @@ def require_progress(before: Counter[str], now: Counter[str]) -> None:
 class Run:
     """Drives a started cluster, and writes each sample to ``samples`` as CSV."""
 
-    def __init__(self, cluster: ClusterProcesses, samples: TextIO) -> None:
+    def __init__(
+        self, cluster: ClusterProcesses, clocks: WallClocks, mirror: Mirroring, samples: TextIO
+    ) -> None:
         self._cluster = cluster
+        self._mirror = mirror
         self._samples = samples
         ports = [broker.http_port for broker in cluster.brokers]
         self.site = Site(cluster.data_directory, cluster.bootstrap, cluster.kafka_bootstrap, ports)
         self.series: Series = defaultdict(list)
-        self._residents = Residents(self.site)
-        self._pids = {broker_id: broker.pid for broker_id, broker in enumerate(cluster.brokers)}
-        """Of the brokers that should be running."""
+        self._residents = Residents(self.site, mirror.source)
+        self._mishaps = Mishaps(
+            cluster, clocks, self.site, lambda: sum(self._residents.work.values())
+        )
         self._backups = str(self.site.directory / "backups")
         self._is_pruned = True
         """Backups are measured only then: an unfinished one grows with the machine's load."""
-        self._connection = ("--bootstrap", cluster.bootstrap, "--certs", self.site.certificates)
+        self._connection = flags_to_reach(cluster)
         self._ending = asyncio.Event()
 
     @property
@@ -82,7 +90,7 @@ class Run:
                     (0.4, lambda turn: site.retry(self._change_quota, turn)),
                     (15, lambda _: site.retry(self._scrape)),
                     (70, lambda _: site.retry(self._back_up)),
-                    (100, self._restart),
+                    (50, self._mishaps.run),
                 ):
                     tasks.create_task(self._repeat(interval_s, step))
                 await self._watch(minutes)
@@ -111,7 +119,8 @@ class Run:
         while minute < minutes:
             began_s = time.monotonic()
             self._require_running()
-            sample = await asyncio.to_thread(measure, self._cluster, dict(self._pids))
+            sample = await asyncio.to_thread(measure, self._cluster, dict(self._mishaps.pids))
+            sample[MEMORY, MIRROR] = memory_mb(self._mirror.process.pid)
             if not self._is_pruned:
                 del sample[STORES, "backups"]
             for (kind, name), value in sample.items():
@@ -125,33 +134,8 @@ class Run:
                 print(f"minute {checked_minute}: every feature is working", flush=True)
 
     def _require_running(self) -> None:
-        for broker_id in self._pids:
-            if self._cluster.brokers[broker_id].has_ended:
-                raise SoakError(f"broker {broker_id} has exited")
-
-    async def _restart(self, turn: int) -> None:
-        """Kill brokers 1 and 2 in turn, then stop them in turn."""
-        self._require_running()
-        broker_id = 1 + turn % 2
-        broker = self._cluster.brokers[broker_id]
-        del self._pids[broker_id]
-        if turn % 4 < 2:
-            await asyncio.to_thread(broker.kill)
-        elif status := await asyncio.to_thread(broker.stop, timeout_s=ATTEMPT_TIMEOUT_S):
-            raise SoakError(f"broker {broker_id} stopped with status {status}")
-        await asyncio.sleep(5)
-        await asyncio.to_thread(broker.start)
-        self._pids[broker_id] = broker.pid
-        await self.site.retry(self._wait_in_sync)
-        self.site.work["restarts"] += 1
-
-    async def _wait_in_sync(self) -> None:
-        while True:
-            topics = await self.site.admin.describe_topics(include_internal=True)
-            partitions = [partition for topic in topics for partition in topic.partitions]
-            if all(len(each.in_sync_replicas) == len(each.replicas) for each in partitions):
-                return
-            await asyncio.sleep(1)
+        self._mishaps.require_running()
+        self._mirror.require_running()
 
     async def _change_quota(self, turn: int) -> None:
         """Cheap entries in the metadata log, so that each third of a run has several snapshots."""

@@ -11,7 +11,8 @@ import pytest
 from compat.verdict import NOT_RUN_STATUS
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.soak.ledger import ABORTED, OUTSTANDING_MAX, Ledger, SoakError
-from tests.soak.measurements import DISK, MEMORY, STEADY, judge, measure
+from tests.soak.measurements import DISK, MEMORY, MIRROR, STEADY, judge, measure
+from tests.soak.mirroring import MirroredLedger
 from tests.soak.run import FEATURES, require_progress
 
 
@@ -68,6 +69,14 @@ def test_only_records_that_have_not_arrived_count_towards_the_bound(ledger):
         acknowledged(ledger, 1)
 
 
+def test_mirrored_record_must_keep_its_offset():
+    ledger = MirroredLedger("copy")
+    first, second = acknowledged(ledger, 2)
+    ledger.receive(first, 0, 0)
+    with pytest.raises(SoakError, match="copied to offset 2"):
+        ledger.receive(second, 0, 2)
+
+
 def test_feature_that_stops_working_fails():
     with pytest.raises(SoakError, match=r"no work: jobs$"):
         require_progress(Counter(["jobs"]), Counter(FEATURES))
@@ -105,8 +114,9 @@ def test_growing_measurement_fails(name):
     assert status(GROWING[name]) == 1
 
 
-def test_disk_of_a_restarting_broker_is_judged():
-    assert status(GROWING["6 MB per hour"], of=(DISK, "broker 1")) == 1
+@pytest.mark.parametrize("of", [(DISK, "broker 1"), (MEMORY, MIRROR)], ids=["disk", "mirror"])
+def test_disk_of_a_restarting_broker_and_memory_of_the_mirror_are_judged(of):
+    assert status(GROWING["6 MB per hour"], of=of) == 1
 
 
 def test_short_run_is_not_a_pass(capsys):
