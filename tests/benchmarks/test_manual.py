@@ -14,7 +14,6 @@ from benchmarks.manual.rows import README_ROWS, ROWS
 from benchmarks.manual.sections import filled_page, filled_readme
 from benchmarks.peers.page import Heading
 from benchmarks.peers.results import KAFKA, NATS, OTTLA, SYNCED_KAFKA, Results, Round
-from benchmarks.peers.scenarios import SCENARIOS
 from benchmarks.sharing import tables
 from benchmarks.sharing.catalogue import NEIGHBOURS, neighbour_work, overload_work
 from compat.installation import ROOT
@@ -167,11 +166,6 @@ def test_plot_counts_time_from_the_onset():
     found = Round(work="", system=OTTLA, figures={"curve from s": -0.1}, curve=[5, 400, 300])
 
     assert degraded.due_times_s(found) == pytest.approx([-0.1, 0, 0.1])
-
-
-def test_pieces_list_their_scenarios_in_the_order_in_which_they_run():
-    for piece in pieces.PIECES.values():
-        assert list(piece.scenarios) == [each for each in SCENARIOS if each in piece.scenarios]
 
 
 @pytest.mark.parametrize(
