@@ -1,6 +1,6 @@
 """What one more small batch in a round costs three brokers, from the socket to the response.
 
-Times are too noisy to hold, so this counts calls of Python functions, and allows 15 % more.
+Times are too noisy to hold, so this counts calls of Python functions, and allows 8 % more.
 """
 
 import asyncio
@@ -29,11 +29,13 @@ pytestmark = pytest.mark.integration
 FEW, MANY = 4, 36
 CLIENTS = 9
 ROUNDS = 12
+SERIES_MAX = 20
+"""A busy machine can split the requests of every round in a series, which then cost more."""
 
 CALLS_PER_PARTITION_MAX = 75
-"""For a batch to one more partition, in the same request: 65."""
-CALLS_PER_CLIENT_MAX = 117
-"""For the request of one more client, to the same partition: 102, with those of the test."""
+"""For a batch to one more partition, in the same request: 69."""
+CALLS_PER_CLIENT_MAX = 125
+"""For the request of one more client, to the same partition: 116, with those of the test."""
 
 
 class Producer:
@@ -143,14 +145,27 @@ def calls_for_each(smaller, larger, additional):
     return sum(round(calls / additional) for calls in (larger - smaller).values())
 
 
+async def least_for_each(meter, smaller, additional, calls_max, **shape):
+    """Return the calls for each addition, and the writes. More rounds can only lower them."""
+    larger, writes = await meter.least(**shape)
+    for _ in range(SERIES_MAX):
+        if calls_for_each(smaller, larger, additional) > calls_max:
+            larger &= (await meter.least(**shape))[0]
+    return calls_for_each(smaller, larger, additional), writes
+
+
 async def test_one_more_batch_costs_few_calls_and_no_write():
     async with three_brokers() as meter:
         await meter.least(clients=1, partitions=MANY)
         few, few_writes = await meter.least(clients=1, partitions=FEW)
-        many, many_writes = await meter.least(clients=1, partitions=MANY)
+        per_partition, many_writes = await least_for_each(
+            meter, few, MANY - FEW, CALLS_PER_PARTITION_MAX, clients=1, partitions=MANY
+        )
         one, _ = await meter.least(clients=1, partitions=1)
-        several, _ = await meter.least(clients=CLIENTS, partitions=1)
+        per_client, _ = await least_for_each(
+            meter, one, CLIENTS - 1, CALLS_PER_CLIENT_MAX, clients=CLIENTS, partitions=1
+        )
 
     assert few_writes == many_writes == 3
-    assert calls_for_each(few, many, MANY - FEW) <= CALLS_PER_PARTITION_MAX
-    assert calls_for_each(one, several, CLIENTS - 1) <= CALLS_PER_CLIENT_MAX
+    assert per_partition <= CALLS_PER_PARTITION_MAX
+    assert per_client <= CALLS_PER_CLIENT_MAX

@@ -32,6 +32,7 @@ class ScriptedTransactions:
         self.group: OttlaError | None = None
         self.offsets_are_missing = True
         self.listed: list[TransactionListing] | OttlaError = []
+        self.reported_gaps = False
         self.described: dict[str, TransactionDescription] = {}
 
     async def coordinator_of(self, transactional_id: str) -> BrokerId:
@@ -85,8 +86,8 @@ class ScriptedTransactions:
         pattern: str = "",
         reports_gaps: bool = False,
     ) -> Listed[TransactionListing]:
-        assert reports_gaps
         self.requested.append(("list", list(states), list(producer_ids), longer_than_ms, pattern))
+        self.reported_gaps = reports_gaps
         return Listed(_given(self.listed))
 
     async def describe_transaction(self, transactional_id: str) -> TransactionDescription:

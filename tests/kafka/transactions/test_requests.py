@@ -175,6 +175,7 @@ async def test_ids_are_listed(transactions: ScriptedTransactions) -> None:
     assert found.transaction_state == "PrepareCommit"
     assert response.unknown_state_filters == ["Unheard"]
     assert transactions.requested == [("list", ["PrepareCommit", "Unheard"], [7], 60_000, "pay.*")]
+    assert transactions.reported_gaps
 
 
 async def test_ids_that_are_being_read_are_not_listed(transactions: ScriptedTransactions) -> None:
