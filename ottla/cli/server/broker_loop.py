@@ -15,7 +15,9 @@ from typing import Any, Final
 
 import uvloop
 
-_GRPC_HANDLER: Final = "PollerCompletionQueue._handle_events"
+_GRPC_POLLER: Final = "PollerCompletionQueue"
+"""If grpcio renames this class, brokers run without the remedy, and a test fails."""
+
 _WAKE_UPS_MAX: Final = 4_096
 
 
@@ -23,7 +25,7 @@ class BrokerLoop(uvloop.Loop):
     """Discards gRPC's surplus wake-ups."""
 
     def add_reader(self, fd: Any, callback: Callable[..., Any], *args: Any) -> None:  # type: ignore[override]  # noqa: ANN401
-        if isinstance(fd, socket.socket) and _GRPC_HANDLER in repr(callback):
+        if isinstance(fd, socket.socket) and _GRPC_POLLER in repr(callback):
             callback = partial(_wake_once, fd, callback)
         super().add_reader(fd, callback, *args)
 
