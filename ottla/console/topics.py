@@ -13,10 +13,10 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.consequences import POLICY
 from ottla.client.admin.copies import MirrorState, copy_health
 from ottla.client.admin.emptying import allows_emptying
+from ottla.client.admin.listed_configs import configs_of_existing
 from ottla.client.admin.logs import Logs, records_of_topics
 from ottla.client.admin.sizes import uploads_behind, with_sizes
 from ottla.client.admin.values import PartitionDescription, TopicDescription
-from ottla.client.errors import PartialFailureError
 from ottla.config.protection import is_protected
 from ottla.console.cluster_view import TopicRow, topic_row
 from ottla.console.page import Page, address
@@ -28,7 +28,7 @@ from ottla.model.administration import (
     ConfigResource,
     ConfigSource,
 )
-from ottla.model.errors import TopicAuthorizationError, UnknownTopicOrPartitionError
+from ottla.model.errors import TopicAuthorizationError
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.replica_health import is_under_replicated, lagging_replicas, required_replicas
 from ottla.model.wording import as_size, duration, named, plural
@@ -117,12 +117,8 @@ async def _settings(
     admin: Admin, names: Sequence[str], *, keys: Sequence[str] = ()
 ) -> Mapping[ConfigResource, Sequence[ConfigEntry]]:
     """Return the settings of the topics that exist and that the user may see."""
-    try:
-        return await admin.describe_configs(map(ConfigResource.topic, names), keys=keys)
-    except PartialFailureError as error:
-        return dict(error.results)
-    except (TopicAuthorizationError, UnknownTopicOrPartitionError):
-        return {}
+    topics = list(map(ConfigResource.topic, names))
+    return await configs_of_existing(admin, topics, keys=keys, omitting=(TopicAuthorizationError,))
 
 
 async def _retention(admin: Admin, names: Sequence[str]) -> Mapping[str, str]:

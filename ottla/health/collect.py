@@ -15,6 +15,7 @@ from ottla.client.addresses import Address, parse_addresses
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.checked_access import known_users
 from ottla.client.admin.lags import CONSUMER_GROUP_TYPES, GroupLag, lags_of_groups
+from ottla.client.admin.listed_configs import configs_of_existing
 from ottla.client.admin.queue_state import QueueDescription, describe_queues, list_queues
 from ottla.client.admin.session import session_of
 from ottla.client.admin.stalled_brokers import describe_fenced
@@ -217,9 +218,7 @@ class Collector:
     async def _settings(
         self, kind: str, owners: Sequence[ConfigResource], keys: Sequence[str] = ()
     ) -> dict[ConfigResource, list[ConfigEntry]]:
-        if not owners:
-            return {}
-        describing = self._admin.describe_configs(owners[:TOPICS_PER_REQUEST_MAX], keys=keys)
+        describing = configs_of_existing(self._admin, owners[:TOPICS_PER_REQUEST_MAX], keys=keys)
         return await self._seen(f"settings of {kind}", describing) or {}
 
     async def _broker_settings(self, broker_id: int) -> dict[str, str]:

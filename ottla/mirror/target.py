@@ -14,6 +14,7 @@ from ottla.backup.batches import records_in
 from ottla.backup.leaders import Leaders
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.copied_offsets import commit_copied_offsets
+from ottla.client.admin.listed_configs import configs_of_existing
 from ottla.client.admin.logs import Logs, describe_existing
 from ottla.client.admin.sizes import with_sizes
 from ottla.client.admin.values import NewTopic
@@ -100,9 +101,11 @@ class Target:
         described = [each for each in await self.admin.describe_topics() if is_selected(each.name)]
         keys = (MIRROR_SOURCE.key, MIRROR_SOURCE_ID.key, MIRROR_REVISION.key)
         resources = [ConfigResource.topic(each.name) for each in described]
-        entries = await self.admin.describe_configs(resources, keys=keys) if resources else {}
+        entries = await configs_of_existing(self.admin, resources, keys=keys)
         topics: dict[str, Copy | None] = {}
         for topic, resource in zip(described, resources, strict=True):
+            if resource not in entries:
+                continue
             values = {each.key: each.value for each in entries[resource]}
             address, text = (values.get(key, "") for key in keys[:2])
             origin = Origin.parse(text) if address else None

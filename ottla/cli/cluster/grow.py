@@ -31,12 +31,12 @@ from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, say
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.listed_configs import configs_of_existing
 from ottla.model.administration import ConfigChange, ConfigResource, ConfigSource
 from ottla.model.image import ClusterImage, PartitionImage
 from ottla.model.limits import (
     REPLICAS_FOR_FAILOVER,
     REPLICAS_IN_SYNC_FOR_FAILOVER,
-    TOPICS_PER_REQUEST_MAX,
 )
 from ottla.model.metadata_levels import MOVE_GOALS
 from ottla.model.moves import MoveGoal, MoveGoalKind
@@ -104,12 +104,13 @@ async def _growth(admin: Admin, image: ClusterImage) -> Growth:
         map(ConfigResource.broker, usable_brokers(image)),
         keys=[REPLICATION_FACTOR_KEY, MIN_INSYNC_KEY],
     )
-    topics, own = list(map(ConfigResource.topic, image.topics)), {}
-    for start in range(0, len(topics), TOPICS_PER_REQUEST_MAX):
-        some = topics[start : start + TOPICS_PER_REQUEST_MAX]
-        for topic, (entry,) in (await admin.describe_configs(some, keys=[MIN_INSYNC_KEY])).items():
-            if entry.source is ConfigSource.DYNAMIC_TOPIC_CONFIG:
-                own[topic.name] = int(entry.value)
+    topics = list(map(ConfigResource.topic, image.topics))
+    of_topics = await configs_of_existing(admin, topics, keys=[MIN_INSYNC_KEY])
+    own = {
+        topic.name: int(entry.value)
+        for topic, (entry,) in of_topics.items()
+        if entry.source is ConfigSource.DYNAMIC_TOPIC_CONFIG
+    }
     return plan_growth(
         image,
         voters=[node.broker_id for node in quorum.nodes if node.is_voter],

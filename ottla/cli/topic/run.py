@@ -15,6 +15,7 @@ from ottla.client.admin import consequences
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.cancelling import cancel_before_deletion
 from ottla.client.admin.copies import copy_health_of
+from ottla.client.admin.listed_configs import configs_of_existing
 from ottla.client.admin.logs import Count, records_of_topics
 from ottla.client.admin.queue_retention import LIMITS, retention_warning
 from ottla.client.admin.size_limits import percent_used, usage_of
@@ -130,10 +131,11 @@ def describe(connection: Connection, names: Sequence[str], *, as_json: bool) -> 
     async def call(admin: Admin) -> tuple[list[Described], Progress]:
         topics = await with_sizes(admin, await admin.describe_topics(names or None))
         resources = [ConfigResource.topic(topic.name) for topic in topics]
-        configs = await admin.describe_configs(resources) if resources else {}
-        described = [
-            (topic, configs[resource]) for topic, resource in zip(topics, resources, strict=True)
-        ]
+        configs = await (
+            admin.describe_configs(resources) if names else configs_of_existing(admin, resources)
+        )
+        pairs = zip(topics, resources, strict=True)
+        described = [(topic, configs[resource]) for topic, resource in pairs if resource in configs]
         compacted = [topic for topic, configs in described if _is_compacted(configs)]
         return described, await compaction_of(admin, compacted)
 

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.listed_configs import configs_of_existing
 from ottla.client.admin.sizes import with_sizes
 from ottla.client.admin.values import TopicDescription
 from ottla.config.topic_settings import split_list
@@ -95,7 +96,7 @@ async def _policies_of_topics_with_records(
     try:
         described = await with_sizes(admin, await admin.describe_topics(names))
         topics = {ConfigResource.topic(each.name): each for each in described if _has_records(each)}
-        configs = await admin.describe_configs(list(topics), keys=[POLICY]) if topics else {}
+        configs = await configs_of_existing(admin, list(topics), keys=[POLICY])
     except OttlaError:
         return []
     return [(topics[resource], entry) for resource, found in configs.items() for entry in found]

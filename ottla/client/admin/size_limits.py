@@ -11,13 +11,13 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.listed_configs import configs_of_existing
 from ottla.client.admin.logs import describe_existing
 from ottla.client.admin.sizes import with_sizes
 from ottla.client.admin.values import TopicDescription
-from ottla.client.errors import PartialFailureError
 from ottla.config.topic_settings import MAX_TOPIC_BYTES
 from ottla.model.administration import ConfigResource, SizeLimitStatus
-from ottla.model.errors import OttlaError
+from ottla.model.errors import OttlaError, TopicAuthorizationError
 from ottla.model.wording import as_size
 
 NEARLY_FULL_RATIO: Final = 0.8
@@ -90,12 +90,10 @@ async def find_usages(admin: Admin, names: Sequence[str]) -> dict[str, TopicUsag
 
 async def _limited(admin: Admin, names: Sequence[str]) -> list[str]:
     """Asking leaders costs far more than this, and most topics have no limit."""
-    try:
-        found = await admin.describe_configs(
-            map(ConfigResource.topic, names), keys=[MAX_TOPIC_BYTES]
-        )
-    except PartialFailureError as error:
-        found = dict(error.results)
+    topics = list(map(ConfigResource.topic, names))
+    found = await configs_of_existing(
+        admin, topics, keys=[MAX_TOPIC_BYTES], omitting=(TopicAuthorizationError,)
+    )
     return [
         topic.name for topic, entries in found.items() if any(it.value != "-1" for it in entries)
     ]

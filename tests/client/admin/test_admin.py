@@ -9,6 +9,7 @@ import pytest
 from ottla.client import EARLIEST, LATEST, MAX_TIMESTAMP
 from ottla.client.addresses import Address
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.listed_configs import configs_of_existing
 from ottla.client.admin.values import CreatedTopic, NewTopic
 from ottla.client.errors import (
     ClientClosedError,
@@ -259,3 +260,10 @@ async def test_admin_is_used_between_start_and_stop_only(cluster: FakeCluster) -
     await admin.stop()
     with pytest.raises(ClientClosedError):
         await admin.list_topics()
+
+
+@pytest.mark.parametrize("names", [["deleted", "web"], ["deleted"], []])
+async def test_settings_of_listed_topics_omit_the_deleted_ones(admin: Admin, names) -> None:
+    found = await configs_of_existing(admin, list(map(ConfigResource.topic, names)))
+
+    assert [each.name for each in found] == names[1:]
