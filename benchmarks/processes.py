@@ -5,12 +5,13 @@ from __future__ import annotations
 import contextlib
 import os
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
 _TICKS_PER_S: Final = os.sysconf("SC_CLK_TCK")
 _CAP_SYS_NICE: Final = 23
+_COMPILERS_NICENESS: Final = -10
 
 
 def cpu_s(pids: Iterable[int]) -> float:
@@ -51,12 +52,27 @@ def peak_mb(pid: int) -> float:
 def compiling_s(pids: Iterable[int]) -> float:
     """Processor time of the just-in-time compilers of those that are Java virtual machines."""
     total_ns = 0
-    for pid in pids:
-        for thread in Path(f"/proc/{pid}/task").iterdir():
-            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                if "CompilerThre" in (thread / "comm").read_text():
-                    total_ns += int((thread / "schedstat").read_text().split()[0])
+    for thread in _compilers(pids):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            total_ns += int((thread / "schedstat").read_text().split()[0])
     return total_ns / 1e9
+
+
+@contextlib.contextmanager
+def compilers_first(pids: Iterable[int]) -> Iterator[None]:
+    """Give those compilers priority, if allowed. On busy cores, a JVM is then warm much sooner."""
+    threads = [int(each.name) for each in _compilers(pids)] if may_raise_priority() else []
+
+    def set_niceness(niceness: int) -> None:
+        for thread in threads:
+            with contextlib.suppress(ProcessLookupError):
+                os.setpriority(os.PRIO_PROCESS, thread, niceness)
+
+    set_niceness(_COMPILERS_NICENESS)
+    try:
+        yield
+    finally:
+        set_niceness(os.getpriority(os.PRIO_PROCESS, 0))
 
 
 def others_s(pids: Iterable[int]) -> float:
@@ -105,6 +121,14 @@ def may_raise_priority() -> bool:
     """Whether this process has ``CAP_SYS_NICE``, which root in a container may lack."""
     capabilities = Path("/proc/self/status").read_text().partition("CapEff:")[2].split()[0]
     return bool(int(capabilities, 16) >> _CAP_SYS_NICE & 1)
+
+
+def _compilers(pids: Iterable[int]) -> Iterator[Path]:
+    for pid in pids:
+        for thread in Path(f"/proc/{pid}/task").iterdir():
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                if "CompilerThre" in (thread / "comm").read_text():
+                    yield thread
 
 
 def _machine_ticks() -> int:

@@ -28,7 +28,7 @@ class Piece(msgspec.Struct, frozen=True):
 
 
 PIECES: Final = {
-    # These three measure the README's table and the plot, in about half an hour on two cores.
+    # These three measure the README's table and the plot, in 30 to 40 minutes on two cores.
     "hosts": Piece(
         ["degraded", "zones"],
         "--faults disk-100ms,link-200ms --clients kafka --duration 25 --rounds 1 --warm 130",

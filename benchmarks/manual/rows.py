@@ -77,8 +77,8 @@ due until a consumer has it. *Across zones*, a round trip between brokers takes
     Heading.DEGRADED: f"""\
 Links and syncs take 1 ms, until those of one broker become slow. That broker is not the controller.
 librdkafka writes {degraded.RATE} records/s to {degraded.PARTITIONS} partitions, with its linger \
-of 5 ms. Times are milliseconds, of one round.
-A fault's p90 omits its first {degraded.ONSET_S:g} s.
+of 5 ms.
+Times are milliseconds, of one round. A fault's p90 omits its first {degraded.ONSET_S:g} s.
 """,
     Heading.THROUGHPUT: """\
 These loads have small batches. Each client or task waits for every record. The tasks share one

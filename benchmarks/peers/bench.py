@@ -196,7 +196,8 @@ class Bench:
         began_s, rates, compiling = time.monotonic(), [], []
         while self.warm_up_max_s:
             meter = Meter(system)
-            rate = work()
+            with processes.compilers_first(system.pids):
+                rate = work()
             if not processes.compiling_s(system.pids):
                 return  # not a JVM
             if system.is_variant:

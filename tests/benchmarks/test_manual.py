@@ -70,6 +70,14 @@ def test_page_is_what_the_generator_writes():
     assert filled_page(PAGE, []) == PAGE
 
 
+def test_readme_repeats_the_page():
+    assert filled_readme(README, PAGE) == README
+
+
+def test_no_published_figure_is_unreliable():
+    assert "‡" not in PAGE + README
+
+
 def test_full_page_has_each_section_once_and_in_order():
     headings = re.findall(r"(?m)^## (.*)", filled_page(PAGE, list(all_rounds())))
 

@@ -1,7 +1,12 @@
 """A JVM counts as warm only when its rate is steady and its compilers are nearly idle."""
 
+import os
+import subprocess
+import sys
+
 import pytest
 
+from benchmarks import processes
 from benchmarks.peers.warmth import is_out_of_time, is_warm, keeps_rising
 
 RISING = [100, 110, 120, 130, 140, 150, 160, 170]
@@ -40,3 +45,17 @@ def test_one_fast_pass_is_not_a_rising_rate():
 )
 def test_rising_rate_gets_twice_the_time(rates, time_used, expected):
     assert is_out_of_time(rates, time_used) is expected
+
+
+def test_compilers_have_priority_only_during_a_warm_up():
+    program = "open('/proc/self/comm', 'w').write('C2 CompilerThre'); print(flush=True); input()"
+    usual = os.getpriority(os.PRIO_PROCESS, 0)
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with subprocess.Popen([sys.executable, "-Sc", program], **pipes) as compiler:
+        compiler.stdout.readline()
+        with processes.compilers_first([compiler.pid]):
+            during = os.getpriority(os.PRIO_PROCESS, compiler.pid)
+        after = os.getpriority(os.PRIO_PROCESS, compiler.pid)
+        compiler.kill()
+
+    assert (during < usual, after) == (processes.may_raise_priority(), usual)
