@@ -8,7 +8,7 @@ import time
 import pytest
 
 from ottla.cli.main import run
-from ottla.cli.tools.seed_processes import Crash, outcomes_of
+from ottla.cli.tools.simulate_processes import Crash, outcomes_of
 from ottla.model.replacing import replace
 from ottla.simulation.profiles import PROFILES
 from ottla.simulation.scenario import USUAL

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
-from ottla.cli.tools.seed_processes import Crash, outcomes_of
+from ottla.cli.tools.simulate_processes import Crash, outcomes_of
 from ottla.model.wording import counted
 from ottla.simulation.faults.planted.catalogue import PLANTED_FAULTS
 from ottla.simulation.profiles import PROFILES
