@@ -103,7 +103,7 @@ class Planner:
             notes, hints = self.notes(), self._rewriter.rules.hints
             for field in self._rewriter.expressions.named:
                 evidence = field.topic.natural.watched.get(field.path)
-                if evidence and (kind := evidence.type) and kind.name[:4].upper() in error.upper():
+                if evidence and (kind := evidence.type) and _may_concern(error, kind.name):
                     hints.add(f"column {field.name} is a {kind.name}; write ::text for its text")
             return notes + sorted(hints)
 
@@ -161,3 +161,8 @@ class Planner:
             for topic in self.topics:
                 stack.enter_context(topic.learning)
             yield
+
+
+def _may_concern(error: str, type_name: str) -> bool:
+    """The error for a slice of a number names only the types that it would accept."""
+    return type_name[:4].upper() in error.upper() or "ARRAY_SLICE" in error

@@ -77,6 +77,12 @@ def test_text_that_is_no_value_of_the_column_fails_a_comparison(topics, table):
         answer(topics, "select count(*) from T where day > 'June'", table)
 
 
+@slow
+def test_slice_of_a_typed_number_fails_with_a_remedy(topics, table):
+    with pytest.raises(tables.TableError, match="column id is a bigint; write ::text"):
+        answer(topics, "select id[1:2] from T", table, typed=True)
+
+
 def test_word_for_a_missing_number_is_null_with_a_note(topics, table, caplog):
     query = "select max(delay), avg(delay) from T where delay <> 'NA'"
 

@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
 from ottla.client.admin.topics import TopicAdmin
 from ottla.client.errors import PartialFailureError
 from ottla.model.administration import ConfigEntry, ConfigResource
 from ottla.model.errors import OttlaError, ResourceNotFoundError, UnknownTopicOrPartitionError
 from ottla.model.limits import TOPICS_PER_REQUEST_MAX
+
+_DELETED: Final[tuple[type[OttlaError], ...]] = (
+    UnknownTopicOrPartitionError,
+    ResourceNotFoundError,
+)
 
 
 async def configs_of_existing(
@@ -20,7 +26,7 @@ async def configs_of_existing(
 ) -> dict[ConfigResource, list[ConfigEntry]]:
     """Omit the deleted topics, and those with one of the errors ``omitting``; raise others."""
     found: dict[ConfigResource, list[ConfigEntry]] = {}
-    tolerated = (UnknownTopicOrPartitionError, ResourceNotFoundError, *omitting)
+    tolerated = _DELETED + omitting
     for start in range(0, len(resources), TOPICS_PER_REQUEST_MAX):
         some = resources[start : start + TOPICS_PER_REQUEST_MAX]
         try:
