@@ -52,7 +52,7 @@ class Default(NamedTuple):
     key: str
     value: str
     reason: str
-    """Why it is the default, for whoever wants to change it."""
+    """The reason for the default."""
 
 
 _DELETIONS: Final = "transforms.row.delete.tombstone.handling.mode"
