@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from _pytest.runner import runtestprotocol
+from _pytest.unraisableexception import collect_unraisable
 
 from ottla.runtime.memory import keep_freed_memory
 from tests.unheard import no_exception_is_lost
@@ -61,6 +62,7 @@ class Shard:
             with no_exception_is_lost():
                 gc.collect()
             gc.freeze()
+            collect_unraisable(item.config)  # or the next module is blamed for what this one leaked
 
     def pytest_runtest_protocol(self, item, nextitem):
         """Report a pass in one message instead of five, which cost more than most tests.

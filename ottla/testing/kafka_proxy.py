@@ -27,6 +27,7 @@ from typing import Final, cast
 from ottla.testing.conversation import Conversation
 from ottla.testing.faults import Faults
 from ottla.testing.grpc_conversation import GrpcConversation
+from ottla.testing.listening import stop_listening
 from ottla.testing.ports import HeldPort
 from ottla.wire.schema import Buffer
 
@@ -83,8 +84,8 @@ class KafkaProxy:
     async def refuse_connections(self) -> None:
         """Refuse connections, and close those that there are."""
         if self._server is not None:
-            self._server.close()
-            self._server = None
+            server, self._server = self._server, None
+            await stop_listening(server)
         self.drop()
 
     async def close(self) -> None:

@@ -12,6 +12,8 @@ import asyncio
 from types import TracebackType
 from typing import Final, Self
 
+from ottla.testing.listening import stop_listening
+
 CHUNK_BYTES: Final = 64 * 1024
 
 
@@ -32,7 +34,6 @@ class LinkProxy:
         self._back = _Pipe()
         self._server: asyncio.Server | None = None
         self._connections: set[asyncio.Task[None]] = set()
-        self._closed = False
 
     @property
     def port(self) -> int:
@@ -64,8 +65,7 @@ class LinkProxy:
         trace: TracebackType | None,
     ) -> None:
         assert self._server is not None
-        self._closed = True
-        self._server.close()
+        await stop_listening(self._server)
         for connection in self._connections:
             connection.cancel()
         await asyncio.gather(*self._connections, return_exceptions=True)
@@ -80,8 +80,6 @@ class LinkProxy:
             writer.transport.abort()
 
         connection.add_done_callback(ended)
-        if self._closed:
-            connection.cancel()
 
     async def _connect(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:

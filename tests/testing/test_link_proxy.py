@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager, suppress
 import pytest
 
 from ottla.testing.link_proxy import LinkProxy
+from ottla.testing.listening import stop_listening
 from tests.polling import until
 
 LONG_S = 30.0
@@ -27,7 +28,7 @@ async def echo() -> AsyncIterator[int]:
     heard.clear()
     server = await asyncio.start_server(serve, "127.0.0.1", 0)
     yield server.sockets[0].getsockname()[1]
-    server.close()
+    await stop_listening(server)
     for writer in writers:
         writer.transport.abort()
         with suppress(OSError):

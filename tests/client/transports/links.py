@@ -10,6 +10,8 @@ import math
 from contextlib import suppress
 from dataclasses import dataclass
 
+from ottla.testing.listening import stop_listening
+
 
 @dataclass
 class Way:
@@ -52,7 +54,7 @@ class Listener:
         return self
 
     async def __aexit__(self, *_):
-        self._server.close()
+        await stop_listening(self._server)
         await self.disconnect()
 
     async def disconnect(self):
@@ -72,7 +74,7 @@ class Listener:
         self.connections += 1
         self._tasks.add(task := asyncio.create_task(run()))
         task.add_done_callback(lambda _: writer.transport.abort())
-        if not self._server.is_serving():
+        if not self._server.is_serving():  # after a handshake of TLS
             task.cancel()
 
 
