@@ -7,6 +7,9 @@ that is slow as a whole has no suspect, and both ends of a single bad link are s
 Work is no symptom of degradation, because it would move on to the next broker. The delay of a late
 event loop is therefore taken out of the other measurements, and a symptom that its broker's own
 work explains is *excused*: it shows that the cluster is slow, but makes no broker a suspect.
+
+If most brokers are starved of processor time, the one with the most work is the latest, so late
+loops are excused too. Their probes then wait for several threads, and say nothing about links.
 """
 
 from __future__ import annotations
@@ -50,9 +53,14 @@ class Symptom(NamedTuple):
 def symptoms_of(reports: Mapping[BrokerId, Delays], among: Collection[BrokerId]) -> list[Symptom]:
     """Return the symptoms that concern only the brokers ``among``, of which some may be silent."""
     heard = {each: reports[each] for each in sorted(among) if each in reports}
-    found = [symptom for each in heard for symptom in _of_machine(each, heard)]
+    most_starve = 2 * sum(each.is_starved for each in heard.values()) > len(heard)
+    found = []
+    for broker_id, report in heard.items():
+        is_excused = report.is_busy or (report.is_starved and most_starve)
+        found.append(Symptom((broker_id,), DemotionCause.PROCESSOR, report.loop_ms, is_excused))
+        found.append(_of_disk(broker_id, heard))
     # Two brokers have only one link, and nothing tells which of its ends is at fault.
-    if len(among) >= BROKERS_TO_COMPARE_LINKS:
+    if len(among) >= BROKERS_TO_COMPARE_LINKS and not most_starve:
         found += [symptom for each in heard for symptom in _of_links(each, heard, among)]
     return found
 
@@ -104,14 +112,13 @@ def _most_involved(slow: Sequence[Symptom]) -> BrokerId:
     return max(sorted(delays_ms), key=delays_ms.__getitem__)
 
 
-def _of_machine(broker_id: BrokerId, heard: Mapping[BrokerId, Delays]) -> Iterator[Symptom]:
+def _of_disk(broker_id: BrokerId, heard: Mapping[BrokerId, Delays]) -> Symptom:
     report = heard[broker_id]
-    yield Symptom((broker_id,), DemotionCause.PROCESSOR, report.loop_ms, report.is_busy)
     rate = report.written_bytes_per_second
     others = [each.written_bytes_per_second for key, each in heard.items() if key != broker_id]
     is_heavy = rate >= max(HEAVY_BYTES_PER_SECOND, 2 * median_high(others or [0]))
     disk_ms = max(0, report.disk_ms - ITERATIONS_PER_SYNC * report.loop_ms)
-    yield Symptom((broker_id,), DemotionCause.DISK, disk_ms, is_heavy)
+    return Symptom((broker_id,), DemotionCause.DISK, disk_ms, is_heavy)
 
 
 def _of_links(

@@ -85,7 +85,7 @@ def check_delays(facts: Facts) -> Iterator[Finding]:
         for each in sorted(symptoms_of(reports, judged), key=lambda each: -each.delay_ms)
         if each.delay_ms > NOTICEABLE_MS
         # A busy event loop has the finding of saturation.
-        and not (each.is_excused and each.cause is DemotionCause.PROCESSOR)
+        and not (each.cause is DemotionCause.PROCESSOR and reports[each.brokers[0]].is_busy)
     ]
     for cause, delays in _DELAYS.items():
         if slow := [each for each in symptoms if each.cause is cause]:
@@ -108,7 +108,7 @@ def _places(slow: Sequence[Symptom]) -> list[str]:
 
 
 def _why_not_demoted(facts: Facts, slow: Sequence[Symptom]) -> str:
-    if all(each.is_excused for each in slow):
+    if all(each.is_excused and each.cause is DemotionCause.DISK for each in slow):
         writes = plural(len(slow), "That broker writes", "Those brokers write")
         return f"{writes} far more than the others, which is no reason for a demotion."
     if _are_all_slow(facts, slow):

@@ -20,6 +20,8 @@ class Delays:
     """By peer, what a round trip takes beyond twice its shortest; short delays are left out."""
     is_busy: bool = False
     """Whether the broker's own work explains why its event loop was late."""
+    is_starved: bool = False
+    """Whether it waited for a processor for much of the time, and hardly got one."""
     written_bytes_per_second: int = 0
     clock_ahead_ms: int = 0
     """How far its machine's clock is ahead of the cluster's time."""

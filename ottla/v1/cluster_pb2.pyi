@@ -171,7 +171,7 @@ class DescribeBrokerResponse(_message.Message):
     def __init__(self, id: _Optional[int] = ..., version: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., log_directories: _Optional[_Iterable[_Union[LogDirectory, _Mapping]]] = ..., produced_bytes: _Optional[int] = ..., fetched_bytes: _Optional[int] = ..., machine: _Optional[_Union[Machine, _Mapping]] = ..., kafka_listeners: _Optional[_Iterable[_Union[KafkaListener, _Mapping]]] = ..., accepts_unauthenticated_brokers: _Optional[bool] = ..., history: _Optional[_Union[DescribeBrokerResponse.History, _Mapping]] = ..., load: _Optional[_Union[BrokerLoad, _Mapping]] = ..., archive_description_error: _Optional[str] = ..., confirmation: _Optional[_Union[Confirmation, _Mapping]] = ..., delays: _Optional[_Union[Delays, _Mapping]] = ...) -> None: ...
 
 class Delays(_message.Message):
-    __slots__ = ("number", "disk_ms", "loop_ms", "links_ms", "is_busy", "written_bytes_per_second", "clock_ahead_ms", "is_disk_full", "has_disk_failed")
+    __slots__ = ("number", "disk_ms", "loop_ms", "links_ms", "is_busy", "written_bytes_per_second", "clock_ahead_ms", "is_disk_full", "has_disk_failed", "is_starved")
     class LinksMsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -188,6 +188,7 @@ class Delays(_message.Message):
     CLOCK_AHEAD_MS_FIELD_NUMBER: _ClassVar[int]
     IS_DISK_FULL_FIELD_NUMBER: _ClassVar[int]
     HAS_DISK_FAILED_FIELD_NUMBER: _ClassVar[int]
+    IS_STARVED_FIELD_NUMBER: _ClassVar[int]
     number: int
     disk_ms: int
     loop_ms: int
@@ -197,7 +198,8 @@ class Delays(_message.Message):
     clock_ahead_ms: int
     is_disk_full: bool
     has_disk_failed: bool
-    def __init__(self, number: _Optional[int] = ..., disk_ms: _Optional[int] = ..., loop_ms: _Optional[int] = ..., links_ms: _Optional[_Mapping[int, int]] = ..., is_busy: _Optional[bool] = ..., written_bytes_per_second: _Optional[int] = ..., clock_ahead_ms: _Optional[int] = ..., is_disk_full: _Optional[bool] = ..., has_disk_failed: _Optional[bool] = ...) -> None: ...
+    is_starved: bool
+    def __init__(self, number: _Optional[int] = ..., disk_ms: _Optional[int] = ..., loop_ms: _Optional[int] = ..., links_ms: _Optional[_Mapping[int, int]] = ..., is_busy: _Optional[bool] = ..., written_bytes_per_second: _Optional[int] = ..., clock_ahead_ms: _Optional[int] = ..., is_disk_full: _Optional[bool] = ..., has_disk_failed: _Optional[bool] = ..., is_starved: _Optional[bool] = ...) -> None: ...
 
 class Confirmation(_message.Message):
     __slots__ = ("is_confirmed", "clock_ahead_ms", "jumped_by_ms", "postponed_ms", "replaced_settings")

@@ -31,7 +31,7 @@ class BrokerView(_message.Message):
         value: str
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     class Delays(_message.Message):
-        __slots__ = ("number", "disk_ms", "loop_ms", "links_ms", "is_busy", "written_bytes_per_second", "clock_ahead_ms", "is_disk_full", "has_disk_failed")
+        __slots__ = ("number", "disk_ms", "loop_ms", "links_ms", "is_busy", "written_bytes_per_second", "clock_ahead_ms", "is_disk_full", "has_disk_failed", "is_starved")
         class LinksMsEntry(_message.Message):
             __slots__ = ("key", "value")
             KEY_FIELD_NUMBER: _ClassVar[int]
@@ -48,6 +48,7 @@ class BrokerView(_message.Message):
         CLOCK_AHEAD_MS_FIELD_NUMBER: _ClassVar[int]
         IS_DISK_FULL_FIELD_NUMBER: _ClassVar[int]
         HAS_DISK_FAILED_FIELD_NUMBER: _ClassVar[int]
+        IS_STARVED_FIELD_NUMBER: _ClassVar[int]
         number: int
         disk_ms: int
         loop_ms: int
@@ -57,7 +58,8 @@ class BrokerView(_message.Message):
         clock_ahead_ms: int
         is_disk_full: bool
         has_disk_failed: bool
-        def __init__(self, number: _Optional[int] = ..., disk_ms: _Optional[int] = ..., loop_ms: _Optional[int] = ..., links_ms: _Optional[_Mapping[int, int]] = ..., is_busy: _Optional[bool] = ..., written_bytes_per_second: _Optional[int] = ..., clock_ahead_ms: _Optional[int] = ..., is_disk_full: _Optional[bool] = ..., has_disk_failed: _Optional[bool] = ...) -> None: ...
+        is_starved: bool
+        def __init__(self, number: _Optional[int] = ..., disk_ms: _Optional[int] = ..., loop_ms: _Optional[int] = ..., links_ms: _Optional[_Mapping[int, int]] = ..., is_busy: _Optional[bool] = ..., written_bytes_per_second: _Optional[int] = ..., clock_ahead_ms: _Optional[int] = ..., is_disk_full: _Optional[bool] = ..., has_disk_failed: _Optional[bool] = ..., is_starved: _Optional[bool] = ...) -> None: ...
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     CLOCK_MS_FIELD_NUMBER: _ClassVar[int]
     IS_CONFIRMED_FIELD_NUMBER: _ClassVar[int]

@@ -120,6 +120,20 @@ def test_the_broker_that_loses_packets_is_demoted_although_its_links_fail_in_tur
     assert cluster.demoted == {0}
 
 
+def starved(*loops_ms, **more):
+    return {n: {"is_starved": True, "loop_ms": ms, **more} for n, ms in enumerate(loops_ms)}
+
+
+def test_the_only_starved_broker_is_demoted():
+    assert Cluster().reports(starved(200)) == {0}
+
+
+def test_a_slow_disk_is_demoted_among_starved_brokers():
+    reports = starved(20, 20, 20)
+    reports[2]["disk_ms"] = 900
+    assert Cluster().reports(reports) == {2}
+
+
 def test_a_slow_disk_is_demoted_while_another_broker_is_down():
     cluster = Cluster()
     cluster.metadata.fence(0)
@@ -136,6 +150,9 @@ def test_a_slow_disk_is_demoted_while_another_broker_is_down():
         links(200, (0, 1), (0, 2), (1, 2)),
         links(500, (0, 2), (1, 2)) | {2: {"loop_ms": 100, "disk_ms": 150, "is_busy": True}},
         {0: {"loop_ms": 200, "is_busy": True}, 2: {"loop_ms": 100}},
+        starved(200, 20, 20),
+        starved(20, 20, 20, links_ms={0: 1_600}),
+        starved(200, 20),
         {2: {"disk_ms": 200, "written_bytes_per_second": 50 * MIB}},
         {2: {"clock_ahead_ms": 10_000}},
         {each: {"clock_ahead_ms": 36_000_000} for each in range(3)},
@@ -148,6 +165,9 @@ def test_a_slow_disk_is_demoted_while_another_broker_is_down():
         "all links",
         "busy",
         "beside a busy one",
+        "all starved, one with more work",
+        "all starved, one with late probes",
+        "most starved",
         "writes much more",
         "a clock that is near",
         "all clocks have jumped",

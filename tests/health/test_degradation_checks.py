@@ -127,3 +127,12 @@ def test_link_that_both_ends_report_is_named_once():
 
 def test_short_delays_and_busy_brokers_are_no_finding():
     assert examine(measuring(Delays(disk_ms=30), Delays(loop_ms=200, is_busy=True))) == []
+
+
+def test_starved_brokers_are_said_to_lack_a_processor_and_their_links_are_not_blamed():
+    starved = Delays(loop_ms=150, links_ms={0: 3_000}, is_starved=True)
+
+    finding = only(measuring(Delays(loop_ms=200, is_starved=True), starved, starved))
+
+    assert "lack a processor" in finding.problem
+    assert "no demotion would help" in finding.remedy

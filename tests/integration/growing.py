@@ -111,8 +111,6 @@ class GrowingCluster(ExitStack):
 
 def grow_and_replace(cluster, load, *, is_upgraded):
     """Run the whole course on the running broker 0, and check the cluster and the clients."""
-    # On a starved machine, brokers demote each other in turns, and filling waits for their return.
-    cluster.ottla("cluster", "config", "set", "auto.broker.demotion.enable=false")
     cluster.join(1, 2, through=0)
     cluster.ottla("cluster", "grow", "--yes")
     assert cluster.replica_sets() == {frozenset({0, 1, 2})}

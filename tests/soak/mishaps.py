@@ -6,11 +6,11 @@ A mishap counts only if the cluster reacts as documented, and the applications c
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final
 
-from ottla.model.demotion import Demotion, DemotionCause
+from ottla.model.demotion import DemotionCause
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.integration.wall_clocks import DAY_S, WallClocks
 from tests.polling import until
@@ -92,38 +92,44 @@ class Mishaps:
 
         async with asyncio.TaskGroup() as tasks:
             stuttering = tasks.create_task(stutter())
-            # The machine's disk and links look slow too, so any cause may be found first.
-            await self._work_beside(broker_id, WHILE_DEGRADED, None)
+            await self._work_beside(WHILE_DEGRADED, self._is_set_aside, broker_id)
             stuttering.cancel()
         await self._site.retry(self._wait_reinstated, broker_id)
 
     async def _set_clock(self, broker_id: int) -> None:
         await asyncio.to_thread(self._clocks.set, broker_id, ahead_s=AHEAD_S)
-        await self._work_beside(broker_id, WHILE_CLOCK_WRONG, DemotionCause.CLOCK)
+        await self._work_beside(WHILE_CLOCK_WRONG, self._is_demoted_for_its_clock, broker_id)
         await asyncio.to_thread(self._clocks.set, broker_id, ahead_s=0)
         await self._site.retry(self._wait_reinstated, broker_id)
 
-    async def _work_beside(self, broker_id: int, feature: str, cause: DemotionCause | None) -> None:
-        """Wait until a broker is demoted, and then until the applications have made progress."""
-        is_demoted = partial(self._site.retry, self._is_demoted, broker_id, cause)
-        await _until(is_demoted, f"no {feature}: broker {broker_id} is not demoted")
+    async def _work_beside(
+        self, feature: str, has_reacted: Callable[[int], Awaitable[bool]], broker_id: int
+    ) -> None:
+        """Wait until the cluster has reacted, and then until the applications have progressed."""
+        reaction = partial(self._site.retry, has_reacted, broker_id)
+        await _until(reaction, f"no {feature}: broker {broker_id} is not demoted")
         before = self._received()
         await _until(lambda: self._received() >= before + RECORDS_MIN, f"too few {feature}")
         self._site.work[feature] += self._received() - before
 
-    async def _is_demoted(self, broker_id: int, cause: DemotionCause | None) -> bool:
-        demotion = await self._demotion_of(broker_id)
-        return demotion is not None and cause in (None, demotion.cause)
+    async def _is_set_aside(self, broker_id: int) -> bool:
+        """On a busy machine, a starved broker can lose its session before it is demoted."""
+        broker = await self._describe(broker_id)
+        return broker.is_fenced or broker.demotion is not None
+
+    async def _is_demoted_for_its_clock(self, broker_id: int) -> bool:
+        demotion = (await self._describe(broker_id)).demotion
+        return demotion is not None and demotion.cause is DemotionCause.CLOCK
 
     async def _wait_reinstated(self, broker_id: int) -> None:
-        while (demotion := await self._demotion_of(broker_id)) is not None:
+        while (demotion := (await self._describe(broker_id)).demotion) is not None:
             if demotion.probation_ms > PROBATION_AWAITED_MAX_MS:
                 await self._site.admin.set_demoted(broker_id, demoted=False)
             await asyncio.sleep(1)
 
-    async def _demotion_of(self, broker_id: int) -> Demotion | None:
+    async def _describe(self, broker_id: int):
         brokers = (await self._site.admin.describe_cluster()).brokers
-        return next(each.demotion for each in brokers if each.broker_id == broker_id)
+        return next(each for each in brokers if each.broker_id == broker_id)
 
     async def _wait_in_sync(self) -> None:
         while True:

@@ -116,12 +116,14 @@ class Prober:
         elapsed_s = max(1, now.at_ms - before.at_ms) / 1000
         running = (now.times.running_s - before.times.running_s) / elapsed_s
         waiting = (now.times.waiting_s - before.times.waiting_s) / elapsed_s
+        wants_processor = running + waiting >= BUSY_SHARE
         self.latest = Delays(
             number=self.latest.number + 1,
             disk_ms=self._disk.take(now.at_ms),
             loop_ms=self._loop.take(now.at_ms),
             links_ms=self._take_links(now.at_ms),
-            is_busy=running >= RUNNING_SHARE and running + waiting >= BUSY_SHARE,
+            is_busy=wants_processor and running >= RUNNING_SHARE,
+            is_starved=wants_processor and running < RUNNING_SHARE,
             written_bytes_per_second=int((now.written_bytes - before.written_bytes) / elapsed_s),
             clock_ahead_ms=self._clock.ahead_ms or 0,
             is_disk_full=self._directory.is_full,

@@ -48,6 +48,7 @@ class RecentDelays:
             loop_ms=median_low(each.loop_ms for each in reports),
             links_ms={peer: delay_ms for peer, delay_ms in links_ms.items() if delay_ms},
             is_busy=2 * sum(each.is_busy for each in reports) >= len(reports),
+            is_starved=2 * sum(each.is_starved for each in reports) >= len(reports),
             written_bytes_per_second=median_low(each.written_bytes_per_second for each in reports),
             clock_ahead_ms=reports[-1].clock_ahead_ms,
             is_disk_full=reports[-1].is_disk_full,

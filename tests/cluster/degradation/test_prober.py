@@ -220,7 +220,7 @@ def test_each_report_has_the_rates_of_its_own_interval():
         chance, running_s, waiting_s = random.Random(1), 0, 0
         for _ in range(40):
             interval_ms, rate = chance.choice([250, 500, 2_000]), chance.randrange(9) * 1_000
-            running, waiting = chance.choice([0.05, 0.15, 0.6]), chance.choice([0, 0.2, 0.4])
+            running, waiting = chance.choice([0.05, 0.15, 0.6]), chance.choice([0, 0.2, 0.4, 0.9])
             running_s += running * interval_ms / 1000
             waiting_s += waiting * interval_ms / 1000
             machine.times = ThreadTimes(running_s, waiting_s)
@@ -230,6 +230,7 @@ def test_each_report_has_the_rates_of_its_own_interval():
 
             assert report.written_bytes_per_second == rate
             assert report.is_busy == (running > 0.1 and running + waiting > 0.5)
+            assert report.is_starved == (running < 0.1 and running + waiting > 0.5)
 
     on_machine(scenario)
 

@@ -44,6 +44,7 @@ def test_delays_are_medians_and_lasting_faults_are_those_of_the_last_report():
                 loop_ms=chance.randrange(99),
                 written_bytes_per_second=chance.randrange(99),
                 is_busy=chance.random() < 0.5,
+                is_starved=chance.random() < 0.5,
                 clock_ahead_ms=chance.randrange(99),
                 is_disk_full=chance.random() < 0.5,
                 has_disk_failed=chance.random() < 0.5,
@@ -52,7 +53,7 @@ def test_delays_are_medians_and_lasting_faults_are_those_of_the_last_report():
         ]
         medians = {
             name: sorted(getattr(each, name) for each in reports)[len(reports) // 2]
-            for name in ("disk_ms", "loop_ms", "written_bytes_per_second", "is_busy")
+            for name in ("disk_ms", "loop_ms", "written_bytes_per_second", "is_busy", "is_starved")
         }
 
         assert after(*reports) == replace(reports[-1], **medians)
