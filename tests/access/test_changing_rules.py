@@ -367,6 +367,15 @@ async def test_allowed_changes_are_logged_and_reads_are_not(broker, caplog):
     ]
 
 
+async def test_appends_of_a_mirror_or_restore_are_not_logged_as_changes(broker, caplog):
+    caplog.set_level(logging.INFO, "ottla")
+    await broker.grant(holding("write topic", "alter_configs topic"))
+
+    assert await ROWS["Backups.RestoreBatches"].is_served(broker)
+
+    assert logged(caplog, "access.change_allowed") == []
+
+
 async def test_changes_of_rules_and_passwords_are_logged(broker, caplog):
     caplog.set_level(logging.INFO, logger="ottla")
 

@@ -42,6 +42,9 @@ class Access:
     def __init__(self):
         self.checked, self.meanwhile = [], None
 
+    def operations(self, _resource):
+        return frozenset()
+
     def check(self, operation, _resource):
         self.checked.append(operation)
 
