@@ -1,7 +1,8 @@
 """Warnings about topic changes that lose records or separate the records of a key.
 
 A user may have the right to alter a topic without the right to describe it or its settings. The
-change is then made without a warning.
+change is then made without a warning. If the topics cannot be read for another reason, that is the
+warning.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from ottla.client.admin.sizes import with_sizes
 from ottla.client.admin.values import TopicDescription
 from ottla.config.topic_settings import split_list
 from ottla.model.administration import ConfigEntry, ConfigResource, ConfigSource
-from ottla.model.errors import OttlaError
+from ottla.model.errors import OttlaError, TopicAuthorizationError, UnknownTopicOrPartitionError
 from ottla.model.wording import counted
 
 POLICY: Final = "cleanup.policy"
@@ -36,8 +37,12 @@ async def of_altering(
     """Return the warnings for ``ottla topic alter``."""
     if partitions is None and POLICY not in (*configs, *deleted_configs):
         return []
+    try:
+        policies = await _policies_of_topics_with_records(admin, [name])
+    except OttlaError as error:
+        return [_unchecked(error)]
     warnings = []
-    for topic, policy in await _policies_of_topics_with_records(admin, [name]):
+    for topic, policy in policies:
         after = configs.get(POLICY, policy.value)
         if POLICY in deleted_configs:
             after = await _default_policy(admin, topic) or policy.default_value
@@ -54,8 +59,12 @@ async def of_altering(
 
 async def of_default_policy(admin: Admin, after: str) -> list[str]:
     """Return the warnings for a new ``log.cleanup.policy``."""
+    try:
+        policies = await _policies_of_topics_with_records(admin, None)
+    except OttlaError as error:
+        return [_unchecked(error)]
     names_by_policy: dict[str, list[str]] = {}
-    for topic, policy in await _policies_of_topics_with_records(admin, None):
+    for topic, policy in policies:
         if policy.source is not ConfigSource.DYNAMIC_TOPIC_CONFIG:
             names_by_policy.setdefault(policy.value, []).append(topic.name)
     warnings = []
@@ -63,6 +72,10 @@ async def of_default_policy(admin: Admin, after: str) -> list[str]:
         shown = ", ".join(names[:NAMED_MAX]) + (", ..." if len(names) > NAMED_MAX else "")
         warnings += _of_policy(f"{counted(len(names), 'topic')} ({shown})", before, after)
     return warnings
+
+
+def _unchecked(error: OttlaError) -> str:
+    return f"cannot check whether this change deletes records or separates those of a key: {error}"
 
 
 async def _default_policy(admin: Admin, topic: TopicDescription) -> str | None:
@@ -95,10 +108,12 @@ async def _policies_of_topics_with_records(
 ) -> list[tuple[TopicDescription, ConfigEntry]]:
     try:
         described = await with_sizes(admin, await admin.describe_topics(names))
-        topics = {ConfigResource.topic(each.name): each for each in described if _has_records(each)}
-        configs = await configs_of_existing(admin, list(topics), keys=[POLICY])
-    except OttlaError:
+    except (TopicAuthorizationError, UnknownTopicOrPartitionError):
         return []
+    topics = {ConfigResource.topic(each.name): each for each in described if _has_records(each)}
+    configs = await configs_of_existing(
+        admin, list(topics), keys=[POLICY], omitting=(TopicAuthorizationError,)
+    )
     return [(topics[resource], entry) for resource, found in configs.items() for entry in found]
 
 
