@@ -10,7 +10,7 @@ from ottla.cluster.degradation.demoter import Demoter
 from ottla.cluster.degradation.prober import Prober
 from ottla.cluster.partitions.commit_waiters import CommitWaiters
 from ottla.cluster.partitions.data_directory import DataDirectory
-from ottla.cluster.rpc.probes import probe_link
+from ottla.cluster.rpc.probes import LinkProbes
 from ottla.config.broker_config import BrokerConfig
 from ottla.config.demotion_settings import demotes_automatically
 from ottla.storage.directory.disk_probe import DiskProbe
@@ -29,13 +29,14 @@ class DegradationParts:
         surroundings, applied = control.surroundings, control.applied
         self._thread = surroundings.threads("ottla-disk-probe", 1)
         write = DiskProbe(directory.path, file_system=surroundings.file_system).write
+        # On the quorum's connections no records are ahead of a probe. And if a link loses its large
+        # packets, the controller loses its votes instead of fencing healthy brokers.
+        links = LinkProbes(control.quorum_channels)
         self.prober = Prober(
             broker_id=control.broker_id,
             applied=applied,
             clock=surroundings.clock,
-            # On the quorum's connections no records are ahead of a probe. And if a link loses its
-            # large packets, the controller loses its votes instead of fencing healthy brokers.
-            probe_link=lambda peer: probe_link(control.quorum_channels, address_of(config, peer)),
+            probe_link=lambda peer: links.probe(address_of(config, peer)),
             probe_disk=lambda: asyncio.get_running_loop().run_in_executor(self._thread, write),
             directory=directory,
             waiting_writers=commits.foremost,

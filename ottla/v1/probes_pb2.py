@@ -15,7 +15,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15ottla/v1/probes.proto\x12\x08ottla.v1\"#\n\x10ProbeLinkRequest\x12\x0f\n\x07padding\x18\x01 \x01(\x0c\"$\n\x11ProbeLinkResponse\x12\x0f\n\x07padding\x18\x01 \x01(\x0c\"\'\n\x12GetStandingRequest\x12\x11\n\tbroker_id\x18\x01 \x01(\x05\"U\n\x13GetStandingResponse\x12\x17\n\x0fmetadata_offset\x18\x01 \x01(\x03\x12\x11\n\tis_fenced\x18\x02 \x01(\x08\x12\x12\n\nis_demoted\x18\x03 \x01(\x08\x32\x9a\x01\n\x06Probes\x12\x44\n\tProbeLink\x12\x1a.ottla.v1.ProbeLinkRequest\x1a\x1b.ottla.v1.ProbeLinkResponse\x12J\n\x0bGetStanding\x12\x1c.ottla.v1.GetStandingRequest\x1a\x1d.ottla.v1.GetStandingResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15ottla/v1/probes.proto\x12\x08ottla.v1\"#\n\x10ProbeLinkRequest\x12\x0f\n\x07padding\x18\x01 \x01(\x0c\"$\n\x11ProbeLinkResponse\x12\x0f\n\x07padding\x18\x01 \x01(\x0c\"\'\n\x12GetStandingRequest\x12\x11\n\tbroker_id\x18\x01 \x01(\x05\"U\n\x13GetStandingResponse\x12\x17\n\x0fmetadata_offset\x18\x01 \x01(\x03\x12\x11\n\tis_fenced\x18\x02 \x01(\x08\x12\x12\n\nis_demoted\x18\x03 \x01(\x08\x32\x9e\x01\n\x06Probes\x12H\n\tProbeLink\x12\x1a.ottla.v1.ProbeLinkRequest\x1a\x1b.ottla.v1.ProbeLinkResponse(\x01\x30\x01\x12J\n\x0bGetStanding\x12\x1c.ottla.v1.GetStandingRequest\x1a\x1d.ottla.v1.GetStandingResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -31,5 +31,5 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_GETSTANDINGRESPONSE']._serialized_start=151
   _globals['_GETSTANDINGRESPONSE']._serialized_end=236
   _globals['_PROBES']._serialized_start=239
-  _globals['_PROBES']._serialized_end=393
+  _globals['_PROBES']._serialized_end=397
 # @@protoc_insertion_point(module_scope)

@@ -15,7 +15,7 @@ class ProbesStub:
         Args:
             channel: A grpc.Channel.
         """
-        self.ProbeLink = channel.unary_unary(
+        self.ProbeLink = channel.stream_stream(
                 '/ottla.v1.Probes/ProbeLink',
                 request_serializer=ottla_dot_v1_dot_probes__pb2.ProbeLinkRequest.SerializeToString,
                 response_deserializer=ottla_dot_v1_dot_probes__pb2.ProbeLinkResponse.FromString,
@@ -30,8 +30,8 @@ class ProbesStub:
 class ProbesServicer:
     """Missing associated documentation comment in .proto file."""
 
-    def ProbeLink(self, request, context):
-        """Returns the padding.
+    def ProbeLink(self, request_iterator, context):
+        """Returns the padding of each request. One call carries all probes of a broker to another.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -47,7 +47,7 @@ class ProbesServicer:
 
 def add_ProbesServicer_to_server(servicer, server):
     rpc_method_handlers = {
-            'ProbeLink': grpc.unary_unary_rpc_method_handler(
+            'ProbeLink': grpc.stream_stream_rpc_method_handler(
                     servicer.ProbeLink,
                     request_deserializer=ottla_dot_v1_dot_probes__pb2.ProbeLinkRequest.FromString,
                     response_serializer=ottla_dot_v1_dot_probes__pb2.ProbeLinkResponse.SerializeToString,
@@ -69,7 +69,7 @@ class Probes:
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod
-    def ProbeLink(request,
+    def ProbeLink(request_iterator,
             target,
             options=(),
             channel_credentials=None,
@@ -79,8 +79,8 @@ class Probes:
             wait_for_ready=None,
             timeout=None,
             metadata=None):
-        return grpc.experimental.unary_unary(
-            request,
+        return grpc.experimental.stream_stream(
+            request_iterator,
             target,
             '/ottla.v1.Probes/ProbeLink',
             ottla_dot_v1_dot_probes__pb2.ProbeLinkRequest.SerializeToString,

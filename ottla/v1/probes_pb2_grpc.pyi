@@ -31,16 +31,16 @@ class ProbesStub:
     def __new__(cls, channel: _grpc.Channel) -> _Self: ...
     @_typing.overload
     def __new__(cls, channel: _aio.Channel) -> ProbesAsyncStub: ...
-    ProbeLink: _grpc.UnaryUnaryMultiCallable[_probes_pb2.ProbeLinkRequest, _probes_pb2.ProbeLinkResponse]
-    """Returns the padding."""
+    ProbeLink: _grpc.StreamStreamMultiCallable[_probes_pb2.ProbeLinkRequest, _probes_pb2.ProbeLinkResponse]
+    """Returns the padding of each request. One call carries all probes of a broker to another."""
     GetStanding: _grpc.UnaryUnaryMultiCallable[_probes_pb2.GetStandingRequest, _probes_pb2.GetStandingResponse]
     """Returns a broker's state in the metadata of the one that is called."""
 
 @_typing.type_check_only
 class ProbesAsyncStub(ProbesStub):
     def __init__(self, channel: _aio.Channel) -> None: ...
-    ProbeLink: _aio.UnaryUnaryMultiCallable[_probes_pb2.ProbeLinkRequest, _probes_pb2.ProbeLinkResponse]  # type: ignore[assignment]
-    """Returns the padding."""
+    ProbeLink: _aio.StreamStreamMultiCallable[_probes_pb2.ProbeLinkRequest, _probes_pb2.ProbeLinkResponse]  # type: ignore[assignment]
+    """Returns the padding of each request. One call carries all probes of a broker to another."""
     GetStanding: _aio.UnaryUnaryMultiCallable[_probes_pb2.GetStandingRequest, _probes_pb2.GetStandingResponse]  # type: ignore[assignment]
     """Returns a broker's state in the metadata of the one that is called."""
 
@@ -48,10 +48,10 @@ class ProbesServicer(metaclass=_abc_1.ABCMeta):
     @_abc_1.abstractmethod
     def ProbeLink(
         self,
-        request: _probes_pb2.ProbeLinkRequest,
+        request_iterator: _MaybeAsyncIterator[_probes_pb2.ProbeLinkRequest],
         context: _ServicerContext,
-    ) -> _typing.Union[_probes_pb2.ProbeLinkResponse, _abc.Awaitable[_probes_pb2.ProbeLinkResponse]]:
-        """Returns the padding."""
+    ) -> _typing.Union[_abc.Iterator[_probes_pb2.ProbeLinkResponse], _abc.AsyncIterator[_probes_pb2.ProbeLinkResponse]]:
+        """Returns the padding of each request. One call carries all probes of a broker to another."""
 
     @_abc_1.abstractmethod
     def GetStanding(

@@ -3,6 +3,7 @@
 import asyncio
 from contextlib import ExitStack, contextmanager
 
+import grpc
 import pytest
 
 from benchmarks.hosts.network import connected
@@ -11,6 +12,8 @@ from compat.verdict import NotAvailableError
 from ottla.client import Admin
 from ottla.cluster.degradation.demoter import DEMOTED
 from ottla.testing.workload import Workload
+from ottla.v1.cluster_pb2 import GetMetadataRequest
+from ottla.v1.cluster_pb2_grpc import ClusterStub
 from tests.integration.cluster_load import account_is_clean, acknowledging, healed
 from tests.polling import until
 
@@ -20,6 +23,7 @@ TOPIC = "orders"
 SLOW_SYNC_MS = 500
 FAR_ROUND_TRIP_MS = 120
 LONGER_THAN_A_DECISION_S = 8
+CALLERS = 500
 
 
 class Brokers(Ottla):
@@ -156,3 +160,19 @@ async def test_distant_broker_and_slow_cluster_as_a_whole_demote_nobody(hosts, t
 
             assert brokers.logged(DEMOTED.name) == []
             await account_is_clean(workload)
+
+
+async def test_broker_with_a_queue_of_new_calls_is_not_demoted(brokers):
+    address = brokers.bootstrap.split(",")[0]
+    async with load(brokers) as workload, grpc.aio.insecure_channel(address) as channel:
+        await acknowledging(workload)
+        loop, stub = asyncio.get_running_loop(), ClusterStub(channel)
+        until_s = loop.time() + 2 * LONGER_THAN_A_DECISION_S
+
+        async def keep_calling():
+            while loop.time() < until_s:
+                await stub.GetMetadata(GetMetadataRequest())
+
+        await asyncio.gather(*(keep_calling() for _ in range(CALLERS)))
+
+        assert brokers.logged(DEMOTED.name) == []

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 import grpc
@@ -17,6 +20,8 @@ from ottla.v1 import probes_pb2_grpc as pb_grpc
 if TYPE_CHECKING:
     from ottla.grpc_common.errors import Context
 
+    ProbeCall = grpc.aio.StreamStreamCall[pb.ProbeLinkRequest, pb.ProbeLinkResponse]
+
 PROBE_BYTES: Final = 2_000
 """More than an Ethernet packet holds, because some links lose only large packets."""
 
@@ -26,15 +31,36 @@ _REFUSED: Final = "connection refused"
 """gRPC has one status for all failures to connect, and quotes the system's error."""
 
 
-async def probe_link(channels: BrokerChannels, address: Address) -> bool:
-    """Make one round trip; return whether the broker has responded."""
-    stub = pb_grpc.ProbesStub(channels.to(address))
-    request = pb.ProbeLinkRequest(padding=bytes(PROBE_BYTES))
-    try:
-        await stub.ProbeLink(request, timeout=PROBE_TIMEOUT_MS / 1000)
-    except grpc.aio.AioRpcError:
-        return False
-    return True
+class LinkProbes:
+    """Keeps a stream open to each broker that it probes.
+
+    A server of grpcio accepts one new call at a time. A call per probe would wait behind those of
+    all clients, for hundreds of milliseconds, and a busy broker would seem to have slow links.
+    """
+
+    def __init__(self, channels: BrokerChannels) -> None:
+        """Closing ``channels`` ends the streams."""
+        self._channels = channels
+        self._idle: dict[Address, ProbeCall] = {}
+
+    async def probe(self, address: Address) -> bool:
+        """Make one round trip; return whether the broker has responded."""
+        self._idle = {key: call for key, call in self._idle.items() if not call.done()}
+        call = self._idle.pop(address, None)
+        if call is None:
+            call = pb_grpc.ProbesStub(self._channels.to(address)).ProbeLink(request_iterator=None)
+        has_responded = False
+        try:
+            with suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError, TimeoutError):
+                async with asyncio.timeout(PROBE_TIMEOUT_MS / 1000):
+                    await call.write(pb.ProbeLinkRequest(padding=bytes(PROBE_BYTES)))
+                    has_responded = isinstance(await call.read(), pb.ProbeLinkResponse)
+        finally:
+            if has_responded and address not in self._idle:
+                self._idle[address] = call
+            else:
+                call.cancel()
+        return has_responded
 
 
 async def get_standing(
@@ -59,13 +85,29 @@ class ProbesServicer(pb_grpc.ProbesServicer):
 
     def __init__(self, metadata: MetadataCache) -> None:
         self._metadata = metadata
+        self._stream_ends: list[asyncio.Timeout] = []
 
     def add_to(self, server: grpc.aio.Server) -> None:
         """Have ``server`` serve it."""
         pb_grpc.add_ProbesServicer_to_server(self, server)
 
-    async def ProbeLink(self, request: pb.ProbeLinkRequest, _: Context) -> pb.ProbeLinkResponse:
-        return pb.ProbeLinkResponse(padding=request.padding[:PROBE_BYTES])
+    def close(self) -> None:
+        """End the streams, so that the server can stop at once."""
+        for end in self._stream_ends:
+            end.reschedule(0)
+
+    async def ProbeLink(  # type: ignore[override]  # it writes its responses
+        self, request_iterator: AsyncIterator[pb.ProbeLinkRequest], context: Context
+    ) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(None) as end:
+                self._stream_ends.append(end)
+                try:
+                    async for request in request_iterator:
+                        padding = request.padding[:PROBE_BYTES]
+                        await context.write(pb.ProbeLinkResponse(padding=padding))
+                finally:
+                    self._stream_ends.remove(end)
 
     async def GetStanding(
         self, request: pb.GetStandingRequest, _: Context
