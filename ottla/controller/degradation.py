@@ -69,6 +69,8 @@ class _History(Struct):
     last: Delays = field(default_factory=Delays)
     is_bad: deque[bool] = field(default_factory=partial(deque, maxlen=REPORTS_KEPT))
     """For each of its recent reports, whether it had a symptom when that arrived."""
+    was_suspect: deque[bool] = field(default_factory=partial(deque, maxlen=REPORTS_KEPT))
+    """For each recent step, whether it reported or not."""
     suspicion: Demotion | None = None
     """Its last symptom, unless it has reported since without one."""
     suspect_since_ms: int | None = None
@@ -101,8 +103,8 @@ class Degradation:
         brokers = image.brokers
         # Fenced and demoted brokers are left out, or their delays would hide those of another.
         judged = {key for key, each in brokers.items() if not (each.fenced or each.demotion)}
-        found = suspects(symptoms_of(reports, judged), partial(_may_demote, image))
         self._histories = {key: self._history(each, now_ms) for key, each in brokers.items()}
+        found = self._likeliest(suspects(symptoms_of(reports, judged), partial(_may_demote, image)))
         due: list[SetDemotion] = []
         for broker_id, broker in sorted(brokers.items()):
             if broker.demotion is not None:
@@ -125,6 +127,21 @@ class Degradation:
         if known is not None and known.broker_epoch == broker.broker_epoch:
             return known
         return _History(broker.broker_epoch, healthy_since_ms=now_ms)
+
+    def _likeliest(self, found: Mapping[BrokerId, Symptom]) -> dict[BrokerId, Symptom]:
+        """Of the two ends of a link, keep the one that was a suspect more often, or both.
+
+        The links of a broker that loses packets are slow in turns. Its reports are lost too, so by
+        their number alone, a healthy peer could be demoted first.
+        """
+        for key, history in self._histories.items():
+            history.was_suspect.append(key in found)
+        times = {key: sum(self._histories[key].was_suspect) for key in found}
+        return {
+            key: symptom
+            for key, symptom in found.items()
+            if times[key] == max(times.get(end, 0) for end in symptom.brokers)
+        }
 
     def _change(
         self, image: ClusterImage, broker: BrokerImage, now_ms: int, *, is_silent: bool

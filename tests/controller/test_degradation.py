@@ -113,6 +113,15 @@ def test_one_end_of_a_broken_link_is_demoted_and_not_the_controller():
     assert cluster.reports(links(3_000, (controller, other)), 60_000) == {other}
 
 
+def test_the_broker_that_loses_packets_is_demoted_although_its_peer_reports_more_often():
+    cluster = Cluster()
+    for turn, peer in enumerate([1, *[2] * 10]):
+        delays = links(200, (0, peer))
+        delays[0]["number"] = turn // 2
+        cluster.reports(delays, BEAT_MS)
+    assert cluster.demoted == {0}
+
+
 def test_the_broker_that_loses_packets_is_demoted_although_its_links_fail_in_turns():
     cluster = Cluster()
     for turn in range(BAD_REPORTS_MIN):
