@@ -43,6 +43,14 @@ SIZES = {
 }
 
 
+def dashboard_queries(containing: str) -> list[str]:
+    panels = json.loads((FILES / "dashboard.json").read_text())["panels"]
+    queries = [target["expr"] for panel in panels for target in panel.get("targets", ())]
+    found = [each for each in queries if containing in each]
+    assert found, f"no panel has {containing}"
+    return found
+
+
 def program(name: str) -> str:
     try:
         return shutil.which(name) or str(ensure("prometheus") / "usr" / "bin" / name)

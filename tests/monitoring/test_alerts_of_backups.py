@@ -1,13 +1,11 @@
 """Alerts about continuous backups fire when pruning fails, backups fail, or the command ends."""
 
-import json
-
 import pytest
 
 from ottla.testing.broker_process import BrokerProcess
 from tests.advice.user import read_until, running
 from tests.backup.test_troubled_cluster import rot, send
-from tests.monitoring.prometheus import FILES
+from tests.monitoring.prometheus import dashboard_queries
 from tests.stores.conftest import bucket  # noqa: F401
 
 pytestmark = [pytest.mark.monitoring, pytest.mark.timeout(180)]
@@ -16,15 +14,13 @@ pytestmark = [pytest.mark.monitoring, pytest.mark.timeout(180)]
 def test_failures_of_the_store_and_the_command_raise_their_alerts(jobs, bucket):  # noqa: F811
     job = jobs["backups"]
     options = ("--every=2s", "--keep=1", f"--metrics-listen=127.0.0.1:{job.ports[0]}")
-    panels = json.loads((FILES / "dashboard.json").read_text())["panels"]
-    queries = [target["expr"] for panel in panels for target in panel.get("targets", ())]
     with (
         BrokerProcess() as broker,
         running("backup", "create", bucket.url(), *options, "--bootstrap", broker.grpc_address),
     ):
         job.wait_for('ottla_backup_last_success_timestamp_seconds{job="$job"} > 0')
         job.wait_for('absent(ALERTS{job="$job"})')
-        for query in filter(lambda each: "backup-$job" in each, queries):
+        for query in dashboard_queries("backup-$job"):
             job.wait_for(query.replace("backup-$job", "$job"))
 
         bucket.keeps_manifests = True

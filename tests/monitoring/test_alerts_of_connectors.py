@@ -1,6 +1,5 @@
 """Alerts about change capture fire for retained WAL, a failed connector and a missing worker."""
 
-import json
 from contextlib import ExitStack
 
 import pytest
@@ -8,15 +7,13 @@ from prometheus_client import CollectorRegistry, start_http_server
 
 from ottla.connect.metrics import ConnectMetrics
 from tests.connect.fake_worker import FakeWorker
-from tests.monitoring.prometheus import FILES
+from tests.monitoring.prometheus import dashboard_queries
 
 pytestmark = [pytest.mark.monitoring, pytest.mark.timeout(180)]
 
 
 def test_problems_of_a_connector_and_its_worker_raise_their_alerts(jobs, tmp_path):
     job, registry = jobs["connect"], CollectorRegistry()
-    panels = json.loads((FILES / "dashboard.json").read_text())["panels"]
-    queries = [target["expr"] for panel in panels for target in panel.get("targets", ())]
     job.wait_firing("OttlaConnectWorkerDown")  # not even the command runs
     with ExitStack() as stack:
         with FakeWorker() as worker:
@@ -26,7 +23,7 @@ def test_problems_of_a_connector_and_its_worker_raise_their_alerts(jobs, tmp_pat
             stack.callback(server.server_close)
             stack.callback(server.shutdown)
             job.wait_for('absent(ALERTS{job="$job"})')
-            for query in filter(lambda each: "connect-$job" in each, queries):
+            for query in dashboard_queries("connect-$job"):
                 job.wait_for(query.replace("connect-$job", "$job"))
 
             worker.slot = {"retained_bytes": 2 << 30}

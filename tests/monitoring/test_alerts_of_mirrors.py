@@ -8,6 +8,7 @@ from ottla.client.blocking import Admin
 from ottla.model.mirroring import MIRROR_SILENT_MS
 from tests.copies import HandCopy
 from tests.monitoring.brokers import broker_of
+from tests.monitoring.prometheus import dashboard_queries
 
 pytestmark = [pytest.mark.monitoring, pytest.mark.timeout(240)]
 
@@ -18,6 +19,8 @@ def test_stopped_late_and_silent_mirror_is_reported(jobs, tmp_path):
         copy = HandCopy(admin, broker.grpc_address, "orders")
         with job.causing("OttlaMirrorStopped", 'topic="orders"'):
             copy.report(5, "the source diverged")
+        for query in dashboard_queries("ottla_mirror_"):
+            job.wait_for(query)
 
         with (
             job.causing("OttlaMirrorBehind", 'topic="orders"'),

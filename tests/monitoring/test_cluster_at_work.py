@@ -1,6 +1,7 @@
 """Four brokers with TLS and clients of both protocols fill the dashboard, and raise no alarm."""
 
 import json
+import re
 import subprocess
 from contextlib import closing, suppress
 from urllib.request import urlopen
@@ -17,10 +18,11 @@ from tests.monitoring.prometheus import FILES, program, wait_until
 
 pytestmark = [pytest.mark.monitoring, pytest.mark.timeout(120)]
 
+WITH_OWN_TESTS = re.compile(r"-\$job|ottla_mirror_")
 PANELS = [
     each
     for each in json.loads((FILES / "dashboard.json").read_text())["panels"]
-    if "targets" in each and "-$job" not in each["targets"][0]["expr"]  # these have own tests
+    if "targets" in each and not WITH_OWN_TESTS.search(each["targets"][0]["expr"])
 ]
 
 
