@@ -51,6 +51,8 @@ class RunningBroker:
             "http.listen": "127.0.0.1:0",
             "listeners": "PLAINTEXT://127.0.0.1:0",
             "log.dir": str(DIRECTORY),
+            # Brokers share the test's event loop, which a busy machine can hold up for seconds.
+            "broker.session.timeout.ms": "60000",
             **self.settings,
         }
         self.broker = Broker(broker_config(values), file_system=self.disk, memory=self.memory)

@@ -85,7 +85,8 @@ class ProbesServicer(pb_grpc.ProbesServicer):
 
     def __init__(self, metadata: MetadataCache) -> None:
         self._metadata = metadata
-        self._stream_ends: list[asyncio.Timeout] = []
+        self._reads: list[asyncio.Timeout] = []
+        self._is_closed = False
 
     def add_to(self, server: grpc.aio.Server) -> None:
         """Have ``server`` serve it."""
@@ -93,21 +94,29 @@ class ProbesServicer(pb_grpc.ProbesServicer):
 
     def close(self) -> None:
         """End the streams, so that the server can stop at once."""
-        for end in self._stream_ends:
-            end.reschedule(0)
+        self._is_closed = True
+        for read in self._reads:
+            read.reschedule(0)
 
     async def ProbeLink(  # type: ignore[override]  # it writes its responses
         self, request_iterator: AsyncIterator[pb.ProbeLinkRequest], context: Context
     ) -> None:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(None) as end:
-                self._stream_ends.append(end)
-                try:
-                    async for request in request_iterator:
-                        padding = request.padding[:PROBE_BYTES]
-                        await context.write(pb.ProbeLinkResponse(padding=padding))
-                finally:
-                    self._stream_ends.remove(end)
+        # A write is never interrupted: grpcio cannot end a call whose first write was cancelled.
+        while not self._is_closed and (request := await self._read(request_iterator)) is not None:
+            await context.write(pb.ProbeLinkResponse(padding=request.padding[:PROBE_BYTES]))
+
+    async def _read(
+        self, requests: AsyncIterator[pb.ProbeLinkRequest]
+    ) -> pb.ProbeLinkRequest | None:
+        """Return ``None`` if the caller or :meth:`close` ends the stream."""
+        self._reads.append(read := asyncio.timeout(None))
+        try:
+            async with read:
+                return await anext(requests, None)
+        except TimeoutError:
+            return None
+        finally:
+            self._reads.remove(read)
 
     async def GetStanding(
         self, request: pb.GetStandingRequest, _: Context

@@ -25,6 +25,7 @@ from ottla.cluster.delivery.jobs import change_jobs, list_jobs
 from ottla.cluster.forwarding.repeats import confirm_repeat
 from ottla.cluster.partitions.lag_meter import Lag, LagMeter, Position
 from ottla.cluster.services.backups import UNARCHIVED_SEGMENTS_MAX, BrokerBackupsService
+from ottla.model.acls import Operation
 from ottla.model.errors import (
     OffsetNotAvailableError,
     OffsetOutOfRangeError,
@@ -566,6 +567,9 @@ async def test_archived_jobs_are_listed_and_purged(world):
 
 
 class EverythingAllowed:
+    def operations(self, _resource):
+        return frozenset(Operation)
+
     def check(self, *_):
         pass
 

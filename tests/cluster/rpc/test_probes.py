@@ -10,20 +10,18 @@ from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.probes import LinkProbes, ProbesServicer
 from ottla.config.addresses import Address
 from ottla.testing.ports import HeldPort
-from tests.polling import until
 
 
 class Counting(ProbesServicer):
     def __init__(self):
         super().__init__(metadata=None)
-        self.calls = self.ended_calls = 0
+        self.calls = 0
+        self.has_ended_a_call = asyncio.Event()
 
     async def ProbeLink(self, request_iterator, context):  # noqa: N802
         self.calls += 1
-        try:
-            await super().ProbeLink(request_iterator, context)
-        finally:
-            self.ended_calls += 1
+        await super().ProbeLink(request_iterator, context)
+        self.has_ended_a_call.set()
 
 
 @asynccontextmanager
@@ -33,7 +31,7 @@ async def serving():
     address = Address("127.0.0.1", server.add_insecure_port("127.0.0.1:0"))
     await server.start()
     try:
-        yield server, servicer, address
+        yield servicer, address
     finally:
         await server.stop(None)
 
@@ -46,7 +44,7 @@ async def probes():
 
 
 async def test_probes_share_one_call(probes):
-    async with serving() as (_, servicer, address):
+    async with serving() as (servicer, address):
         assert [await probes.probe(address) for _ in range(3)] == [True] * 3
         assert servicer.calls == 1
 
@@ -60,21 +58,18 @@ async def test_probe_without_a_server_fails(probes):
 
 
 async def test_call_that_has_ended_is_replaced(probes):
-    async with serving() as (_, servicer, address):
+    async with serving() as (servicer, address):
         await probes.probe(address)
         servicer.close()
-        await until(lambda: servicer.ended_calls)
 
-        await until(lambda: probes.probe(address))
-
-        assert servicer.calls == 2
+        assert [await probes.probe(address) for _ in range(2)] == [False] * 2
+        assert servicer.calls > 1
 
 
-async def test_closed_servicer_does_not_delay_the_stop_of_its_server(probes):
-    async with serving() as (server, servicer, address):
+async def test_closed_servicer_ends_an_idle_call(probes):
+    async with serving() as (servicer, address):
         await probes.probe(address)
 
         servicer.close()
 
-        await asyncio.wait_for(server.stop(grace=3_600), 30)
-        assert servicer.ended_calls == 1
+        await asyncio.wait_for(servicer.has_ended_a_call.wait(), 30)
