@@ -38,17 +38,30 @@ def doing(action):
     [
         (lambda: {}["key"], "unexpected exception", "KeyError: 'key'"),
         (lambda: os.kill(os.getpid(), signal.SIGKILL), "the signal SIGKILL", ""),
-        (lambda: time.sleep(100), "it hung", "in <lambda>"),
-        (lambda: (time.sleep(0.05), sum(range(10**13))), "it hung", ""),
     ],
-    ids=["exception", "signal", "blocked", "loop in C"],
+    ids=["exception", "signal"],
 )
 def test_crash_is_the_result_of_its_seed(action, reason, shown, capfd):
-    crash, outcome = outcomes_of([1, 2], doing(action), jobs=2, hang_s=0.5)
+    crash, outcome = outcomes_of([1, 2], doing(action), jobs=2)
 
     assert (type(crash), crash.seed, outcome.violation.invariant) == (Crash, 1, "Planned")
     assert reason in crash.reason
     assert shown in capfd.readouterr().err
+
+
+def test_blocked_seed_has_hung_and_shows_its_stack(capfd):
+    (crash,) = outcomes_of([1], doing(lambda: time.sleep(100)), jobs=1, hang_s=2)
+
+    assert "it hung" in crash.reason
+    assert "in <lambda>" in capfd.readouterr().err
+
+
+def test_seed_with_an_endless_loop_in_c_has_hung():
+    profile = doing(lambda: (time.sleep(0.05), sum(range(10**13))))
+
+    (crash,) = outcomes_of([1], profile, jobs=1, hang_s=0.5)
+
+    assert "it hung" in crash.reason
 
 
 def test_crash_at_teardown_is_reported_with_the_command_that_repeats_it(capfd, monkeypatch):

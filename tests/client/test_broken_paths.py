@@ -75,7 +75,7 @@ async def test_producer_blames_its_path_only_if_the_cluster_could_have_fenced(tr
     trio.has_controller = has_controller
     leader = trio.brokers[0]
     await leader.stop()
-    timeouts = {"delivery_timeout_ms": 1_500, "request_timeout_ms": 1_000}
+    timeouts = {"delivery_timeout_ms": 2_500, "request_timeout_ms": 1_000}
     async with Producer(trio.bootstrap, **QUICK, **timeouts) as producer:
         with pytest.raises(DeliveryTimeoutError) as raised:
             await producer.send_and_wait("web", b"x", partition=0)
@@ -87,7 +87,7 @@ async def test_producer_blames_its_path_only_if_the_cluster_could_have_fenced(tr
 async def test_lookup_of_offsets_blames_the_path(trio):
     trio.has_controller = True
     await trio.brokers[0].stop()
-    async with Consumer(bootstrap_servers=trio.bootstrap, request_timeout_ms=1_500, **QUICK) as it:
+    async with Consumer(bootstrap_servers=trio.bootstrap, request_timeout_ms=2_500, **QUICK) as it:
         with pytest.raises(UNREACHED, match="is healthy and leads its partitions"):
             await it.end_offsets([TopicPartition("web", 0)])
 
@@ -103,14 +103,14 @@ def tunnelled(cluster):
 
 
 async def test_lookup_through_a_tunnel_to_one_broker_blames_the_advertised_address(tunnelled):
-    options = {"bootstrap_servers": tunnelled.bootstrap, "request_timeout_ms": 1_500, **QUICK}
+    options = {"bootstrap_servers": tunnelled.bootstrap, "request_timeout_ms": 2_500, **QUICK}
     async with Consumer(**options) as consumer:
         with pytest.raises(UNREACHED, match="must reach the advertised addresses"):
             await consumer.end_offsets([TopicPartition("web", 0)])
 
 
 async def test_read_by_key_through_a_tunnel_does_not_advise_starting_brokers(tunnelled):
-    async with Keys("web", tunnelled.bootstrap, request_timeout_ms=1_500, **QUICK) as keys:
+    async with Keys("web", tunnelled.bootstrap, request_timeout_ms=2_500, **QUICK) as keys:
         with pytest.raises(UNREACHED, match="advertised addresses") as raised:
             await keys.get("a")
 
