@@ -19,6 +19,9 @@ STEADY: Final = "broker 0"
 MIRROR: Final = "mirror"
 """These two never restart."""
 
+WAL_MB_MAX: Final = 4.2
+"""The ``journal_size_limit`` of :mod:`ottla.runtime.databases`."""
+
 
 class Measure(NamedTuple):
     name: str
@@ -58,7 +61,10 @@ def measure(cluster: ClusterProcesses, pids: dict[int, int]) -> dict[tuple[Measu
         journal = set(_entries(cluster.directory_of(broker_id) / JOURNAL_DIRECTORY))
         # The journal grows in large steps, at any time, to a fixed size. Only an excess counts.
         excess_mb = max(0, _size_mb(journal) - sum(JOURNAL_FILE_BYTES) / 1e6)
-        sample[DISK, name] = _size_mb(set(entries) - journal) + excess_mb
+        # So does the write-ahead log of each key index, over an hour or more.
+        wals = {each for each in entries if each.endswith("-wal")}
+        excess_mb += sum(max(0, _size_mb([each]) - WAL_MB_MAX) for each in wals)
+        sample[DISK, name] = _size_mb(set(entries) - journal - wals) + excess_mb
         sample[FILES, name] = len(entries)
         sample[METADATA, name] = _size_mb(_entries(cluster.directory_of(broker_id) / "metadata"))
     for name in ("archive", "backups"):
