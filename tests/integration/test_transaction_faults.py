@@ -26,6 +26,7 @@ from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.testing.history import LAST_READER
 from ottla.testing.transfers import Transfers, acknowledged
 from tests.integration.transactional_program import GROUP, PARTITIONS
+from tests.polling import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(300)]
 
@@ -187,11 +188,18 @@ def test_money_is_neither_made_nor_lost(
     tellers = programs_of("bank", library, cluster, tmp_path / "tellers")
     names = [f"teller-{number}" for number in range(3)]
     transfers = Transfers(PARTITIONS)
+
+    def has_committed():
+        tellers.look_after()
+        return acknowledged(tellers.said())
+
     try:
         with consumer_of(cluster.bootstrap, ACCOUNT_PARTITIONS) as consumer:
             for _ in range(rounds):
                 for name in names:
                     tellers.start(name)
+                # On a slow machine, all faults could otherwise be over before the first transfer.
+                wait_until(has_committed, tellers.errors, timeout_s=DEADLINE_S, interval_s=0.1)
                 for _ in range(FAULTS_PER_ROUND):
                     hurt(cluster, tellers, names, chance)
                     read_transfers(transfers, "reader", consumer)
@@ -204,7 +212,6 @@ def test_money_is_neither_made_nor_lost(
     with consumer_of(cluster.bootstrap, ACCOUNT_PARTITIONS) as consumer:
         read_transfers(transfers, LAST_READER, consumer, transfers.seen("reader"))
 
-    assert committed, tellers.errors()
     assert transfers.mistakes(tellers.said()) == ""
 
 
