@@ -70,7 +70,7 @@ class _History(Struct):
     is_bad: deque[bool] = field(default_factory=partial(deque, maxlen=REPORTS_KEPT))
     """For each of its recent reports, whether it had a symptom when that arrived."""
     was_suspect: deque[bool] = field(default_factory=partial(deque, maxlen=REPORTS_KEPT))
-    """For each recent step, whether it reported or not."""
+    """The same for each recent step, which also counts if its report is missing."""
     suspicion: Demotion | None = None
     """Its last symptom, unless it has reported since without one."""
     suspect_since_ms: int | None = None
