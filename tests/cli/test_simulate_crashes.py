@@ -50,8 +50,9 @@ def test_crash_is_the_result_of_its_seed(action, reason, shown, capfd):
 
 
 def test_blocked_seed_has_hung_and_shows_its_stack(capfd):
-    (crash,) = outcomes_of([1], doing(lambda: time.sleep(100)), jobs=1, hang_s=2)
+    crash, outcome = outcomes_of([1, 2], doing(lambda: time.sleep(100)), jobs=2, hang_s=2)
 
+    assert (crash.seed, outcome.violation.invariant) == (1, "Planned")
     assert "it hung" in crash.reason
     assert "in <lambda>" in capfd.readouterr().err
 
