@@ -12,6 +12,7 @@ import pytest
 from ottla.client import rpc, slow_links
 from ottla.client.errors import BrokerUnavailableError
 from tests.client.transports.links import Link
+from tests.polling import until
 
 SIZE_BYTES = 2_000_000
 BYTES_PER_S = 80_000
@@ -62,7 +63,11 @@ async def test_broken_connection_fails_its_call_and_is_replaced(link, client):
     with pytest.raises(rpc.call_errors()) as caught:
         await call.read()
     assert caught.value.code().name == "UNAVAILABLE"
-    assert await client.call() == b"x"
+
+    async def is_served():  # grpcio can fail the call before it gives up the connection
+        return await client.status() == "OK"
+
+    await until(is_served)
 
 
 @pytest.mark.slow
