@@ -37,6 +37,7 @@ from ottla.client.errors import (
     TransientWrongClusterError,
     WrongClusterError,
 )
+from ottla.client.hedging import hedge
 from ottla.client.metadata_watch import MetadataWatch
 from ottla.client.rpc import call
 from ottla.client.settings import ConnectionSettings
@@ -56,7 +57,7 @@ UNKNOWN_TOPIC_WAIT_MS: Final = 2_000
 every broker well within this, and a mistyped name is reported soon."""
 
 PATIENCE_MS: Final = 1_000
-"""How long a broker may take to answer, if others can be asked instead."""
+"""How long a broker may take to respond before another is asked too."""
 
 STORAGE_ERROR_WAIT_MS: Final = 1_000
 """How long the leader's disk may have failed before the reader gets the error: time for another
@@ -135,9 +136,7 @@ class MetadataCache:
         retries = Retries(self._connections, timeout_ms)
         while True:
             try:
-                return await self._refresh(
-                    timeout_ms=max(1.0, retries.left_ms), patience_ms=PATIENCE_MS
-                )
+                return await self._refresh(timeout_ms=max(1.0, retries.left_ms))
             except (AccessDeniedError, AuthenticationError):
                 raise
             except WrongClusterError as error:
@@ -174,9 +173,7 @@ class MetadataCache:
             try:
                 async with self._refreshing:
                     before = self.snapshot.topics
-                    await self._refresh(
-                        timeout_ms=self._settings.request_timeout_ms, patience_ms=PATIENCE_MS
-                    )
+                    await self._refresh(timeout_ms=self._settings.request_timeout_ms)
                     if self._watch.is_live and _have_leaders_changed(before, self.snapshot.topics):
                         self._watch.move()
             except OttlaError:
@@ -237,9 +234,7 @@ class MetadataCache:
         Raises :exc:`WrongClusterError` if no retry can succeed.
         """
         try:
-            await self._refresh(
-                timeout_ms=self._settings.request_timeout_ms, patience_ms=PATIENCE_MS
-            )
+            await self._refresh(timeout_ms=self._settings.request_timeout_ms)
         except OttlaError as error:
             if isinstance(error, WrongClusterError) and not error.retriable:
                 raise
@@ -287,9 +282,7 @@ class MetadataCache:
         self._requested.set()
         if not self._runs:
             with suppress(OttlaError):  # who needs it finds out, and asks again
-                await self._refresh(
-                    timeout_ms=self._settings.request_timeout_ms, patience_ms=PATIENCE_MS
-                )
+                await self._refresh(timeout_ms=self._settings.request_timeout_ms)
 
     async def topic(self, name: str, *, timeout_ms: float) -> TopicLeaders:
         """Return the partitions of a topic, asking and waiting for them if necessary.
@@ -350,11 +343,8 @@ class MetadataCache:
             return waited_ms >= UNKNOWN_TOPIC_WAIT_MS
         return not error.retriable
 
-    async def _refresh(self, *, timeout_ms: float, patience_ms: float = math.inf) -> None:
-        """Ask brokers one after another until one answers; raise the last error if none does.
-
-        None but the last may take longer than ``patience_ms``.
-        """
+    async def _refresh(self, *, timeout_ms: float) -> None:
+        """Take the first response of any broker; raise the last one's error if there is none."""
         addresses = self.addresses()
         self._turn += 1
         if self._watch.is_live and self._watch.address in addresses and len(addresses) > 1:
@@ -363,21 +353,16 @@ class MetadataCache:
         else:
             addresses = _rotated(addresses, self._turn)
         deadline_ms = self._connections.now_ms() + timeout_ms
-        failures: dict[Address, OttlaError] = {}
-        for number, address in enumerate(addresses):
-            # A broker that hangs must leave time to ask the others.
-            left = len(addresses) - number
-            share_ms = (deadline_ms - self._connections.now_ms()) / left
-            try:
-                snapshot = await self._request_metadata(
-                    address, timeout_ms=share_ms if left == 1 else min(share_ms, patience_ms)
-                )
-            except OttlaError as error:
-                failures[address] = error
-                continue
-            self._take(snapshot)
-            return
-        await self._after_all_have_failed(failures, deadline_ms - self._connections.now_ms())
+
+        def left_ms() -> float:
+            return deadline_ms - self._connections.now_ms()
+
+        async def attempt(address: Address) -> None:
+            self._take(await self._request_metadata(address, timeout_ms=left_ms()))
+
+        delay_ms = min(PATIENCE_MS, timeout_ms / len(addresses))
+        if failures := await hedge(addresses, attempt, delay_ms=delay_ms):
+            await self._after_all_have_failed(failures, left_ms())
 
     async def _after_all_have_failed(
         self, failures: dict[Address, OttlaError], left_ms: float

@@ -179,6 +179,22 @@ async def test_hanging_broker_leaves_time_for_the_others(trio: FakeCluster) -> N
     await known.connections.close()
 
 
+async def test_slow_broker_is_heard_after_the_others_have_been_asked(trio: FakeCluster) -> None:
+    for broker in trio.brokers:
+        broker.hang()
+    known = Known(settings(trio, connect_timeout_ms=30_000))
+    connecting = asyncio.ensure_future(known.cache.connect())
+    await until(lambda: trio.calls["DescribeCluster"] >= 2)
+
+    trio.brokers[1].wake()  # the first that was asked
+    await connecting
+
+    assert trio.calls["DescribeCluster of 2"] == 1
+    for broker in trio.brokers:
+        broker.wake()
+    await known.connections.close()
+
+
 # --- Watching -----------------------------------------------------------------------------
 
 
