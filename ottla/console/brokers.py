@@ -21,6 +21,7 @@ from ottla.model.administration import (
     ConfigOperation,
     ConfigResource,
     ConfigSource,
+    own_source,
 )
 from ottla.model.load import BrokerLoad, ClientCost, applications_of
 from ottla.model.replacing import replace
@@ -90,18 +91,13 @@ async def broker_page(page: Page) -> Response:
         ),
         key=lambda entry: (entry.source not in SET, entry.key),
     )
-    own = (
-        ConfigSource.DYNAMIC_BROKER_CONFIG
-        if resource.name
-        else ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG
-    )
     return await page.render(
         "broker.html",
         broker=page.path("broker"),
         is_all=not resource.name,
         entries=entries,
         sources=SOURCES,
-        own=own,
+        own=own_source(resource),
         find=page.asked("find"),
         without_links=without_links,
         done=page.asked("done"),
@@ -117,9 +113,13 @@ async def change_broker(page: Page) -> Response:
         value = "" if form.get("reset") else setting_text_of(key, form.get("value", ""))
     change = ConfigChange(key, value, operation)
     admin = await page.admin()
-    if key == consequences.DEFAULT_POLICY and not (form.get("confirmed") or form.get("reset")):
+    if key == consequences.DEFAULT_POLICY and not form.get("confirmed"):
         await admin.alter_configs({resource: [change]}, validate_only=True)
-        if warnings := await consequences.of_default_policy(admin, change.value):
+        if form.get("reset"):
+            warnings = await consequences.of_reverting_default_policy(admin, resource)
+        else:
+            warnings = await consequences.of_default_policy(admin, change.value)
+        if warnings:
             return await page.warn(f"Change {key}", warnings, form, "brokers", page.path("broker"))
     await admin.alter_configs({resource: [change]})
     return page.go_to("brokers", page.path("broker"), done=key)

@@ -102,6 +102,17 @@ async def test_topic_with_records_is_compacted_only_after_confirmation(site):
     assert await cleanup_policy(site.admin, topic) == "compact"
 
 
+async def test_reset_of_the_default_policy_needs_confirmation(site):
+    setting = {"key": "log.cleanup.policy", "value": "delete"}
+    await produce(site, await site.topic(), {})
+    await site.post("/brokers/all", **setting, confirmed="1")
+
+    question = await site.post("/brokers/all", **setting, reset="1")
+
+    await site.post("/brokers/all", **setting, reset="1", confirmed="1")
+    assert (question.status, "reverts to compact" in question.text) == (409, True)
+
+
 async def test_search_ignores_case_unless_told_otherwise(site):
     topic = await site.topic()
     await produce(site, topic, {"value": b"Ann.Lee"})

@@ -468,6 +468,16 @@ def test_change_to_compaction_that_is_declined_at_a_terminal_is_not_made(shell: 
     assert b"compact" not in shell.output("topic", "describe", "declined")
 
 
+def test_unsetting_the_default_policy_warns_if_it_was_set(shell: Shell) -> None:
+    shell.output("produce", "following", stdin=b"no key")
+    shell.output("cluster", "config", "set", "log.cleanup.policy=delete")
+
+    first, second = (shell.run("cluster", "config", "unset", "log.cleanup.policy") for _ in "12")
+
+    assert b"if log.cleanup.policy reverts to compact, compacting" in first.stderr
+    assert (first.returncode, second.returncode, second.stderr) == (0, 0, b"")
+
+
 def test_topic_is_created_altered_and_deleted(shell: Shell) -> None:
     created = shell.output(
         "topic", "create", "web", "--partitions", "6", "--config", "retention.ms=604800000"

@@ -322,8 +322,16 @@ def set_configs(
     _alter(connection, broker_id, [ConfigChange(key, value) for key, value in configs.items()])
 
 
-def unset_configs(connection: Connection, broker_id: int | None, keys: Sequence[str]) -> None:
+def unset_configs(
+    connection: Connection, broker_id: int | None, keys: Sequence[str], *, yes: bool
+) -> None:
     """Take changes back."""
+    if consequences.DEFAULT_POLICY in keys:
+        resource = _resource(broker_id)
+        warnings = with_admin(
+            connection, lambda admin: consequences.of_reverting_default_policy(admin, resource)
+        )
+        warn(warnings, yes=yes)
     deletions = [ConfigChange(key, operation=ConfigOperation.DELETE) for key in keys]
     _alter(connection, broker_id, deletions)
 

@@ -379,9 +379,12 @@ def set_configs(
 @config.command(name="unset")
 @click.argument("keys", metavar="KEY...", nargs=-1, required=True)
 @_of_broker_option
+@_yes_option
 @connection_options
-def unset_configs(keys: Sequence[str], *, broker_id: int | None, connection: Connection) -> None:
+def unset_configs(
+    keys: Sequence[str], *, broker_id: int | None, yes: bool, connection: Connection
+) -> None:
     """Revert settings to the values that the brokers started with."""
     from ottla.cli.cluster import admin as cluster_admin  # noqa: PLC0415 -- brings gRPC along
 
-    cluster_admin.unset_configs(connection, broker_id, keys)
+    cluster_admin.unset_configs(connection, broker_id, keys, yes=yes)

@@ -8,6 +8,7 @@ warning.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Final
 
 from ottla.client.admin.admin import Admin
@@ -15,7 +16,7 @@ from ottla.client.admin.listed_configs import configs_of_existing
 from ottla.client.admin.sizes import with_sizes
 from ottla.client.admin.values import TopicDescription
 from ottla.config.topic_settings import split_list
-from ottla.model.administration import ConfigEntry, ConfigResource, ConfigSource
+from ottla.model.administration import ConfigEntry, ConfigResource, ConfigSource, own_source
 from ottla.model.errors import OttlaError, TopicAuthorizationError, UnknownTopicOrPartitionError
 from ottla.model.wording import counted
 
@@ -72,6 +73,22 @@ async def of_default_policy(admin: Admin, after: str) -> list[str]:
         shown = ", ".join(names[:NAMED_MAX]) + (", ..." if len(names) > NAMED_MAX else "")
         warnings += _of_policy(f"{counted(len(names), 'topic')} ({shown})", before, after)
     return warnings
+
+
+async def of_reverting_default_policy(admin: Admin, resource: ConfigResource) -> list[str]:
+    """Return the warnings for unsetting ``log.cleanup.policy`` of one broker, or of all.
+
+    Brokers do not report the value that they started with, so each possible one gets a warning.
+    """
+    with suppress(OttlaError):  # then it may be set
+        entries = (await admin.describe_configs([resource], keys=[DEFAULT_POLICY]))[resource]
+        if not any(each.source is own_source(resource) for each in entries):
+            return []
+    return [
+        f"if {DEFAULT_POLICY} reverts to {after}, {warning}"
+        for after in ("delete", "compact")
+        for warning in await of_default_policy(admin, after)
+    ]
 
 
 def _unchecked(error: OttlaError) -> str:
