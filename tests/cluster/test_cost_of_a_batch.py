@@ -156,6 +156,7 @@ async def least_for_each(meter, smaller, additional, calls_max, **shape):
 
 async def test_one_more_batch_costs_few_calls_and_no_write():
     async with three_brokers() as meter:
+        await meter.round(CLIENTS, 1)  # a connection that has never been used would expire
         await meter.least(clients=1, partitions=MANY)
         few, few_writes = await meter.least(clients=1, partitions=FEW)
         per_partition, many_writes = await least_for_each(

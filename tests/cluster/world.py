@@ -211,6 +211,7 @@ class World:
         self.broker_id = broker_id
         self.clock = self.make_clock()
         self.disk = disk or SlowDisk(seed=0)
+        self._disk_incarnation = self.disk.incarnation
         self.counted = Counted()
         self.gate = Gate()
         self.directory = self.make_directory()
@@ -343,7 +344,9 @@ class World:
         self.logs.abandon()
         self.log_thread.shutdown()
         self.readers.shutdown()
-        if not flushing.cancelled():
+        # After a crash of the disk, a timer may have made it write to a file that is gone.
+        has_crashed = self.disk.incarnation != self._disk_incarnation
+        if not flushing.cancelled() and flushing.exception() and not has_crashed:
             flushing.result()
 
     # --- The metadata log, played by the test ---

@@ -90,7 +90,8 @@ async def test_log_that_is_far_ahead_reaches_a_node_that_comes_late(tmp_path: Pa
         await asyncio.gather(zero.start(), one.start())
         leader = await leader_of([zero, one])
         entries = [bytes([65 + number]) * 500_000 for number in range(20)]
-        await asyncio.gather(*map(leader.commit, entries))
+        for entry in entries:
+            await leader.commit(entry)
 
         await two.start()
 
