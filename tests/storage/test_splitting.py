@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import errno
 import random
 import threading
-from itertools import accumulate
+from contextlib import suppress
+from itertools import accumulate, count
 
 import pytest
 
-from ottla.model.errors import TransientStorageError
+from ottla.model.errors import StorageError, TransientStorageError
 from ottla.model.ids import Offset
 from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.dump.verification import verify
@@ -155,6 +157,34 @@ def test_no_crash_during_a_split_changes_what_readers_see(is_checkpointed) -> No
         ] == []
 
     check_every_crash(disk, lambda: free(world), during=check)
+
+
+class FailingDisk(SimulatedDisk):
+    fails_at_operation = error_number = None
+
+    def _begin(self, operation, path, **options):
+        if self.operations + 1 == self.fails_at_operation:
+            self.fail(operation, self.error_number)
+        super()._begin(operation, path, **options)
+
+
+@pytest.mark.parametrize("error_number", [errno.EIO, errno.ENOSPC])
+def test_no_failed_operation_of_a_split_changes_what_readers_see(error_number) -> None:
+    for number in count(1):
+        world = world_with_deleted_beginning(disk := FailingDisk(seed=number), count=28)
+        expected, split = visible(world), begin(world)
+        disk.fails_at_operation, disk.error_number = disk.operations + number, error_number
+        with suppress(StorageError):
+            while split.step():
+                pass
+        split.end()
+        if disk.operations < disk.fails_at_operation:
+            break
+        assert world.log.failure or visible(world) == expected, number
+        disk.crash()
+        world.log = world.open(clean=False)
+        assert visible(world) == expected, number
+    assert number > 20
 
 
 def test_truncation_ends_a_split() -> None:

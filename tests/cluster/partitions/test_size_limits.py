@@ -82,6 +82,20 @@ async def test_partitions_have_equal_shares(world):
     assert "partition 1 has 3.2 kB" in str(await world.append(name="wide", number=1))
 
 
+async def test_share_is_rounded_up_to_whole_bytes(world):
+    await world.create_topic("wide", partitions=3, max_topic_bytes="1000")
+
+    assert world.replicas.size_limits.share_bytes(world.partition("wide")) == 334
+
+
+async def test_rejection_is_logged_for_clients_that_show_only_the_code(world, caplog):
+    await limit(world, 0)
+
+    await fill(world)
+
+    assert "topic.full" in caplog.text
+
+
 async def test_added_partitions_shrink_the_shares(world):
     await limit(world, 4)
     await world.appended(batch(VALUE))

@@ -10,6 +10,9 @@ from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.probes import LinkProbes, ProbesServicer
 from ottla.config.addresses import Address
 from ottla.testing.ports import HeldPort
+from ottla.v1.probes_pb2 import ProbeLinkRequest
+from ottla.v1.probes_pb2_grpc import ProbesStub
+from tests.grpc_api.running_broker import RunningBroker
 
 
 class Counting(ProbesServicer):
@@ -64,6 +67,26 @@ async def test_call_that_has_ended_is_replaced(probes):
 
         assert [await probes.probe(address) for _ in range(2)] == [False] * 2
         assert servicer.calls > 1
+
+
+async def test_call_that_ended_while_it_was_idle_costs_no_probe(probes):
+    async with serving() as (_, address):
+        await probes.probe(address)
+        probes._idle[address].cancel()
+
+        assert await probes.probe(address)
+
+
+async def test_broker_that_stops_ends_the_calls_without_waiting_to_cancel_them():
+    running = await RunningBroker().start()
+    async with grpc.aio.insecure_channel(str(running.broker.grpc_address)) as channel:
+        call = ProbesStub(channel).ProbeLink()
+        await call.write(ProbeLinkRequest())
+        await call.read()
+
+        await running.stop()
+
+        assert await call.code() is grpc.StatusCode.OK
 
 
 async def test_closed_servicer_ends_an_idle_call(probes):
