@@ -130,7 +130,8 @@ class Reclaimer:
             if watched.config is not log.config:
                 # A limit also falls when peers confirm this broker's defaults, at every start.
                 configs = self._configs(name)
-                if configs != watched.configs and _keeps_less(log.config, watched.config):
+                keeps_less = configs != watched.configs and _keeps_less(log.config, watched.config)
+                if keeps_less and partition.had_records_when_reconfigured:
                     watched.lowered_until_ms, is_lowered = now_ms + URGENT_MS, True
                 watched.config, watched.configs = log.config, configs
             self._watched[name] = watched

@@ -95,6 +95,15 @@ async def test_lower_retention_ms_frees_the_old_records_of_a_segment(world):
     assert (world.partition().log.log_start_offset, world.batches_on_disk()) == (12, 8)
 
 
+async def test_limit_that_was_lowered_on_an_empty_topic_waits_for_the_usual_check(world):
+    await world.alter_topic("web", retention_ms="3600000")
+    await world.appended(batch(timestamp_ms=world.clock.wall_ms() - 9_000_000))
+
+    world.maintenance.reclaimer.watch()
+
+    assert world.maintenance.reclaimer.urgent == []
+
+
 async def test_topic_over_an_unchanged_limit_keeps_its_segment_while_there_is_space(world):
     await append(world, 40)
 
