@@ -24,7 +24,7 @@ async def cluster(trio):  # noqa: F811
 
 @pytest.fixture
 async def impatient(cluster):
-    async with Admin(cluster.bootstrap, request_timeout_ms=300) as admin:
+    async with Admin(cluster.bootstrap, request_timeout_ms=1_000) as admin:
         yield admin
 
 

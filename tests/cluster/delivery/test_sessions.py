@@ -96,10 +96,12 @@ async def test_a_new_group_starts_where_its_setting_says(sharing, reset, first):
 async def test_nothing_is_delivered_before_the_start_offset_is_stored(sharing):
     await sharing.send(jobs(1))
     sharing.store.failures = [False]
-    waiting = await sharing.member().wait()
+    waiting = asyncio.create_task(sharing.member().take())
     await until(lambda: not sharing.store.failures)
+    sharing.store.is_open.clear()  # holds the retry back
     await settle()
     assert not waiting.done()
+    sharing.store.is_open.set()
     assert await waiting == [(0, 1, 1)]
     assert sharing.store.only.has_started
 

@@ -107,7 +107,9 @@ async def test_follower_that_leaves_does_not_commit_a_round(leading, followers):
 
 async def test_silent_follower_is_sent_a_bounded_number_of_rounds(leading, followers):
     for number in range(1, ROUNDS_IN_FLIGHT_MAX + 3):
-        await send_round(leading, followers[:1], 0)
+        await leading.appended(name="orders", acks=1)
+        await leading.flushed()  # begins the round without waiting for the silent follower
+        await until(lambda number=number: len(followers[0].rounds) == number)
         followers[0].say(acknowledged_round=number)
 
     assert len(followers[1].rounds) == ROUNDS_IN_FLIGHT_MAX
