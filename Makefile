@@ -95,7 +95,7 @@ demo-warehouse: $(WAREHOUSE) ## page views in an Iceberg table every hour; the w
 	@.venv-warehouse/bin/python examples/warehouse/demo.py $(if $(QUICK),--quick)
 
 test: $(READY)       ## the test suite, real processes included; four to six minutes on two cores
-	@$(PY) -m pytest $(PLUGINS) -q -rfEs -n 3 --shards $(if $(NO_SKIPS),--no-skips) $(IN_TESTS) \
+	@$(PY) -m pytest $(PLUGINS) -q -rfEs -n 4 --shards $(if $(NO_SKIPS),--no-skips) $(IN_TESTS) \
 	  --slowest 20 -m "not (slow or smoke or faults or upgrade)"
 
 smoke: $(READY)      ## one test with real processes and faults per guarantee
