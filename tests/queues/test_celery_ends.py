@@ -283,10 +283,13 @@ def test_failure_inside_a_nested_member_fails_the_outer_chord(shop, shape):
 
 
 @pytest.mark.slow
-def test_error_callback_of_an_inner_and_its_outer_chord_runs_once(shop):
-    inner = chord([shop.step.s(fails=True)], shop.step.s().on_error(shop.on_error))
-    result = chord([inner, shop.step.s()], app=shop.app)(shop.step.s().on_error(shop.on_error))
-    for _ in range(2):
+@pytest.mark.parametrize("depth", [2, 3, 4])
+def test_error_callback_of_nested_chords_runs_once(shop, depth):
+    nested = chord([shop.step.s(fails=True)], shop.step.s().on_error(shop.on_error))
+    for _ in range(depth - 1):
+        nested = chord([nested, shop.step.s()], shop.step.s().on_error(shop.on_error), app=shop.app)
+    result = nested()
+    for _ in range(depth):
         shop.run(shop.take())
 
     assert (shop.state(result), len(shop.errors)) == ("FAILURE", 1)

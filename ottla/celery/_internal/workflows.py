@@ -240,9 +240,10 @@ class WorkflowBackend(KeyBackend):
     def chord_error_from_stack(self, callback: Any, exc: BaseException | None = None) -> Any:
         """Also fail the steps of the body, and an outer chord that waits for it.
 
-        Celery may have copied the outer chord's error callbacks to this body. They run only here.
+        Celery may have copied the error callbacks of all outer chords to this body. They run only
+        in the innermost one that fails, and each chord tells the next which have run.
         """
-        called = list(map(_identity, _errbacks_of(callback)))
+        called = [*getattr(callback, "_ottla_called", ()), *map(_identity, _errbacks_of(callback))]
         with patience.finishing():
             info = super().chord_error_from_stack(callback, exc)
             has_failed_chain = hasattr(KeyValueStoreBackend, "_fail_chain")  # new in Celery 5.7
@@ -278,6 +279,7 @@ class WorkflowBackend(KeyBackend):
         decoded = [self.decode(each.result) for each in members]
         values = [each[0] for each in decoded]
         if called := {errback for each in decoded for errback in each[1:]}:
+            body._ottla_called = sorted(called)  # noqa: SLF001
             body.options["link_error"] = [
                 each for each in _errbacks_of(body) if _identity(each) not in called
             ]
