@@ -177,6 +177,8 @@ def test_kept_records_are_dumped_and_removed(user, cluster):
 def test_stray_of_a_deleted_topic_is_removed_and_another_is_dumped_first(user, cluster, tmp_path):
     place_record(user, cluster, 2)
     directory = cluster.directory_of(2)
+    segment = directory / "web-0" / f"{0:020}.log"
+    eventually(lambda: b"first" in segment.read_bytes())  # at first only the journal has it
     shutil.copytree(directory / "web-0", tmp_path / "web-0")
     user.run("topic", "delete", "web")
     stop(user, cluster, 2)

@@ -1,6 +1,7 @@
 """Real brokers on hosts of their own demote a degraded machine, and no other; nothing is lost."""
 
 import asyncio
+import time
 from contextlib import ExitStack, contextmanager
 
 import grpc
@@ -23,6 +24,8 @@ TOPIC = "orders"
 SLOW_SYNC_MS = 500
 FAR_ROUND_TRIP_MS = 120
 LONGER_THAN_A_DECISION_S = 8
+UNTIL_LINKS_ARE_KNOWN_S = 4
+"""A link that is slow before its first probes counts as long, not as degraded."""
 CALLERS = 500
 
 
@@ -117,7 +120,8 @@ async def test_slow_disk_is_demoted_with_that_cause_and_returns_by_itself(hosts,
 
 async def test_controller_with_slow_links_is_replaced_and_demoted(hosts, brokers):
     async with load(brokers) as workload, Admin(brokers.bootstrap) as admin:
-        await acknowledging(workload)
+        probed_s = time.monotonic() + UNTIL_LINKS_ARE_KNOWN_S
+        await workload.wait_acknowledged_everywhere(after_s=probed_s, timeout_s=60)
         slow = await controller_of(admin)
 
         hosts.set_links(slow, hosts.brokers, round_trip_ms=400)
