@@ -25,7 +25,8 @@ async def reported_lags(site, group):
     (row,), _ = await partition_rows(site.admin, [group])
     total = next(each for each in await group_rows(site.admin) if each.group == group)
     page = re.search(r"records behind (\d+)", await site.text(f"/groups/{group}"))
-    listed = re.search(rf"{group} \D+ (\d+)", await site.text("/groups"))
+    note = r"(?:Missed records: up to \d+\. )?+"
+    listed = re.search(rf"{group} {note}\D+ (\d+)", await site.text("/groups"))
     metric = re.search(rf'ottla_group_lag_records{{group="{group}".*}} (\S+)', await site.metrics())
     facts = await Collector(site.admin, watch=GroupWatch()).collect()
     lags = {row.lag, total.lag, int(page[1]), int(listed[1]), float(metric[1])}

@@ -144,7 +144,8 @@ async def test_only_the_first_value_of_a_class_needs_requests(advertising, fake)
         await asyncio.gather(*(producer.send("web", User("a", age)) for age in range(20)))
         producer.send_nowait("web", User("a", 1))
 
-    assert len(fake.requests) == 2
+    paths = ["/v1/metadata/id", "/subjects/web-value", "/subjects/web-value/versions"]
+    assert [path for _, path, _ in fake.requests] == paths
 
 
 @pytest.mark.parametrize("schema", ["avro", "json"])
