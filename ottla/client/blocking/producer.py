@@ -325,11 +325,8 @@ class Producer(BlockingClient):
 
     def _usable(self) -> ProducerSession[DeliveryHandle]:
         host_process.notice_fork()
-        session = self._session
-        if session is None:
+        while (session := self._session) is None:  # another thread's fork may end the new one too
             self.start()
-            session = self._session
-            assert session is not None
         if session.failure is not None:
             raise session.failure.with_traceback(None)
         return session
