@@ -108,7 +108,7 @@ def test_record_that_is_written_is_shown_as_text(browser: Browser, ottla_topic: 
 @pytest.fixture
 def numbers(ottla_shared_broker: OttlaBroker) -> str:
     """A topic with two partitions and 6,000 records, number 77 of which is special."""
-    topic = ottla_shared_broker.topic(partitions=2)
+    topic = ottla_shared_broker.topic(partitions=2, retention_ms="-1")  # its timestamps are old
     with Producer(ottla_shared_broker.grpc) as producer:
         for number in range(6_000):
             value = "needle & co" if number == 77 else f"number {number}"
