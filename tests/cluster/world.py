@@ -206,6 +206,7 @@ class World:
     """What tests of hosted partitions need, running."""
 
     journal_file_bytes = (16_384, 65_536, 65_536)
+    retention_check_ms = 1_000
 
     def __init__(self, *, disk: SlowDisk | None = None, broker_id: BrokerId = ME) -> None:
         self.broker_id = broker_id
@@ -264,7 +265,7 @@ class World:
             flusher=self.flusher,
             clock=self.clock,
             log_thread=self.log_thread,
-            intervals=Intervals(retention_check_ms=1_000, checkpoint_ms=60_000),
+            intervals=Intervals(retention_check_ms=self.retention_check_ms, checkpoint_ms=60_000),
         )
         self._serve()
         self._tasks: list[asyncio.Task[None]] = []
@@ -346,8 +347,9 @@ class World:
         self.readers.shutdown()
         # After a crash of the disk, a timer may have made it write to a file that is gone.
         has_crashed = self.disk.incarnation != self._disk_incarnation
-        if not flushing.cancelled() and flushing.exception() and not has_crashed:
-            flushing.result()
+        error = None if flushing.cancelled() else flushing.exception()
+        if error and not (has_crashed and "was opened before the crash" in str(error)):
+            raise error
 
     # --- The metadata log, played by the test ---
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from ottla.cluster.partitions.data_directory import DataDirectory
-from ottla.cluster.partitions.reclaiming import LOOK_INTERVAL_MS, URGENT_MS
+from ottla.cluster.partitions.maintenance import RETENTION_WHILE_FULL_MS
+from ottla.cluster.partitions.reclaiming import URGENT_MS
 from ottla.controller.disk_usage import DiskUsage, ReplicaSize
 from ottla.model.ids import Offset
 from ottla.model.limits import MIB
@@ -24,13 +25,14 @@ class WithFreeSpace(World):
     """Its disk reports as much free space as the test says."""
 
     free_bytes = 100 * RESERVE_BYTES
+    retention_check_ms = 300_000
 
     def make_directory(self):
         return DataDirectory(
             DIRECTORY, space=lambda: (self.free_bytes, 1000 * MIB), reserve_bytes=RESERVE_BYTES
         )
 
-    async def maintain(self, passed_ms=LOOK_INTERVAL_MS):
+    async def maintain(self, passed_ms=RETENTION_WHILE_FULL_MS):
         self.clock.passed_ms += passed_ms
         await self.maintenance.run_due()
 
@@ -102,6 +104,18 @@ async def test_limit_that_was_lowered_on_an_empty_topic_waits_for_the_usual_chec
     world.maintenance.reclaimer.watch()
 
     assert world.maintenance.reclaimer.urgent == []
+
+
+async def test_lower_limit_of_one_topic_leaves_the_others_to_the_usual_check(world):
+    await world.create_topic("old", retention_ms="3600000")
+    await world.appended(batch(timestamp_ms=world.clock.wall_ms() - 9_000_000), name="old")
+    await append(world, 20)
+    await keep_batches(world, 1)
+
+    await world.maintain(1)
+    await world.maintain(DELETE_DELAY_MS)
+
+    assert [world.partition(name).log.log_start_offset for name in ("web", "old")] == [19, 0]
 
 
 async def test_topic_over_an_unchanged_limit_keeps_its_segment_while_there_is_space(world):
