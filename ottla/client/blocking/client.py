@@ -137,7 +137,6 @@ class BlockingClient:
 
     def _running(self) -> LoopThread:
         host_process.notice_fork()
-        if self._thread is None:
+        while (thread := self._thread) is None:  # repeats only after another thread's fork
             self.start()
-        assert self._thread is not None
-        return self._thread
+        return thread

@@ -325,7 +325,7 @@ class Producer(BlockingClient):
 
     def _usable(self) -> ProducerSession[DeliveryHandle]:
         host_process.notice_fork()
-        while (session := self._session) is None:  # another thread's fork may end the new one too
+        while (session := self._session) is None:  # repeats only after another thread's fork
             self.start()
         if session.failure is not None:
             raise session.failure.with_traceback(None)

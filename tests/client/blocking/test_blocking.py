@@ -137,6 +137,23 @@ def test_paused_producer_connects_again_when_it_is_used(served: ServedCluster) -
     assert values(served) == [b"1", b"2"]
 
 
+def test_producer_that_is_paused_just_as_it_has_connected_connects_again(served) -> None:
+    class BesideFork(Producer):
+        has_forked = False
+
+        def start(self):
+            super().start()
+            if not self.has_forked:
+                self.has_forked = True
+                self.pause()
+
+    producer = BesideFork(served.bootstrap)
+    producer.send("web", b"1")
+    producer.stop()
+
+    assert values(served) == [b"1"]
+
+
 def test_producer_is_not_paused_while_a_record_waits(served: ServedCluster) -> None:
     served.do(lambda cluster: cluster.brokers[0].intake.clear())
     with Producer(served.bootstrap) as producer:
