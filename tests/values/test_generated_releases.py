@@ -39,13 +39,20 @@ def length_of(outcome):
     return len(bytes.fromhex(outcome["bytes"]).replace(b"\x06NaN", bytes(8)))
 
 
+def is_comparable(outcomes):
+    """The place of NaN in a set depends on its address, so each process may send another order."""
+    return len({each["case"] for each in outcomes}) == 1 or "nan" not in outcomes[0]["case"]
+
+
 def broken_rule(third, fourth, now, strict):
     # 0.4.0 derived no Avro schema from a defaultdict, so it never judged those values.
     had_no_schema = "has no Avro type" in fourth.get("error", "")
     # Nor could it read a model beside a twin that pydantic cannot read.
     had_tie = "fits both" in fourth.get("error", "") and strict["returns"]
-    earlier = third["bytes"] or (had_tie and strict["bytes"])  # 0.3.0 may have rejected it too
-    if strict["bytes"] not in (fourth["bytes"], (had_no_schema or had_tie) and earlier):
+    # Nor did it take a whole float for an integer.
+    is_whole = "an integer of 64 bits, but got 3.0" in fourth.get("error", "") and strict["returns"]
+    earlier = third["bytes"] or ((had_tie or is_whole) and strict["bytes"])  # 0.3.0 may reject too
+    if strict["bytes"] not in (fourth["bytes"], (had_no_schema or had_tie or is_whole) and earlier):
         return "strict_values differs from 0.4.0"
     if fourth["bytes"] is not None:
         return now["bytes"] != fourth["bytes"] and "the bytes of 0.4.0 have changed"
@@ -69,7 +76,8 @@ def broken_rule(third, fourth, now, strict):
 
 def test_values_are_sent_with_the_bytes_of_the_releases():
     today = [outcomes(sys.executable, REPOSITORY, mode) for mode in ("default", "strict")]
-    cases = list(zip(outcomes_of("0.3.0"), outcomes_of("0.4.0"), *today, strict=True))
+    outcomes_per_case = zip(outcomes_of("0.3.0"), outcomes_of("0.4.0"), *today, strict=True)
+    cases = list(filter(is_comparable, outcomes_per_case))
 
     broken = [f"{rule}: {each}" for each in cases if (rule := broken_rule(*each))]
 

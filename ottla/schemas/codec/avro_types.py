@@ -154,22 +154,21 @@ def _with_logical_type(underlying: Single, schema: Parsed) -> Single:
         name=schema.props["logicalType"],
         python=logical.python,
         is_native=False,
-        store=_logical_store(logical, underlying),
+        store=_logical_store(logical, underlying.store),
         load=load,
         plain=load if load is unchanged else partial(_load_if_possible, load),
     )
 
 
-def _logical_store(logical: LogicalType, underlying: Single) -> Convert:
-    to_avro, store_raw, is_count = logical.to_avro, underlying.store, underlying.python is int
+def _logical_store(logical: LogicalType, underlying: Convert) -> Convert:
+    to_avro = logical.to_avro
 
     def store(value: object) -> object:
         try:
             stored = to_avro(value)
         except CONVERSION_ERRORS:
-            if not is_count or (stored := scalars.whole(value)) is value:
-                raise unexpected(logical.expected, value) from None
-        return store_raw(stored)
+            raise unexpected(logical.expected, value) from None
+        return underlying(stored)
 
     return store
 

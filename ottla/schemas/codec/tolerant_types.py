@@ -106,16 +106,26 @@ def _nearest(kind: Single, value: Any) -> tuple[object, str]:
     if cls is float and isinstance(value, int | float | Decimal | str):
         number = scalars.rounded(value, is_single="float" in kind.name.lower())
         return number, "" if number == value else f"the number is rounded to a {kind.name}"
-    if cls in (datetime, time) and isinstance(value, cls | str) and is_avro:
-        moment = cls.fromisoformat(value) if isinstance(value, str) else value
-        excess = moment.microsecond % 1000 if kind.name.endswith("millis") else 0
-        moment = moment.replace(microsecond=moment.microsecond - excess)
-        return moment, f"the time is rounded down to {kind.name}"
-    if cls is date and isinstance(value, str):  # pandas has dates as times at midnight
-        return value.removesuffix("T00:00:00"), ""
+    if cls in (datetime, time, date) and is_avro:
+        return _nearest_time(kind, value)
     if kind.name in _FREE_FORM:
         return _in_doubles(shapes.to_plain(value)), "a Struct's numbers are finite doubles or null"
     return msgspec.to_builtins(value) if cls is str and type(value) is timedelta else value, ""
+
+
+def _nearest_time(kind: Single, value: Any) -> tuple[object, str]:
+    cls: Any = kind.python
+    if (count := scalars.whole(value)) is not value:
+        # pandas has such floats beside a gap. But they may be seconds, from datetime.timestamp().
+        return count, f"the float is taken as the integer of a {kind.name}, not as seconds"
+    if cls is date and isinstance(value, str):  # pandas has dates as times at midnight
+        return value.removesuffix("T00:00:00"), ""
+    if cls is date or not isinstance(value, cls | str):
+        return value, ""
+    moment = cls.fromisoformat(value) if isinstance(value, str) else value
+    excess = moment.microsecond % 1000 if kind.name.endswith("millis") else 0
+    moment = moment.replace(microsecond=moment.microsecond - excess)
+    return moment, f"the time is rounded down to {kind.name}"
 
 
 def _in_doubles(value: Any) -> object:

@@ -59,6 +59,12 @@ def written(codec, value, **options):
             time(1, 0, 0, 1),
             "the time is rounded down to time-micros",
         ),
+        (
+            ["null", MILLIS],
+            AT.timestamp() * 1000,
+            AT,
+            "the float is taken as the integer of a timestamp-millis, not as seconds",
+        ),
         ("string", timedelta(seconds=5), "PT5S", None),
         (logical("int", "date"), "2026-01-31T00:00:00", "2026-01-31", None),
         (
