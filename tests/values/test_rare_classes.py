@@ -11,7 +11,7 @@ import msgspec
 import pydantic
 import pytest
 
-from ottla.schemas.codec.base import DecodingLimitError
+from ottla.schemas.codec.base import DecodingLimitError, SchemaMismatchError
 from ottla.schemas.codec.json_values import json_reader, write_json
 from tests.schemas.codec.small_schemas import (
     array,
@@ -189,3 +189,14 @@ class Chain:
 @pytest.mark.parametrize("value", [Tree(below=[Tree(at=1)]), Chain(following=Chain(A(2)))])
 def test_class_that_contains_itself_is_read_from_json(value):
     assert json_reader(type(value))(write_json(value)) == value
+
+
+def test_model_that_pydantic_fails_to_read_is_rejected_with_a_reason():
+    slotted = make_dataclass("Slotted", [("cents", int, 0)], slots=True)
+    aliased = pydantic.create_model("Aliased", cents=(int, pydantic.Field(alias="amount")))
+    order = pydantic.create_model(
+        "Order", __config__=pydantic.ConfigDict(extra="allow"), price=(aliased | slotted, ...)
+    )
+
+    with pytest.raises(SchemaMismatchError, match="Order would not read it back"):
+        write_json(order(price=aliased(amount=1)))

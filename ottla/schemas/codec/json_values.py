@@ -128,7 +128,7 @@ def _check_of(cls: type) -> Callable[[Any, bytes], None]:
     def check(value: object, text: bytes) -> None:
         try:
             arrived = read(text)
-        except ValueError as error:
+        except (ValueError, AttributeError) as error:  # pydantic sets extra fields despite slots
             with suppress(TypeError):
                 _check_fields(value, text)  # it has the better explanation
             raise SchemaMismatchError(f"{cls.__name__} would not read it back: {error}") from None
