@@ -2,10 +2,12 @@
 
 Otherwise every worker of pytest-xdist imports and collects all tests, which takes most of a minute.
 Modules are dealt out in turn, so that each worker gets its part of every directory.
+With ``-m "not (A or B)"``, a module is not even imported if its ``pytestmark`` has such a mark.
 """
 
 import fcntl
 import gc
+import re
 from pathlib import Path
 
 import pytest
@@ -32,17 +34,25 @@ def pytest_configure(config):
         config.pluginmanager.register(Totals())
 
 
+def is_deselected(module, expression):
+    excluded = re.fullmatch(r"not \((\w+(?: or \w+)*)\)", expression)
+    marks = re.search(r"^pytestmark = .*(?:\n .*)*", module.read_text(), re.MULTILINE)
+    names = set(re.findall(r"pytest\.mark\.(\w+)", marks[0])) if marks else set()
+    return bool(excluded and names & set(excluded[1].split(" or ")))
+
+
 class Shard:
     """In a worker: runs its own modules, and ignores those of the others."""
 
     def __init__(self, config):
         modules = sorted((config.rootpath / "tests").rglob("test_*.py"))
         number = int(config.workerinput["workerid"].removeprefix("gw"))
-        del modules[number :: config.workerinput["workercount"]]
-        self._of_others = set(modules)
+        own = modules[number :: config.workerinput["workercount"]]
+        wanted = {each for each in own if not is_deselected(each, config.option.markexpr)}
+        self._ignored = set(modules) - wanted
 
     def pytest_ignore_collect(self, collection_path):
-        return collection_path in self._of_others or None
+        return collection_path in self._ignored or None
 
     @pytest.hookimpl(wrapper=True)
     def pytest_collection_modifyitems(self):

@@ -52,6 +52,7 @@ def restore(world, store, *, layout=ONE_BROKER, broker=0, **selected):
 
 
 @pytest.mark.parametrize("is_cut", [False, True])
+@pytest.mark.slow
 async def test_consumers_get_the_same_records_as_after_a_restore_onto_the_disks(
     world, source, tmp_path, is_cut
 ):
@@ -95,6 +96,7 @@ async def test_the_archive_of_a_restored_cluster_that_has_run_is_not_used_again(
         restore(world, store, layout=THREE_BROKERS, broker=1)
 
 
+@pytest.mark.slow
 async def test_equal_restores_of_whole_clusters_get_their_own_directories(world, source):
     await write_history(world, source)
     store = SimulatedStore()

@@ -26,12 +26,12 @@ OPTIONS = "-q -p xdist -p tests.shards -p tests.slowest -n 2 --shards --slowest 
 
 @pytest.fixture
 def run(tmp_path):
-    def run(*modules):
+    def run(*modules, marks=""):
         (tmp_path / "tests").mkdir()
         for number, source in enumerate(modules):
             (tmp_path / "tests" / f"test_{number}.py").write_text(source)
         return subprocess.run(
-            [sys.executable, "-m", "pytest", *OPTIONS.split()],
+            [sys.executable, "-m", "pytest", *OPTIONS.split(), "-m", marks],
             cwd=tmp_path,
             env={"PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
             capture_output=True,
@@ -49,6 +49,17 @@ def test_every_module_is_imported_and_run_once(run, count):
     assert done.returncode == 0
     assert "[100%]" in done.stdout
     assert done.stdout.splitlines()[-1].startswith(f"{2 * count} passed in ")
+
+
+def test_only_modules_whose_tests_are_all_deselected_are_not_imported(run):
+    done = run(
+        "import pytest, missing\npytestmark = [\n    pytest.mark.skip,\n]",
+        "import pytest\npytestmark = pytest.mark.usefixtures('tmp_path')\n\n@pytest.mark.skip\n"
+        "def test_first(): pass\n" + PASSES,
+        marks="not (xfail or skip)",
+    )
+
+    assert done.stdout.splitlines()[-1].startswith("1 passed in ")
 
 
 @pytest.mark.parametrize(

@@ -105,6 +105,7 @@ def store_cluster_id(data):
     ],
     ids=["copied", "abandoned"],
 )
+@pytest.mark.slow
 def test_a_new_location_is_rejected_while_the_old_one_cannot_be_read(tmp_path, remedy):
     store_cluster_id(tmp_path)
     (tmp_path / "archive-location").write_text("./loop\n")

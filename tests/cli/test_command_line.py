@@ -379,6 +379,7 @@ def test_reader_that_goes_away_is_no_error_message(tmp_path: Path) -> None:
     assert done.stdout.splitlines()[-1] == "141"
 
 
+@pytest.mark.slow
 def test_output_to_a_pipe_that_does_not_block_arrives_whole(tmp_path: Path) -> None:
     (tmp_path / "notes").write_text("line\n" * 100_000)
     script = (
@@ -400,6 +401,7 @@ def test_output_to_a_pipe_that_does_not_block_arrives_whole(tmp_path: Path) -> N
     [pytest.param(["log", "dump"], marks=pytest.mark.slow), ["settings"], ["--help"]],
     ids=" ".join,
 )
+@pytest.mark.slow
 def test_full_disk_behind_standard_output_is_said(
     tmp_path: Path, arguments: list[str], unbuffered: str
 ) -> None:
@@ -424,6 +426,7 @@ def test_full_disk_behind_standard_error_changes_no_status() -> None:
     assert subprocess.run(["sh", "-c", command], check=False).returncode == 1
 
 
+@pytest.mark.slow
 def test_closed_standard_streams_do_no_harm() -> None:
     command = f"{sys.executable} -m ottla consume a/b --follow <&- >&- 2>&-"
 

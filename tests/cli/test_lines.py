@@ -116,6 +116,7 @@ def test_cr_ends_lines_in_input_without_lf():
     assert as_text(b"a\rb", b"\r\rlast") == ([b"a", b"b", b"", b"last"], r"the \r of line ends")
 
 
+@pytest.mark.slow
 def test_input_without_lf_is_held_back_only_up_to_the_longest_line():
     line = b"a" * (LINE_BYTES_MAX // 2)
     splitter = TextLines()

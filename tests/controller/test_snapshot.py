@@ -226,6 +226,7 @@ print(hashlib.sha256(busy().machine.snapshot()).hexdigest())
 """
 
 
+@pytest.mark.slow
 def test_interpreters_with_different_hash_seeds_take_the_same_snapshot() -> None:
     here = hashlib.sha256(busy().machine.snapshot()).hexdigest()
 

@@ -195,6 +195,7 @@ def test_program_of_the_readme_prints_the_record_that_it_sent(newcomer: Newcomer
         for number, command in enumerate(EXPECTED)
     ],
 )
+@pytest.mark.slow
 def test_command_of_the_tour_prints_what_it_is_there_for(newcomer: Newcomer, command: str) -> None:
     printed = newcomer.type_up_to(command)
 

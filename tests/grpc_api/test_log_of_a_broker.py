@@ -155,6 +155,7 @@ async def test_records_that_are_the_reason_for_a_refusal_are_named(broker: Runni
     assert [record.index for record in partition.refused_records] == [1]
 
 
+@pytest.mark.slow
 async def test_document_of_40_mb_goes_in_and_comes_out(own_broker: RunningBroker) -> None:
     await own_broker.create_topic("documents", partitions=1, max_message_bytes="50000000")
     large = batch(bytes(40_000_000))

@@ -64,6 +64,7 @@ async def test_bug_is_an_incident_that_shows_the_caller_nothing_but_its_number(
     assert "a bug of the service" in caplog.text
 
 
+@pytest.mark.slow
 async def test_message_over_the_limit_is_resource_exhausted(channel: grpc.aio.Channel) -> None:
     part = log_pb2.PartitionRecords(topic="web", batches=bytes(REQUEST_BYTES_MAX))
     request = log_pb2.ProduceRequest(acks=-1, partitions=[part])

@@ -147,6 +147,7 @@ async def broker() -> AsyncIterator[RunningBroker]:
     await running.end()
 
 
+@pytest.mark.slow
 async def test_batch_that_expands_to_many_messages_can_be_read(broker: RunningBroker) -> None:
     await broker.append(expanding(*[1 << 20] * 30))
     offset, offsets = 0, []
@@ -183,6 +184,7 @@ async def test_many_structured_records_are_built_in_order(broker: RunningBroker)
     assert [answer.partitions[0].base_offset for answer in answers] == [0, 20_000, 20_001, 40_001]
 
 
+@pytest.mark.slow
 async def test_record_too_large_for_a_message_says_how_to_get_it(broker: RunningBroker) -> None:
     await broker.append(batch(DECODED_RECORD_BYTES_MAX + 1))
     requested = log_pb2.FetchPartition(topic="web")

@@ -29,6 +29,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(60)]
 OTTLA_BROKER = (sys.executable, "-m", "ottla", "broker", "--json")
 
 
+@pytest.mark.slow
 def test_environment_makes_a_broker(tmp_path: Path) -> None:
     with BrokerProcess(
         data_directory=tmp_path, subcommand=("broker",), environment={"OTTLA_NODE_ID": "7"}

@@ -29,6 +29,7 @@ def run(program, *arguments, directory=None, first=""):
     return done.stdout + done.stderr
 
 
+@pytest.mark.slow
 def test_every_module_of_the_client_and_its_commands_loads():
     unix_only = ("server", "archive", "backup", "mirror")
     unix_only += ("tools.log", "tools.simulate", "connect.up")

@@ -10,6 +10,7 @@ from ottla.simulation.workloads.key_workload import KeyWorkload
 pytestmark = pytest.mark.timeout(300)
 
 
+@pytest.mark.slow
 def test_history_of_one_seed_is_linearizable():
     assert run_seed(4, KEYS).violation is None
 

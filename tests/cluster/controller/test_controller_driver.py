@@ -179,6 +179,7 @@ async def test_deposed_controller_does_not_answer_from_memory(node: Node) -> Non
         await node.driver.submit(DeleteTopics(names=("unknown",)), timeout_ms=TIMEOUT_MS)
 
 
+@pytest.mark.slow
 async def test_large_decision_is_applied_in_several_entries(node: Node) -> None:
     await node.be_active()
     before = len(node.quorum.proposed)

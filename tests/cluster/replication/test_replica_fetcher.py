@@ -38,6 +38,7 @@ async def test_what_the_leader_appends_is_copied_and_committed(pair: Pair) -> No
     assert pair.two.partition("orders").log.durable_end_offset == 3
 
 
+@pytest.mark.slow
 async def test_batch_of_many_megabytes_is_copied_and_committed(pair: Pair) -> None:
     await pair.put_orders(max_message_bytes="40000000")
 

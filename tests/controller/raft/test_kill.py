@@ -54,6 +54,7 @@ def start(directory: Path) -> tuple[RaftEngine, Machine]:
 
 
 @pytest.mark.integration
+@pytest.mark.slow
 def test_killed_node_keeps_what_it_acknowledged(tmp_path: Path) -> None:
     directory = tmp_path / "metadata"
     acknowledged = 0
