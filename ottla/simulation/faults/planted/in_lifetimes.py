@@ -10,7 +10,7 @@ from ottla.broker.wiring import BrokerParts
 from ottla.cluster.agreement.clock import ClusterClock
 from ottla.cluster.agreement.settings import ConfirmedSettings
 from ottla.cluster.partitions.data_directory import DataDirectory, Use
-from ottla.cluster.partitions.maintenance import Maintenance
+from ottla.cluster.partitions.maintenance import Maintenance, _PeriodicTask
 from ottla.cluster.partitions.spare_space import SpareSpace
 from ottla.controller.agreement import Electorate
 from ottla.model.ids import BrokerId, TopicPartition
@@ -74,8 +74,9 @@ class _KeepsTheReserveUnused(DataDirectory):
 
 
 class _RetainsNothingWhileFull(Maintenance):
-    async def _delete_old_segments(self, exact: Mapping[TopicPartition, int]) -> bool:
-        return not self._directory.is_full and await super()._delete_old_segments(exact)
+    async def _retain(self, names: set[TopicPartition], task: _PeriodicTask) -> None:
+        if not self._directory.is_full:
+            await super()._retain(names, task)
 
 
 def _in_clock(kind: type[ClusterClock]) -> Callable[[BrokerParts], None]:
