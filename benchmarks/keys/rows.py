@@ -75,7 +75,7 @@ def _verdicts(rounds: Sequence[Round]) -> Iterator[list[str]]:
     for title, one, operation, other, relation, goal in _GOALS:
         rows = _ROWS[one], _ROWS[other]
         medians = [_median(rounds, row, OTTLA) for row in rows]
-        if None not in medians:
+        if None not in medians and medians[1]:  # a busy machine may finish nothing in a short run
             value = _OPERATORS[operation](*medians)
             verdict = "met" if _OPERATORS[relation](value, goal) else "**missed**"
             if any("‡" in doubt_mark(rounds, row.work, OTTLA) for row in rows):
