@@ -169,7 +169,9 @@ class Classes:
             base = self.record(depth, fields)
             child = type(base.annotation)("Child", (base.annotation,), {"__module__": __name__})
             return Kind(base.annotation, lambda: _as(child, base.make()))
-        return self._either([self._kind(depth + 1), self._kind(depth + 1)])
+        first, second = self._kind(depth + 1), self._kind(depth + 1)
+        is_any = Any in (first.annotation, second.annotation)  # which has no use in a union
+        return first if is_any else self._either([first, second])
 
     def _either(self, kinds):
         annotation = Union[tuple(each.annotation for each in kinds)]  # noqa: UP007

@@ -50,7 +50,7 @@ def broken_rule(third, fourth, now, strict):
     # Nor could it read a model beside a twin that pydantic cannot read.
     had_tie = "fits both" in fourth.get("error", "") and strict["returns"]
     # Nor did it take a whole float for an integer.
-    is_whole = "an integer of 64 bits, but got 3.0" in fourth.get("error", "") and strict["returns"]
+    is_whole = "expected an integer of 64 bits, but got 3.0" in fourth.get("error", "")
     earlier = third["bytes"] or ((had_tie or is_whole) and strict["bytes"])  # 0.3.0 may reject too
     if strict["bytes"] not in (fourth["bytes"], (had_no_schema or had_tie or is_whole) and earlier):
         return "strict_values differs from 0.4.0"

@@ -200,3 +200,10 @@ def test_model_that_pydantic_fails_to_read_is_rejected_with_a_reason():
 
     with pytest.raises(SchemaMismatchError, match="Order would not read it back"):
         write_json(order(price=aliased(amount=1)))
+
+
+@pytest.mark.parametrize("value", [5, (1, True)])
+def test_union_of_a_tuple_and_a_constrained_type_arrives(value):
+    cls = of(Annotated[int, msgspec.Meta(ge=0)] | tuple[int, bool])
+
+    assert_same(json_reader(cls)(write_json(cls(value))), cls(value))

@@ -289,7 +289,8 @@ class _Readers:
 
     def of(self, shape: Shape, *, is_checked: bool = True) -> Read:  # noqa: PLR0911
         """``is_checked`` says that the shape is inside a class, whose values the sender checks."""
-        if not renames_fields(shape) and (is_checked or not _has_open_union(shape)):
+        is_special = renames_fields(shape) or _crashes_msgspec(shape)
+        if not is_special and (is_checked or not _has_open_union(shape)):
             if shape.in_pydantic:
                 return _decode
             with suppress(TypeError):
@@ -395,6 +396,15 @@ class _Readers:
     def _member(self, shape: shapes.Class) -> Read:
         """Return a reader that builds the class, also inside a pydantic model."""
         return self._class(shape) if shape.in_pydantic else self.of(shape)
+
+
+def _crashes_msgspec(shape: Shape) -> bool:
+    """A union of ``tuple[A, B]`` and a member with a constraint corrupts memory in msgspec 0.23."""
+    return any(
+        any(isinstance(one, shapes.Row) for one in members)
+        and any(isinstance(it, msgspec.Meta) for one in members for it in get_args(one.annotation))
+        for members in (shapes.members_of(each) for _, each in shapes.parts_of(shape))
+    )
 
 
 def _has_open_union(shape: Shape) -> bool:
