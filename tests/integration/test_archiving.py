@@ -77,11 +77,12 @@ async def test_records_move_to_the_store_and_leave_it_when_they_are_deleted(tmp_
         await fill(cluster)
         await until(lambda: local_bytes(cluster) == 0)
         assert archived_numbers(store) == list(range(RECORDS))
+        committed = chunks_in(store)  # What a starved upload left may stay until the daily sweep.
 
         async with Admin(cluster.bootstrap) as admin:
             assert (await admin.list_offsets({EVENTS: EARLIEST}))[EVENTS].offset == 0
             assert await admin.delete_records({EVENTS: RECORDS}) == {EVENTS: RECORDS}
-            await until(lambda: not chunks_in(store))
+            await until(lambda: not any(each.exists() for each in committed))
 
 
 async def test_objects_of_a_deleted_topic_leave_the_store(tmp_path):
