@@ -75,6 +75,9 @@ from ottla.v1.backups_pb2 import (
 HOLD_MS: Final = 2_000
 """How long transactions wait at most if the backup hangs or is killed during step 4."""
 
+LONG_HOLD_MS: Final = 5_000
+"""The same, after a slow broker or link has outlasted a hold. Brokers accept no more."""
+
 LAG_POLL_MS: Final = 50
 """A leader gets :data:`HOLD_MS` to apply some metadata. A new attempt would ask for newer metadata,
 which a busy leader lacks again."""
@@ -183,6 +186,7 @@ class Cutter:
         self._uncountable: set[TopicPartition] = set()
         """Logs with damage. Their copy finds it too."""
         self._awaits_markers = True
+        self._hold_ms = HOLD_MS
         self._lists_again = False
         """Whether partitions were created during an attempt."""
 
@@ -283,7 +287,7 @@ class Cutter:
         ranges = {each: range(starts[each], end) for each, end in first_ends.items()}
         records = await self._leaders.count(ranges, omits_unknown=True)
         try:
-            time_ms = await self._settle(before, hold_ms=HOLD_MS)
+            time_ms = await self._settle(before, hold_ms=self._hold_ms)
             ends = await self._ends_between_commits(before, starts)
         finally:
             await self._release(before)
@@ -350,9 +354,10 @@ class Cutter:
             return await self._all_ends(metadata, partitions)
         coordinators = [each for each in metadata.partitions() if each.topic == TRANSACTION_STATE]
         decided = await self._leaders.offsets(coordinators, LATEST)
-        await self._settle(metadata, hold_ms=HOLD_MS)
+        await self._settle(metadata, hold_ms=self._hold_ms)
         ends = await self._all_ends(metadata, partitions)
         if await self._leaders.offsets(coordinators, LATEST) != decided:
+            self._hold_ms = LONG_HOLD_MS
             raise _NotConsistentError(
                 "transactions continued while the ends of the logs were read; "
                 + (
@@ -371,7 +376,7 @@ class Cutter:
             return Ends(ends, listed, {})
         if internal := [each for each in added if each.topic in INTERNAL_TOPICS]:
             raise _were_created(internal)  # their ends must be read first
-        await self._await_leaders(listed, hold_ms=HOLD_MS)
+        await self._await_leaders(listed, hold_ms=self._hold_ms)
         return Ends(ends, listed, await self._ends(added))
 
     async def _ends(self, partitions: Collection[TopicPartition]) -> dict[TopicPartition, int]:

@@ -129,6 +129,19 @@ async def test_backup_without_a_consistent_cut_fails_at_its_timeout(settled, is_
 
 
 @in_virtual_time
+async def test_transactions_are_held_longer_after_a_hold_was_too_short():
+    def continue_after_a_short_hold():
+        if cluster.requests("settle")[-1].hold_ms < 4_000:
+            cluster.write(1, where=STATE)
+
+    cluster = Scripted()
+    cluster.create(TRANSACTION_STATE)
+    cluster.always("latest", continue_after_a_short_hold)
+
+    assert (await cluster.back_up()).has_whole_commits
+
+
+@in_virtual_time
 async def test_broker_of_0_3_0_is_asked_again_with_the_time():
     cluster = Scripted()
     cluster.settled = {"has_settled_all": False}

@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from ottla.backup.cut import LONG_HOLD_MS
 from ottla.client.admin.session import session_of
 from ottla.model.errors import InvalidRequestError
 from ottla.v1.backups_pb2 import SettleTransactionsRequest
@@ -25,11 +26,11 @@ async def open_transaction(cluster):
 
 async def test_commit_waits_until_the_hold_is_released(source):
     producer = await open_transaction(source)
-    await hold(source, 5_000)
+    await hold(source, LONG_HOLD_MS)
     commit = asyncio.create_task(producer.commit_transaction())
 
     for _ in range(20):
-        await hold(source, 5_000)
+        await hold(source, LONG_HOLD_MS)
     assert not commit.done()
 
     await hold(source, 0)
@@ -46,7 +47,7 @@ async def test_hold_of_a_killed_backup_expires(source):
     assert await source.values("web") == [b"a"]
 
 
-@pytest.mark.parametrize("hold_ms", [-1, 5_001])
+@pytest.mark.parametrize("hold_ms", [-1, LONG_HOLD_MS + 1])
 async def test_hold_is_bounded(source, hold_ms):
     with pytest.raises(InvalidRequestError, match="specify 0 to 5000"):
         await hold(source, hold_ms)
