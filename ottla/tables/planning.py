@@ -7,11 +7,14 @@ type alone: ``n = 1.5`` is false for integers. Such a column is checked against 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from typing import Final
 
 import pyarrow as pa
 
+from ottla.model.wording import named
 from ottla.tables.column_types import NULL, fields_of
 from ottla.tables.datasets import Dataset
 from ottla.tables.decoding import column_name
@@ -21,6 +24,10 @@ from ottla.tables.rewriting import Rewriter
 from ottla.tables.statements import Statement
 from ottla.tables.syntax import Syntax
 from ottla.tables.topic import Topic, restart_for
+
+_ABOUT_ARGUMENTS: Final = re.compile(
+    r"(Conversion|Invalid Input|Out of Range|Mismatch Type) Error|Binder Error: .*(cast|type)"
+)
 
 
 class Planner:
@@ -94,26 +101,34 @@ class Planner:
             found = sorted(self._rewriter.rules.notes())
             for topic, dataset in zip(self.topics, self.datasets, strict=True):
                 is_described = self._statement.needs_all_records
-                found += topic.doubts(topic.decoder.columns if is_described else dataset.scanned)
+                used = {*dataset.scanned, *map(column_name, self._named(topic))}
+                found += topic.doubts(topic.decoder.columns if is_described else used)
             return list(dict.fromkeys(found))
 
     def hints(self, error: str) -> list[str]:
         """Return what may have caused an error of DuckDB."""
         with self._locked():
-            notes, hints = self.notes(), self._rewriter.rules.hints
+            notes, hints, texts = self.notes(), self._rewriter.rules.hints, set()
             for field in self._rewriter.expressions.named:
                 evidence = field.topic.natural.watched.get(field.path)
                 if evidence and (kind := evidence.type) and _may_concern(error, kind.name):
                     hints.add(f"column {field.name} is a {kind.name}; write ::text for its text")
+                if field.kind in TEXTS or (evidence and evidence.type):
+                    texts.add(field.name)
+            if texts and not hints and _ABOUT_ARGUMENTS.search(error):
+                hints.add(
+                    f"the type of {named(sorted(texts))} follows from the values and their use; "
+                    f"cast to choose it, as in {min(texts)}::text or {min(texts)}::double"
+                )
             return notes + sorted(hints)
 
     def _alternative_plans(self) -> Iterator[None]:
         """Some SQL takes no map for a struct, or no conversion in the place of a column."""
-        edited, named = self._rewriter.rules.edited, self._rewriter.expressions.named
+        edited, used = self._rewriter.rules.edited, self._rewriter.expressions.named
         for topic in self.topics:
             topic.decoder.allows_maps = False
         yield
-        for fields in (edited, edited | named):
+        for fields in (edited, edited | used):
             self._converted = {each for each in fields if each.kind in TEXTS}
             yield
 

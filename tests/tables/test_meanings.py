@@ -83,6 +83,11 @@ def test_slice_of_a_typed_number_fails_with_a_remedy(topics, table):
         answer(topics, "select id[1:2] from T", table, typed=True)
 
 
+def test_failure_that_names_no_type_has_a_remedy_too(topics, table):
+    with pytest.raises(tables.TableError, match=r"(?s)too short.*cast to choose it, as in id::"):
+        answer(topics, "select jaccard(id, '') from T", table)
+
+
 def test_word_for_a_missing_number_is_null_with_a_note(topics, table, caplog):
     query = "select max(delay), avg(delay) from T where delay <> 'NA'"
 
@@ -134,6 +139,13 @@ def test_digits_are_a_key_in_json_with_a_note(topics, table, caplog, part):
 def test_typed_read_names_the_texts_that_it_makes_equal(topics, table, caplog):
     topics.read(table, columns=["version"], typed=True)
 
+    assert "'17.1' and '17.10' (partition 0, offset 1) are equal" in caplog.text
+
+
+def test_column_that_duckdb_need_not_read_has_its_note(topics, table, caplog):
+    query = "select count(*) from T where version between '17.1' and '9.3'"
+
+    assert answer(topics, query, table, typed=True) == [0]
     assert "'17.1' and '17.10' (partition 0, offset 1) are equal" in caplog.text
 
 
