@@ -94,8 +94,10 @@ def due_compaction(
     if not clean and not dirty:
         return None
     ratio = progress_of(closed, done, config, now_ms=now_ms).dirty_ratio
-    # A tombstone that is retained for a replica would make the log due again and again.
-    horizon_ms = done.horizon_ms if done.offset <= removable_before else None
+    # A tombstone that is retained for a replica would make the log due again and again. And a pass
+    # that ends early, as before a restarted replica has synced, would forget the later horizons.
+    reachable_before = min(removable_before, (dirty or clean)[-1].next_offset)
+    horizon_ms = done.horizon_ms if done.offset <= reachable_before else None
     is_late = (horizon_ms is not None and now_ms - horizon_ms >= config.delete_retention_ms) or any(
         segment.oldest_ms != NO_TIMESTAMP_MS
         and now_ms - segment.oldest_ms > config.lag_max_ms - config.lead_ms

@@ -76,6 +76,12 @@ def test_overdue_tombstone_makes_a_clean_log_due(overdue_ms, is_due):
     assert (due(segments(50), done, delete_retention_ms=100) is not None) is is_due
 
 
+def test_overdue_tombstone_waits_until_all_of_the_compacted_part_can_be_read():
+    done = CompactedTo(offset=20, horizon_ms=0)
+
+    assert due(segments(50), done, delete_retention_ms=100) is None
+
+
 def test_log_without_closed_segments_is_never_due():
     assert due([], CompactedTo(offset=10, horizon_ms=0), delete_retention_ms=0) is None
 
