@@ -149,8 +149,9 @@ class ClusterMetadata:
 
 
 def _addresses(brokers: Iterable[cluster_pb2.Broker]) -> dict[int, Address]:
-    # A fenced broker is known, but serves no clients.
-    return {broker.id: Address(broker.host, broker.port) for broker in brokers if not broker.fenced}
+    # A fenced broker is known, but serves no clients. A demoted one may be slow, so it comes last.
+    ordered = sorted(brokers, key=lambda broker: broker.HasField("demotion"))
+    return {broker.id: Address(broker.host, broker.port) for broker in ordered if not broker.fenced}
 
 
 def _leaders(topic: topics_pb2.DescribeTopicsResponse.Topic, offset: int) -> TopicLeaders:

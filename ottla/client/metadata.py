@@ -21,6 +21,7 @@ from __future__ import annotations
 
 import asyncio
 import math
+from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from contextlib import asynccontextmanager, suppress
 from typing import Final
@@ -104,6 +105,7 @@ class MetadataCache:
         self._to_create: set[str] = set()
         """See :meth:`create_if_missing`."""
         self._turn = 0
+        self._timeouts: Counter[Address] = Counter()
         self._runs = False
         self._requested = asyncio.Event()
         self._refreshing = asyncio.Lock()
@@ -246,9 +248,16 @@ class MetadataCache:
         return self.paths.explained(address, reason)
 
     def addresses(self) -> list[Address]:
-        """Return where a broker may be: known ones, bootstrap addresses, then foreign ones."""
+        """Return where a broker may be: known ones, then bootstrap addresses.
+
+        Those that left requests unanswered come later, and those of other clusters last.
+        """
         found = dict.fromkeys([*self.snapshot.brokers.values(), *self._bootstrap])
-        return sorted(found, key=self._identity.is_foreign)
+        return sorted(found, key=lambda it: (self._identity.is_foreign(it), self._timeouts[it]))
+
+    def timed_out(self, address: Address) -> None:
+        """Note that a broker is connected, but did not respond in time."""
+        self._timeouts[address] += 1
 
     def want(self, topics: Iterable[str]) -> None:
         """Make these topics part of every refresh, without waiting for the next."""

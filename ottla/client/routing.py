@@ -15,7 +15,7 @@ from ottla.client.addresses import Address
 from ottla.client.backoff import Retries
 from ottla.client.cluster_metadata import ClusterMetadata
 from ottla.client.connections import BrokerConnection, Connections
-from ottla.client.errors import WrongClusterError
+from ottla.client.errors import NoResponseError, WrongClusterError
 from ottla.client.metadata import MetadataCache
 from ottla.client.rpc import call, error_from_message
 from ottla.client.settings import ConnectionSettings
@@ -79,6 +79,8 @@ async def call_any_broker(
                 raise
             turn = 0  # that address is the last now
         except OttlaError as error:
+            if isinstance(error, NoResponseError):
+                metadata.timed_out(connection.address)
             await retries.wait_or_raise(error)
 
 

@@ -1,13 +1,17 @@
-"""A request that any broker can answer leaves the broker time to say why it could not."""
+"""A request that any broker can answer avoids slow brokers, and leaves time for a refusal."""
 
 from __future__ import annotations
 
 from typing import Any, cast
 
+import pytest
+
 from ottla.client.admin.session import AdminSession
 from ottla.client.connections import BrokerConnection
+from ottla.client.errors import NoResponseError
 from ottla.client.routing import LAST_WORD_MS
 from ottla.client.settings import ConnectionSettings, read_settings
+from ottla.v1.cluster_pb2 import Broker, Demotion, DescribeClusterResponse
 
 
 class Answering:
@@ -35,3 +39,40 @@ async def test_broker_that_waits_as_long_as_the_request_may_take_stays_in_contac
         await session.stop()
 
     assert 2.0 < method.timeout_s <= 2.0 + LAST_WORD_MS / 1000
+
+
+async def port_that_responds(session, *, silent=()):
+    def chosen(connection):
+        async def method(_, **__):
+            if connection.address.port in silent:
+                raise NoResponseError("no response")
+            return connection.address.port
+
+        return method
+
+    return await session.call_any(chosen, "question")
+
+
+@pytest.fixture
+async def session():
+    addresses = "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3"
+    session = AdminSession(read_settings(ConnectionSettings, addresses, {"request_timeout_ms": 1}))
+    yield session
+    await session.stop()
+
+
+async def test_brokers_that_did_not_respond_in_time_get_no_further_requests(session):
+    for _ in range(2):
+        with pytest.raises(NoResponseError):
+            await port_that_responds(session, silent={1, 2})
+
+    assert await port_that_responds(session, silent={1, 2}) == 3
+
+
+async def test_demoted_broker_is_not_asked_while_another_responds(session):
+    brokers = [Broker(id=n, host="127.0.0.1", port=n) for n in (1, 2)]
+    brokers[0].demotion.cause = Demotion.DISK
+    known = session.metadata.snapshot
+    session.metadata.snapshot = known.with_cluster(DescribeClusterResponse(brokers=brokers))
+
+    assert await port_that_responds(session) == 2
