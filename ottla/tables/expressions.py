@@ -342,6 +342,8 @@ class Expressions:
             is_text = kinds & {"VARCHAR", "JSON"} and not isinstance(each.origin, list)
             if kinds & {"DATE", "BIGINT"} and type_of(each.origin):  # as in strftime and hex
                 is_text = False
+            if _SEARCHES.fullmatch(name) and isinstance(arguments[0].origin, dict):  # in a row
+                is_text = False
             is_written = results <= {"VARCHAR", "JSON"} and is_any
             if is_text or is_written or _TAKES_TEXT.fullmatch(name):
                 if any(o.is_aggregate for o in overloads):
