@@ -237,7 +237,8 @@ class Expressions:
         rules.match([each.origin for each in self.operands(node.get("partitions"), scope)])
         keys = self.operands([node.get(each) for each in _KEYS], scope)
         # With "within group", the key is the result. With "distinct", it must be an argument.
-        is_result = name in ("quantile_disc", "mode") and node["class"] == "FUNCTION" and keys
+        lacks_value = (name, len(arguments)) in (("quantile_disc", 1), ("mode", 0))
+        is_result = lacks_value and node["class"] == "FUNCTION" and keys
         for key in keys:
             rules.order_whole(key.origin) if is_result or node["distinct"] else rules.order(key)
         if is_result or not arguments:

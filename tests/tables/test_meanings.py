@@ -39,6 +39,7 @@ def table(topics):
         ("select placed::date::text, month(placed) from T", ["2026-02-01", 2]),
         ("select max(n_1) from (select 1 as n, (select max(n) from T) as n)", ["100"]),
         ("select count(*) from T where n <> '9'", [2]),
+        ("select quantile_disc(n, 1 order by id) from T", [100]),
         ("select count(*) from T where contains((9.5::double, 1::double), price)", [2]),
         ("select max(nullif(due, '2014-01-01')) from T", ["16.06.2013"]),
         ("select price, list_sum([price, price]) from T order by price desc", ["120.50", 241]),
