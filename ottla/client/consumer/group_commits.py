@@ -166,9 +166,15 @@ class GroupCommits:
             task.exception()  # a caller that waited got it; else it does not matter
 
     async def settled(self) -> None:
-        """Wait for the commits that are under way; each ends after ``request_timeout_ms``."""
-        while self._under_way:
+        """Wait for the commits that are under way now, and for a moment with none in flight.
+
+        Each ends after ``request_timeout_ms``. Later ones do not count, because a busy application
+        asks for the next as soon as one has ended.
+        """
+        if self._under_way:
             await asyncio.wait(set(self._under_way))
+        async with self._lock:
+            return
 
     async def _commit(self, offsets: Offsets) -> None:
         memberships, topic_ids = self._memberships, dict(self._member.owned)

@@ -334,6 +334,21 @@ async def test_partition_goes_only_when_commits_of_it_are_answered(trio: FakeClu
             await until(lambda: len(other.assignment()) == 1)
 
 
+async def test_member_that_commits_without_a_pause_gives_partitions_up(trio: FakeCluster) -> None:
+    async with member(trio, "web", enable_auto_commit=False) as busy:
+        await reads(busy, ALL)
+        other = member(trio, "web")
+        joining = asyncio.create_task(other.start())
+
+        async with asyncio.timeout(30):
+            while (kept := busy.assignment()) == ALL:
+                await busy.commit({WEB_0: OffsetAndMetadata(0)})
+        await joining
+        await other.stop()
+
+    assert len(kept) == 2
+
+
 # --- When it ends ---------------------------------------------------------------------------------
 
 
