@@ -82,12 +82,12 @@ class Interruptible:
         """Make the current task interruptible, unless it is a stream that only watches the gate."""
         if not is_stream or self.method in _ALL_ROUTED:
             self._task = asyncio.current_task()
-            self._calls.interruptible.add(self)
+            self._calls.interruptible[self] = None
 
     def interrupt(self, reason: str) -> None:
         """Cancel the work."""
         assert self._task is not None, "not being served"
-        self._calls.interruptible.discard(self)
+        self._calls.interruptible.pop(self, None)
         self._error = RequestTimedOutError(
             f"the request was interrupted, and may still take effect: {reason}"
         )
@@ -95,7 +95,7 @@ class Interruptible:
 
     def end(self, error: BaseException | None) -> BaseException | None:
         """Return the error for the client, given the one that has ended the work."""
-        self._calls.interruptible.discard(self)
+        self._calls.interruptible.pop(self, None)
         if self._error is not None and isinstance(error, asyncio.CancelledError):
             assert self._task is not None
             if not self._task.uncancel():  # otherwise the client has cancelled it too
@@ -111,7 +111,7 @@ class Interruptible:
         except asyncio.CancelledError as error:
             raise self.end(error) or error from None
         finally:
-            self._calls.interruptible.discard(self)
+            self._calls.interruptible.pop(self, None)
 
 
 class Calls:
@@ -130,8 +130,9 @@ class Calls:
         """Finds out who calls; ``None``: not needed."""
         self.connections: Connections | None = None
         """Bounds those of each client; ``None``: nobody does."""
-        self.interruptible: Final[set[Interruptible]] = set()
-        """The calls being served, except most streams, which watch the gate."""
+        self.interruptible: Final[dict[Interruptible, None]] = {}
+        """The calls being served, except most streams, which watch the gate. They are in order, so
+        that a simulation is repeatable."""
         self.staleness: Staleness | None = None
         """Why this broker's metadata is stale."""
         self.has_controller: Callable[[], bool] = bool
@@ -157,7 +158,7 @@ class Calls:
         """
         calls = self.interruptible.copy()
         await self.wait_idle(timeout_ms=INTERRUPT_GRACE_MS)
-        for call in calls & self.interruptible:
+        for call in [each for each in calls if each in self.interruptible]:
             call.interrupt(reason)
 
     def interrupt_routed(self, reason: str) -> None:

@@ -146,7 +146,7 @@ class RaftDriver:
         self._read_image = read_image
         self._loop = asyncio.get_running_loop()
         self._worker = worker or WorkerThread[Request]("ottla-raft")
-        self._waiting: set[asyncio.Future[Proposed]] = set()
+        self._waiting: dict[asyncio.Future[Proposed], None] = {}
         self._arrivals: dict[BrokerId, _Arrivals] = {}
         self._may_not_wait = threading.Event()
         self._may_not_wait.set()
@@ -276,7 +276,7 @@ class RaftDriver:
                 f"{METADATA_PROPOSALS_MAX} metadata changes are already waiting; retry"
             )
         future: asyncio.Future[Proposed] = self._loop.create_future()
-        self._waiting.add(future)
+        self._waiting[future] = None
 
         def answered(outcome: Outcome, answer: bytes) -> None:
             self._notes.answers.append((future, Proposed(outcome, answer)))
@@ -291,7 +291,7 @@ class RaftDriver:
                 "take effect"
             ) from None
         finally:
-            self._waiting.discard(future)
+            self._waiting.pop(future, None)
 
     def _arrive(self, notes: _Notes) -> None:
         self._notes_to_deliver.append(notes)
