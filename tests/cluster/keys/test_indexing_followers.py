@@ -56,6 +56,18 @@ async def test_a_follower_in_sync_is_indexing_only_if_it_lags_by_more_than_a_bur
         assert pair.second.indexes.is_behind(following) is is_behind
 
 
+async def test_asking_whether_an_index_is_behind_does_not_make_a_transaction_stable(pair):
+    node, partition = pair.first, pair.first.partition
+    node.write(b"a", b"1", transaction=7)
+    await node.put(b"b", b"2")
+    await pair.two.disconnect()
+    node.end(7)
+
+    node.indexes.of(partition).check_is_behind(is_in_sync=True)
+
+    assert partition.log.last_stable_offset(partition.high_watermark) == 0
+
+
 async def test_nothing_is_reported_while_older_brokers_may_run(pair):
     await pair.put(metadata_level=INDEXING_REPLICAS - 1)
     assert await rejoin(pair) == ((ME, OTHER), set())
