@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 import struct
 
 import pytest
@@ -305,6 +306,27 @@ def test_oldest_of_several_transactions_counts(states: ProducerStates) -> None:
 
     assert states.first_unstable_offset(Offset(12)) == 10
     assert states.first_unstable_offset(Offset(13)) == 11
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_first_unstable_offset_is_right_at_any_high_watermark_in_any_order(states, seed):
+    dice, open_, ended, committed = random.Random(seed), {}, [], 0
+    for offset in range(100):
+        producer = dice.randrange(5)
+        if producer in open_:
+            header = marker(offset=offset, producer=producer)
+            states.end_transaction(header, coordinator_epoch=0, aborted=False)
+            ended.append((open_.pop(producer), offset))
+        else:
+            states.append(batch(offset, offset=offset, transactional=True, producer=producer))
+            open_[producer] = offset
+        if dice.random() < 0.05:
+            committed = dice.randint(committed, offset)
+            states.forget_transactions(committed)
+
+        asked = dice.randint(committed, offset + 1)
+        unstable = [*open_.values(), *(first for first, last in ended if last >= asked)]
+        assert states.first_unstable_offset(asked) == min(unstable, default=None)
 
 
 def test_aborted_transaction_made_the_log_stable_up_to_the_next_open_one(

@@ -146,9 +146,7 @@ class KeyIndex:
         if not self._has_log:
             return True
         indexed = max(self.end_offset, log.log_start_offset)
-        # last_stable_offset(log_end_offset) would forget transactions with uncommitted markers.
-        oldest = log.producer_states.oldest_open_transaction()
-        indexable = log.log_end_offset if oldest is None else max(oldest[0], log.log_start_offset)
+        indexable = log.last_stable_offset(log.log_end_offset)
         if not is_in_sync or indexable - indexed > 2 * sizes.lag_offsets:
             self._ready_offset = indexable
         is_behind = indexed < min(self._ready_offset, indexable)

@@ -40,9 +40,11 @@ log below its offset. It has only the last of the five batches; the others are i
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby, islice
+from operator import attrgetter
 from struct import Struct
 from typing import Final, NamedTuple
 
@@ -159,7 +161,7 @@ class ProducerStates:
         self._producers_max = producers_max
         self._producers: dict[int, _Producer] = {}  # the longest silent first
         self._open: SortedDict[Offset, ProducerId] = SortedDict()  # by first offset
-        self._completed: SortedDict[Offset, Offset] = SortedDict()  # first offset: marker's
+        self._completed: list[CompletedTransaction] = []  # see _remember
 
     def __len__(self) -> int:
         return len(self._producers)
@@ -351,22 +353,36 @@ class ProducerStates:
         if first_offset == NO_OFFSET:
             return None
         del self._open[first_offset]
-        self._completed[first_offset] = Offset(header.base_offset)
-        return CompletedTransaction(producer_id, first_offset, Offset(header.base_offset), aborted)
+        ended = CompletedTransaction(producer_id, first_offset, Offset(header.base_offset), aborted)
+        self._remember(ended)
+        return ended
+
+    def _remember(self, ended: CompletedTransaction) -> None:
+        """Keep a transaction until its marker is committed.
+
+        Those that lie within it hold back nothing more. Without them, both the first offsets and
+        the markers ascend, so the first with an uncommitted marker is also the oldest.
+        """
+        while self._completed and self._completed[-1].first_offset > ended.first_offset:
+            self._completed.pop()
+        self._completed.append(ended)
 
     # --- The last stable offset ---------------------------------------------------------
 
     def first_unstable_offset(self, high_watermark: Offset) -> Offset | None:
         """Return where the oldest transaction began whose outcome is not yet committed.
 
-        ``None`` if there is none. Forgets the transactions whose markers are below
-        ``high_watermark``, so it must not be ahead of the true one.
+        ``None`` if there is none.
         """
         if not self._open and not self._completed:
             return None
-        self.forget_transactions(high_watermark)
-        oldest = [view.peekitem(0)[0] for view in (self._open, self._completed) if view]
+        oldest: list[Offset] = [self._open.peekitem(0)[0]] if self._open else []
+        if (index := self._count_ended_below(high_watermark)) < len(self._completed):
+            oldest.append(self._completed[index].first_offset)
         return min(oldest, default=None)
+
+    def _count_ended_below(self, offset: Offset) -> int:
+        return bisect_left(self._completed, offset, key=attrgetter("last_offset"))
 
     @property
     def has_completed_transactions(self) -> bool:
@@ -417,9 +433,7 @@ class ProducerStates:
 
     def forget_transactions(self, offset: Offset) -> None:
         """Forget the transactions with markers below ``offset``, which is committed or deleted."""
-        for first_offset, marker_offset in list(self._completed.items()):
-            if marker_offset < offset:
-                del self._completed[first_offset]
+        del self._completed[: self._count_ended_below(offset)]
 
     def clear(self) -> None:
         """Forget everything. To truncate: clear, load the snapshot below, append what follows."""
