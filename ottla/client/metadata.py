@@ -21,7 +21,6 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from contextlib import asynccontextmanager, suppress
 from typing import Final
@@ -59,6 +58,10 @@ every broker well within this, and a mistyped name is reported soon."""
 
 PATIENCE_MS: Final = 1_000
 """How long a broker may take to respond before another is asked too."""
+
+AVOID_MS: Final = 300_000
+"""For how long after a timeout other brokers are preferred. Much longer than a request's default
+timeout, so that a broker that stays slow costs few requests."""
 
 STORAGE_ERROR_WAIT_MS: Final = 1_000
 """How long the leader's disk may have failed before the reader gets the error: time for another
@@ -105,7 +108,7 @@ class MetadataCache:
         self._to_create: set[str] = set()
         """See :meth:`create_if_missing`."""
         self._turn = 0
-        self._timeouts: Counter[Address] = Counter()
+        self._avoided_until_ms: dict[Address, float] = {}
         self._runs = False
         self._requested = asyncio.Event()
         self._refreshing = asyncio.Lock()
@@ -250,14 +253,19 @@ class MetadataCache:
     def addresses(self) -> list[Address]:
         """Return where a broker may be: known ones, then bootstrap addresses.
 
-        Those that left requests unanswered come later, and those of other clusters last.
+        Those that timed out recently come later, and those of other clusters last.
         """
-        found = dict.fromkeys([*self.snapshot.brokers.values(), *self._bootstrap])
-        return sorted(found, key=lambda it: (self._identity.is_foreign(it), self._timeouts[it]))
+        now_ms = self._connections.now_ms()
+
+        def rank(address: Address) -> tuple[bool, float]:
+            usable_ms = max(now_ms, self._avoided_until_ms.get(address, now_ms))
+            return self._identity.is_foreign(address), usable_ms
+
+        return sorted(dict.fromkeys([*self.snapshot.brokers.values(), *self._bootstrap]), key=rank)
 
     def timed_out(self, address: Address) -> None:
         """Note that a broker is connected, but did not respond in time."""
-        self._timeouts[address] += 1
+        self._avoided_until_ms[address] = self._connections.now_ms() + AVOID_MS
 
     def want(self, topics: Iterable[str]) -> None:
         """Make these topics part of every refresh, without waiting for the next."""

@@ -7,8 +7,9 @@ from typing import Any, cast
 import pytest
 
 from ottla.client.admin.session import AdminSession
-from ottla.client.connections import BrokerConnection
+from ottla.client.connections import BrokerConnection, Connections
 from ottla.client.errors import NoResponseError
+from ottla.client.metadata import AVOID_MS
 from ottla.client.routing import LAST_WORD_MS
 from ottla.client.settings import ConnectionSettings, read_settings
 from ottla.v1.cluster_pb2 import Broker, Demotion, DescribeClusterResponse
@@ -67,6 +68,26 @@ async def test_brokers_that_did_not_respond_in_time_get_no_further_requests(sess
             await port_that_responds(session, silent={1, 2})
 
     assert await port_that_responds(session, silent={1, 2}) == 3
+
+
+class Timed(Connections):
+    time_ms = 0
+
+    def now_ms(self):
+        return self.time_ms
+
+
+def test_broker_that_timed_out_regains_its_rank_later():
+    settings = read_settings(ConnectionSettings, "127.0.0.1:1,127.0.0.1:2", {})
+    connections = Timed(settings)
+    metadata = AdminSession(settings, connections).metadata
+    first, second = metadata.addresses()
+    metadata.timed_out(first)
+
+    connections.time_ms = AVOID_MS - 1
+    assert metadata.addresses() == [second, first]
+    connections.time_ms = AVOID_MS
+    assert metadata.addresses() == [first, second]
 
 
 async def test_demoted_broker_is_not_asked_while_another_responds(session):
