@@ -32,7 +32,8 @@ PATIENT_MS: Final = 60_000
 VALUE_BYTES: Final = (10, 10, 10, 2_000)
 """Some records are larger than a packet."""
 
-_LIMITS: Final = AcquireLimits(max_wait_ms=150, max_records=20, max_bytes=20_000)
+_LIMITS: Final = AcquireLimits(max_wait_ms=500, max_records=20, max_bytes=20_000)
+"""Each attempt has a new session, so the wait must cover a distant leader's verification of it."""
 
 
 class Operation(NamedTuple):
