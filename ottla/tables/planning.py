@@ -25,9 +25,13 @@ from ottla.tables.statements import Statement
 from ottla.tables.syntax import Syntax
 from ottla.tables.topic import Topic, restart_for
 
-_ABOUT_ARGUMENTS: Final = re.compile(
-    r"(Conversion|Invalid Input|Out of Range|Mismatch Type) Error|Binder Error: .*(cast|type)"
-)
+_ABOUT_VALUES: Final = "(Conversion|Invalid Input|Out of Range|Mismatch Type) Error"
+
+ABOUT_TYPES: Final = re.compile(f"{_ABOUT_VALUES}|Binder Error")
+"""The errors of DuckDB that other types of columns may prevent."""
+
+_ABOUT_ARGUMENTS: Final = re.compile(f"{_ABOUT_VALUES}|Binder Error: .*(cast|type)")
+"""Those of them that a cast may prevent."""
 
 
 class Planner:

@@ -25,7 +25,7 @@ from ottla.tables.decoding import OnError
 from ottla.tables.empty_topics import assume_columns
 from ottla.tables.engine import connect
 from ottla.tables.errors import TableError
-from ottla.tables.planning import Planner
+from ottla.tables.planning import ABOUT_TYPES, Planner
 from ottla.tables.reading import SKIPPED, TABLE_BYTES_MAX, collected, log_note, log_skipped
 from ottla.tables.results import distinct_names, with_json
 from ottla.tables.statements import statement_of
@@ -38,11 +38,6 @@ RESULT_BATCH_ROWS: Final = 20_000
 
 CANDIDATES_MAX: Final = 5
 """Signatures in the error for a function's arguments. The operator + has dozens."""
-
-_ABOUT_TYPES: Final = re.compile(
-    "(Binder|Conversion|Invalid Input|Out of Range|Mismatch Type) Error"
-)
-"""The errors of DuckDB that other types of columns may prevent."""
 
 
 def sql(
@@ -189,7 +184,7 @@ class _Execution:
 
     def _failure(self, error: Exception) -> Exception:
         planner, text = self._planner, self._explain(error)
-        is_about_types = _ABOUT_TYPES.search(str(error))
+        is_about_types = ABOUT_TYPES.search(str(error))
         if is_about_types and (
             planner.learn_all() or assume_columns(planner.topics, self._try_without_records)
         ):
