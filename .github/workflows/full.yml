@@ -29,7 +29,9 @@ jobs:
         run: |
           read -ra parts <<<"$PARTS"
           matrix=$(.ci/full --matrix "${parts[@]}")
-          printf 'matrix=%s\nfirst-seed=%s\n' "$matrix" "$(date +%s)" >>"$GITHUB_OUTPUT"
+          seed=$(date +%s)
+          if [ "$GITHUB_REF_TYPE" = tag ]; then seed=; fi # a release has its own seeds
+          printf 'matrix=%s\nfirst-seed=%s\n' "$matrix" "$seed" >>"$GITHUB_OUTPUT"
         env:
           PARTS: ${{ inputs.parts }}
 

@@ -10,7 +10,7 @@ A part reports that it cannot run by printing "not run: REASON" and exiting with
 
 environment:
   SEED_COUNT   seeds per simulation profile (default: 50)
-  FIRST_SEED   the first seed (default: derived from the source, so that a failure repeats)
+  FIRST_SEED   the first seed (default: the next release's, in scripts/full/parts.py)
   LOGS         the directory for outputs and results (default: build/full); clones can share it
   RECORD=1     keeps the scores of the compatibility suites in compat/recorded
 """
@@ -31,7 +31,7 @@ from pathlib import Path
 
 from compat.checkout import NoCommitError, commit_if_clean
 from compat.verdict import NOT_RUN_STATUS
-from scripts.full.parts import JOB_OVERHEAD_MINUTES, PARTS, SEED_COUNT, Part
+from scripts.full.parts import FIRST_SEED, JOB_OVERHEAD_MINUTES, PARTS, SEED_COUNT, Part
 from scripts.full.running import FAILED, NOT_RUN, PASSED, run
 from scripts.full.source import Source
 
@@ -63,7 +63,7 @@ class Results:
         """Run a part, and keep its result."""
         file, commit = self._file(part), commit_if_clean(Path())
         file.parent.mkdir(parents=True, exist_ok=True)
-        seed = int(os.environ.get("FIRST_SEED") or int(file.name[:7], 16))
+        seed = int(os.environ.get("FIRST_SEED") or FIRST_SEED)
         command = part.command.format(seed=seed, seeds=f"{seed}-{seed + self._seed_count - 1}")
         print(f"\n== {part.name}: {command}", flush=True)
         log, started_s = self._logs / f"{part.name}.log", time.monotonic()

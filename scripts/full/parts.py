@@ -5,8 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
+FIRST_SEED: Final = 30_779_272
+"""Drawn anew for each release. It stays until then, so that a fix is tested by the seed that found
+the fault, and the host repeats what has passed locally. Nightly runs use other seeds."""
+
 SEED_COUNT: Final = 50
-"""Fresh seeds per simulation profile. A seed takes 3 to 13 s of CPU time."""
+"""Seeds per simulation profile. A seed takes 3 to 13 s of CPU time."""
 
 JOB_OVERHEAD_MINUTES: Final = 10
 """What a hosted job needs besides its part: to clone, to stop the part, and to upload the logs."""
@@ -22,7 +26,7 @@ class Part:
     minutes: int
     """The expected duration on two busy cores, after everything has been installed."""
     command: str
-    """``{seed}`` stands for a fresh seed, and ``{seeds}`` for a range of them."""
+    """``{seed}`` stands for the first seed, and ``{seeds}`` for a range of them."""
     reads: str = ""
     """Patterns of its own tests, and of the pages that they read; see :mod:`.source`."""
     is_timed: bool = False

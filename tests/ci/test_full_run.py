@@ -12,7 +12,7 @@ import pytest
 
 from ottla.model.replacing import replace
 from scripts.full.__main__ import main
-from scripts.full.parts import Part
+from scripts.full.parts import FIRST_SEED, Part
 from scripts.full.running import run
 
 CANNOT_RUN = "echo 'not run: no container engine'; exit 77"
@@ -125,16 +125,23 @@ def test_environment_cannot_narrow_a_part(project, monkeypatch):
     assert project.full("site") == 0
 
 
-def test_seeds_repeat_until_the_source_changes(project):
-    def seeds():
-        project.full("fuzz")
-        return re.findall(r"SEEDS=(\d+)-(\d+)", project.output)[0]
+def played_seeds(project):
+    project.full("fuzz")
+    return tuple(map(int, re.findall(r"SEEDS=(\d+)-(\d+)", project.output)[0]))
 
-    first, again = seeds(), seeds()
+
+def test_seeds_repeat_after_a_fix(project):
+    first = played_seeds(project)
     project.write("ottla/new.py")
 
-    assert first == again != seeds()
-    assert int(first[1]) - int(first[0]) + 1 == 50
+    assert played_seeds(project) == first == (FIRST_SEED, FIRST_SEED + 49)
+
+
+@pytest.mark.parametrize(("text", "first"), [("7", 7), ("", FIRST_SEED)])
+def test_environment_chooses_the_first_seed_unless_it_is_empty(project, monkeypatch, text, first):
+    monkeypatch.setenv("FIRST_SEED", text)
+
+    assert played_seeds(project) == (first, first + 49)
 
 
 def test_named_part_runs_again_and_its_failure_replaces_the_pass(project):
