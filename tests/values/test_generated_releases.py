@@ -64,7 +64,10 @@ def broken_rule(third, fourth, now, strict):
         return (now["family"] == "everyday" or third["returns"]) and "0.3.0 sent it"
     # 0.3.0 wrote a member of a union as the first Avro record that had its fields.
     is_random_avro = now["family"] == "random" and ", avro: " in now["case"]
-    if third.get("keeps classes"):  # by luck, if the first record could not be read
+    if "digits before the point" in fourth.get("error", "") and third["returns"]:
+        # Beside floats, 0.3.0 wrote decimals as doubles. Now only those are that fit no decimal.
+        is_plausible = now["returns"]
+    elif third.get("keeps classes"):  # by luck, if the first record could not be read
         has_same_fields = "fields" in now and now["fields"] == third.get("fields")
         is_plausible = not third["returns"] and now.get("keeps classes") and has_same_fields
     else:
