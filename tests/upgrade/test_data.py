@@ -60,14 +60,15 @@ def read(version: Version, release: Release, cluster: ClusterProcesses) -> dict[
     return version.run("read_state", *servers, release.metadata_level)
 
 
-def read_after_start(
-    version: Version, release: Release, cluster: ClusterProcesses, before: dict[str, Any]
+def read_with_release(
+    release: Release, cluster: ClusterProcesses, before: dict[str, Any]
 ) -> dict[str, Any]:
     """Read a second time if a list is incomplete.
 
-    Soon after a start, coordinators move back to their preferred brokers. For a moment, neither
-    broker lists what such a coordinator holds.
+    Soon after a start, coordinators move back to their preferred brokers. Up to 0.5.0, lists then
+    omit what such a coordinator holds.
     """
+    version = Version.of(release)
     state = read(version, release, cluster)
     if any(before[part].keys() - state[part] for part in LISTED_BY_COORDINATORS & before.keys()):
         return read(version, release, cluster)
@@ -188,7 +189,7 @@ def opened(
     left = written(release, size, tmp_path_factory.getbasetemp())[request.param]
     with cluster_of(NEW, release, size, left.directory) as cluster:
         wait_in_sync(cluster, is_throttled=True)
-        state = read_after_start(NEW, release, cluster, left.state)
+        state = read(NEW, release, cluster)
         yield Opened(cluster, left.state, state, left.noted, request.param == "killed")
 
 
@@ -334,7 +335,7 @@ def test_release_opens_what_this_version_wrote_before_the_upgrade_was_finished(
         broker.launcher = release.launch
     cluster.start()
     wait_in_sync(cluster, is_throttled=True)
-    after = read_after_start(Version.of(release), release, cluster, before)
+    after = read_with_release(release, cluster, before)
 
     assert versions_in(cluster) == {release.version}
     assert differences(before, after) == {}

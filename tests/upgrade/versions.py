@@ -30,6 +30,7 @@ SETTINGS_FROM_LEVEL = {
         "authorizer.enable": "true",
         "super.users": "User:ANONYMOUS",
         "log.cleaner.backoff.ms": "200",
+        "transaction.max.timeout.ms": "86400000",
         "transaction.state.log.num.partitions": "4",
     },
 }

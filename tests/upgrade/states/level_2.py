@@ -26,7 +26,8 @@ from ottla.client import (
 from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceType
 from ottla.model.image import QuotaEntity
 
-LONGEST_TIMEOUT_MS = 900_000
+LONGEST_TIMEOUT_MS = 86_400_000
+"""Data can wait for longer than the default maximum, 15 minutes, until a test opens it."""
 COMPACTED = {"cleanup.policy": "compact", "segment.bytes": "1048576"}
 LARGE_BYTES = 9 << 20
 GROUP = ConfigResource.group("grpc")
