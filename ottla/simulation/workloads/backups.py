@@ -87,6 +87,13 @@ class AtOnce(Executor):
         return future
 
 
+class _UntimedCalls(RetriedCalls):
+    """Calls whose result does not depend on the real clock."""
+
+    def interrupt(self) -> None:
+        """Set no deadline: no call hangs here, and all commands share one store."""
+
+
 def _unreported(_records: int, _size_bytes: int) -> None:
     """Show no progress."""
 
@@ -110,7 +117,7 @@ class BackupOperator(CoroutineClient):
         self._disk, self._bucket = SimulatedDisk(seed=seed), SimulatedStore(seed, self.world)
         self._store = BackupStore(
             self._bucket if seed % 2 else DirectoryStore(Path("/backups"), self._disk),
-            calls=RetriedCalls(AtOnce(1, "calls"), delays_s=(0, 0)),
+            calls=_UntimedCalls(AtOnce(1, "calls"), delays_s=(0, 0)),
             threads=AtOnce,
             chunk_bytes=CHUNK_BYTES,
         )
