@@ -43,13 +43,14 @@ PROFILES: Final = (
     *("restarts", "schemas", "moves", "backups", "archive", "disasters", "overload", "crowds"),
     *("keys", "clocks", "full-disks", "degraded", "mirrors"),
 )
-_PACKAGE: Final = "README.md docs/getting-started.md tests/tracing/receiver.py"
+_SIMULATION: Final = "ottla/simulation/*"
+_PACKAGE: Final = f"README.md docs/getting-started.md tests/tracing/receiver.py {_SIMULATION}"
 _DEPLOY: Final = (
     "tests/deploy/* docs/servers.md docs/kubernetes.md docs/networking.md docs/backup.md "
     "docs/connect.md"
 )
 _COMPAT: Final = "compat/suites/* compat/expectations.toml"
-_SLOW: Final = f"tests/* docs/* README.md examples/* .ci/* scripts/full/* {_COMPAT}"
+_SLOW: Final = f"tests/* docs/* README.md examples/* .ci/* scripts/full/* {_COMPAT} {_SIMULATION}"
 _LIBRDKAFKA: Final = "librdkafka,librdkafka-consumer,librdkafka-share"
 
 PARTS: Final = (
@@ -93,7 +94,7 @@ PARTS: Final = (
     Part("benchmarks", 15, "make bench-peers QUICK=1", "benchmarks/peers/*"),
     Part("bench-keys", 5, "make bench-keys SYSTEMS=ottla ROUNDS=1 SCALE=0.02", "benchmarks/keys/*"),
     *(
-        Part(f"simulate-{name}", 5, f"make simulate PROFILE={name} SEEDS={{seeds}}")
+        Part(f"simulate-{name}", 5, f"make simulate PROFILE={name} SEEDS={{seeds}}", _SIMULATION)
         for name in PROFILES
     ),
     Part("compat", 45, f"make compat WITHOUT={_LIBRDKAFKA}", _COMPAT),

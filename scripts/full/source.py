@@ -1,6 +1,7 @@
 """Decides which files can affect a part, and names their content by a digest.
 
 1. Every file counts for every part, except pages, recorded results and the checks' own code.
+   The simulation is such code, because no broker or client imports it.
 2. Those count for the parts whose ``reads`` match them.
 3. A check's file brings its helpers, and the modules that it imports or names, which do the same.
    Helpers are ``tests/conftest.py`` and the rest of its folder, such as ``tests/deploy``, without
@@ -24,11 +25,12 @@ from compat.checkout import RESULT_FILES, changed_files, matches, tracked_files
 _TEXTS: Final = ("*.md", "docs/*", *RESULT_FILES)
 _CHECKS: Final = (
     *("tests/*", "benchmarks/*", "compat/suites/*", "compat/expectations.toml"),
-    *(".ci/*", ".github/*", "scripts/full/*"),
+    *(".ci/*", ".github/*", "scripts/full/*", "ottla/simulation/*"),
 )
 _FOLDER: Final = re.compile(r"(tests|benchmarks|compat)/[^/]+/")
-_MODULE: Final = re.compile(r"\b(?:tests|compat|benchmarks)(?:\.\w+)+")
-_IMPORT: Final = re.compile(r"from ((?:tests|compat|benchmarks)[\w.]*) import (\([^)]*\)|.*)")
+_PACKAGE: Final = r"(?:tests|compat|benchmarks|ottla\.simulation)"
+_MODULE: Final = re.compile(rf"\b{_PACKAGE}(?:\.\w+)+")
+_IMPORT: Final = re.compile(rf"from ({_PACKAGE}[\w.]*) import (\([^)]*\)|.*)")
 
 
 class Source:

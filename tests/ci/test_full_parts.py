@@ -97,6 +97,14 @@ def test_notes_and_results_affect_only_the_gate_and_the_site(inputs, name):
     assert {part for part in inputs if name in inputs[part]} <= {"gate", "site"}
 
 
+@pytest.mark.slow
+def test_simulated_workload_affects_the_simulation_but_not_the_soak(inputs):
+    affected = {part for part in inputs if "ottla/simulation/workloads/backups.py" in inputs[part]}
+
+    assert {"gate", "slow", "package", "simulate-backups"} <= affected
+    assert "soak" not in affected
+
+
 @pytest.mark.parametrize("seed", range(6))
 def test_inputs_are_the_product_and_the_generated_tests_that_a_part_reaches(tmp_path, seed):
     chance = random.Random(seed)
