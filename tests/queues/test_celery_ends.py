@@ -293,3 +293,15 @@ def test_error_callback_of_nested_chords_runs_once(shop, depth):
         shop.run(shop.take())
 
     assert (shop.state(result), len(shop.errors)) == ("FAILURE", 1)
+
+
+@pytest.mark.slow
+def test_error_callback_that_an_inner_chord_called_is_not_repeated_by_an_outer_group(shop):
+    inner = chord([shop.step.s(fails=True)], shop.step.s().on_error(shop.on_error))
+    outer = chord([inner, shop.step.s()], group(shop.step.s(), shop.step.s()), app=shop.app)
+    outer.body.link_error(shop.on_error)
+    result = outer()
+    for _ in range(2):
+        shop.run(shop.take())
+
+    assert ([shop.state(each) for each in result], len(shop.errors)) == (["FAILURE"] * 2, 1)

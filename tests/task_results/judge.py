@@ -215,7 +215,9 @@ class _Trial:
             yield f"false error callback: chord {chord.id} has no cause"
         has_begun = any(self._has(it.id, "sent") or self._has(it.id, "started") for it in steps)
         has_run = all(self._has(each, "started") or self._is_withdrawn(each) for each in bodies)
-        if has_begun and not has_run and not self._has_errback(chord.id):
+        senders = self._graph.places[steps[0].id].before
+        is_cut_short = any(self._has(it, "died") and "dead" in self._causes[it] for it in senders)
+        if has_begun and not (has_run or is_cut_short or self._has_errback(chord.id)):
             yield f"stranded chord: {chord.id} ran neither its body nor its error callback"
 
 

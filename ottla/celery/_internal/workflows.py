@@ -280,9 +280,11 @@ class WorkflowBackend(KeyBackend):
         values = [each[0] for each in decoded]
         if called := {errback for each in decoded for errback in each[1:]}:
             body._ottla_called = sorted(called)  # noqa: SLF001
-            body.options["link_error"] = [
-                each for each in _errbacks_of(body) if _identity(each) not in called
-            ]
+            # The members of a group have their own copies.
+            for signature in (body, *(each.signature for each in unsent_in([body]))):
+                signature["options"]["link_error"] = [
+                    each for each in _errbacks_of(signature) if _identity(each) not in called
+                ]
         for member, value in zip(members, values, strict=True):
             if member.has_failed:
                 cause = self.exception_to_python(value)
