@@ -81,7 +81,8 @@ class Results:
 
     def _file(self, part: Part) -> Path:
         command = part.command.format(seed="", seeds=self._seed_count)
-        return self._logs / "results" / part.name / self._source.digest(part.reads, command)
+        digest = self._source.digest(part.reads, part.ignores, command)
+        return self._logs / "results" / part.name / digest
 
 
 def main(arguments: Sequence[str] | None = None, parts: Sequence[Part] = PARTS) -> int:

@@ -31,6 +31,8 @@ class Part:
     """Patterns of its own tests, and of the pages that they read; see :mod:`.source`."""
     is_timed: bool = False
     """Whether it ends by the clock, so that a slow machine does not make it longer."""
+    ignores: str = ""
+    """Patterns of the product's files that it never runs."""
 
     @property
     def limit_minutes(self) -> int:
@@ -43,6 +45,9 @@ PROFILES: Final = (
     *("restarts", "schemas", "moves", "backups", "archive", "disasters", "overload", "crowds"),
     *("keys", "clocks", "full-disks", "degraded", "mirrors"),
 )
+_INTEGRATIONS: Final = (
+    "ottla/celery/* ottla/django/* ottla/eventsourcing/* ottla/streams/* ottla/tables/*"
+)
 _SIMULATION: Final = "ottla/simulation/*"
 _PACKAGE: Final = f"README.md docs/getting-started.md tests/tracing/receiver.py {_SIMULATION}"
 _DEPLOY: Final = (
@@ -52,6 +57,11 @@ _DEPLOY: Final = (
 _COMPAT: Final = "compat/suites/* compat/expectations.toml"
 _SLOW: Final = f"tests/* docs/* README.md examples/* .ci/* scripts/full/* {_COMPAT} {_SIMULATION}"
 _LIBRDKAFKA: Final = "librdkafka,librdkafka-consumer,librdkafka-share"
+
+
+def _suites(name: str, minutes: int, selection: str) -> Part:
+    return Part(name, minutes, f"make compat {selection}", _COMPAT, ignores=_INTEGRATIONS)
+
 
 PARTS: Final = (
     Part("gate", 8, ".ci/run", "*"),
@@ -94,13 +104,19 @@ PARTS: Final = (
     Part("benchmarks", 15, "make bench-peers QUICK=1", "benchmarks/peers/*"),
     Part("bench-keys", 5, "make bench-keys SYSTEMS=ottla ROUNDS=1 SCALE=0.02", "benchmarks/keys/*"),
     *(
-        Part(f"simulate-{name}", 5, f"make simulate PROFILE={name} SEEDS={{seeds}}", _SIMULATION)
+        Part(
+            f"simulate-{name}",
+            5,
+            f"make simulate PROFILE={name} SEEDS={{seeds}}",
+            _SIMULATION,
+            ignores=_INTEGRATIONS,
+        )
         for name in PROFILES
     ),
-    Part("compat", 45, f"make compat WITHOUT={_LIBRDKAFKA}", _COMPAT),
-    Part("librdkafka", 26, "make compat ONLY=librdkafka", _COMPAT),
-    Part("librdkafka-consumer", 13, "make compat ONLY=librdkafka-consumer", _COMPAT),
-    Part("librdkafka-share", 20, "make compat ONLY=librdkafka-share", _COMPAT),
-    Part("compat-large", 15, "make compat ONLY=flink,spark,storm,samza,otelcol", _COMPAT),
-    Part("soak", 135, "make soak", "tests/soak/*", is_timed=True),
+    _suites("compat", 45, f"WITHOUT={_LIBRDKAFKA}"),
+    _suites("librdkafka", 26, "ONLY=librdkafka"),
+    _suites("librdkafka-consumer", 13, "ONLY=librdkafka-consumer"),
+    _suites("librdkafka-share", 20, "ONLY=librdkafka-share"),
+    _suites("compat-large", 15, "ONLY=flink,spark,storm,samza,otelcol"),
+    Part("soak", 135, "make soak", "tests/soak/*", is_timed=True, ignores=_INTEGRATIONS),
 )

@@ -1,7 +1,8 @@
 """Decides which files can affect a part, and names their content by a digest.
 
 1. Every file counts for every part, except pages, recorded results and the checks' own code.
-   The simulation is such code, because no broker or client imports it.
+   The simulation is such code, because no broker or client imports it. A part that only tests
+   brokers and clients also ``ignores`` the integrations, such as ``ottla/celery``.
 2. Those count for the parts whose ``reads`` match them.
 3. A check's file brings its helpers, and the modules that it imports or names, which do the same.
    Helpers are ``tests/conftest.py`` and the rest of its folder, such as ``tests/deploy``, without
@@ -57,7 +58,7 @@ class Source:
             is_python = name.endswith(".py")
             self._modules[name] = set(_named_modules(content.decode())) if is_python else set()
 
-    def inputs(self, reads: str) -> set[str]:
+    def inputs(self, reads: str, ignores: str = "") -> set[str]:
         """Return the files that can affect a part with these patterns."""
         patterns = reads.split()
         found: set[str] = set()
@@ -65,12 +66,13 @@ class Source:
         while added:
             found |= added
             added = {each for name in added for each in self._brought_by(name)} - found
-        return self._common | (found & self._digests.keys())
+        ignored = {name for name in self._common if matches(name, ignores.split())}
+        return (self._common - ignored) | (found & self._digests.keys())
 
-    def digest(self, reads: str, command: str) -> str:
+    def digest(self, reads: str, ignores: str, command: str) -> str:
         """Return a text that changes with the command, and with any of the :meth:`inputs`."""
         digest = hashlib.sha256(command.encode())
-        for name in sorted(self.inputs(reads)):
+        for name in sorted(self.inputs(reads, ignores)):
             digest.update(b"\0" + name.encode() + b"\0" + self._digests[name])
         return digest.hexdigest()[:16]
 

@@ -21,7 +21,7 @@ HOSTED_JOBS_MAX = 256
 @pytest.fixture(scope="module")
 def inputs():
     source = Source(ROOT)
-    return {part.name: source.inputs(part.reads) for part in PARTS}
+    return {part.name: source.inputs(part.reads, part.ignores) for part in PARTS}
 
 
 def workflow(name):
@@ -102,6 +102,26 @@ def test_simulated_workload_affects_the_simulation_but_not_the_soak(inputs):
     affected = {part for part in inputs if "ottla/simulation/workloads/backups.py" in inputs[part]}
 
     assert {"gate", "slow", "package", "simulate-backups"} <= affected
+    assert "soak" not in affected
+
+
+@pytest.mark.slow
+def test_part_uses_nothing_that_it_ignores(inputs):
+    """``ottla sql`` and Parquet input use the tables."""
+    uses = re.compile(r'celery|django|eventsourcing|ottla\.(streams|tables)|"sql"|--input-format')
+    names = {name for part in PARTS if part.ignores for name in inputs[part.name]}
+    own = ("tests/soak/", "compat/", "ottla/simulation/")
+    files = [ROOT / name for name in names if name.startswith(own) and name.endswith(".py")]
+
+    assert len(files) > 100
+    assert [file for file in files if uses.search(file.read_text())] == []
+
+
+@pytest.mark.slow
+def test_integration_affects_its_own_checks_but_not_the_soak(inputs):
+    affected = {part for part in inputs if "ottla/celery/transport.py" in inputs[part]}
+
+    assert {"gate", "upgrade", "celery", "task-results"} <= affected
     assert "soak" not in affected
 
 
