@@ -162,14 +162,27 @@ def need_records(header: BatchHeader, rules: AppendRules, *, now_ms: int) -> boo
     first_ms, largest_ms = header.base_timestamp, header.max_timestamp
     if largest_ms != first_ms and (largest_ms < first_ms or header.record_count == 1):
         return True
-    before_max_ms, after_max_ms = rules.timestamp_before_max_ms, rules.timestamp_after_max_ms
-    if header.record_count > 1 and before_max_ms < now_ms:
+    if header.record_count > 1 and rules.timestamp_before_max_ms < now_ms:
         return True
-    for timestamp_ms in (first_ms, largest_ms):
-        age_ms = now_ms - timestamp_ms
-        if not -after_max_ms <= age_ms <= before_max_ms and timestamp_ms != NO_TIMESTAMP_MS:
-            return True
-    return False
+    return not (_is_in_range(first_ms, rules, now_ms) and _is_in_range(largest_ms, rules, now_ms))
+
+
+def _is_in_range(timestamp_ms: int, rules: AppendRules, now_ms: int) -> bool:
+    age_ms = now_ms - timestamp_ms
+    is_allowed = -rules.timestamp_after_max_ms <= age_ms <= rules.timestamp_before_max_ms
+    return is_allowed or timestamp_ms == NO_TIMESTAMP_MS
+
+
+def time_to_check_by(
+    header: BatchHeader, rules: AppendRules, now_ms: int, plausible_ms: Callable[[int], int]
+) -> int:
+    """Return ``now_ms`` if the batch's largest timestamp is valid then, or else a plausible time.
+
+    A broker that doubts the time gives a batch a second chance by its machine's clock. That clock
+    must not reject what the cluster's time allows.
+    """
+    largest_ms = header.max_timestamp
+    return now_ms if _is_in_range(largest_ms, rules, now_ms) else plausible_ms(largest_ms)
 
 
 def checked_records(

@@ -466,3 +466,14 @@ async def test_record_stamped_by_a_machine_that_has_just_woken_up_is_accepted():
     sent[0].commit(7)
 
     assert (await task).positions == [(0, 7)]
+
+
+@pytest.mark.parametrize("age_days", range(10))
+async def test_old_record_is_accepted_although_the_machines_clock_is_behind(age_days):
+    service, sent = new_service(machine_ahead_ms=-8 * 86_400_000)
+    record = RecordToPublish(value=b"a", timestamp_ms=NOW_MS - age_days * 86_400_000)
+
+    (task,) = await begin(service, Publication("one", [record]))
+    sent[0].commit(7)
+
+    assert (await task).positions == [(0, 7)]
