@@ -27,7 +27,7 @@ These rules are for clients. What a follower fetches was checked by its leader.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Generator, Iterable, Sequence
 from typing import Final
 
 from msgspec import Struct
@@ -168,21 +168,12 @@ def need_records(header: BatchHeader, rules: AppendRules, *, now_ms: int) -> boo
 
 
 def _is_in_range(timestamp_ms: int, rules: AppendRules, now_ms: int) -> bool:
-    age_ms = now_ms - timestamp_ms
-    is_allowed = -rules.timestamp_after_max_ms <= age_ms <= rules.timestamp_before_max_ms
-    return is_allowed or timestamp_ms == NO_TIMESTAMP_MS
+    earliest_ms, latest_ms = _allowed_range(rules, now_ms)
+    return earliest_ms <= timestamp_ms <= latest_ms or timestamp_ms == NO_TIMESTAMP_MS
 
 
-def time_to_check_by(
-    header: BatchHeader, rules: AppendRules, now_ms: int, plausible_ms: Callable[[int], int]
-) -> int:
-    """Return ``now_ms`` if the batch's largest timestamp is valid then, or else a plausible time.
-
-    A broker that doubts the time gives a batch a second chance by its machine's clock. That clock
-    must not reject what the cluster's time allows.
-    """
-    largest_ms = header.max_timestamp
-    return now_ms if _is_in_range(largest_ms, rules, now_ms) else plausible_ms(largest_ms)
+def _allowed_range(rules: AppendRules, now_ms: int) -> tuple[int, int]:
+    return now_ms - rules.timestamp_before_max_ms, now_ms + rules.timestamp_after_max_ms
 
 
 def checked_records(
@@ -190,7 +181,7 @@ def checked_records(
     rules: AppendRules,
     *,
     key_required: bool,
-    now_ms: int,
+    times_ms: Sequence[int],
     check: RecordCheck | None = None,
 ) -> RecordBatch:
     """Check every record of a batch; return it with the largest of their timestamps in its header.
@@ -199,18 +190,20 @@ def checked_records(
         batch: what the client sent; its checksum is right.
         rules: the settings of the topic.
         key_required: whether the topic is compacted, so that a record without key has no meaning.
-        now_ms: the broker's wall clock.
+        times_ms: the times that it may be now, the most likely first. A timestamp is valid if one
+            of them allows it, or if there are none.
         check: a further check of each record. The batch's error has the class of its first one.
 
     Raises:
         CorruptMessageError: the records do not decompress.
         InvalidRecordError: a record is malformed, their number is not what the header claims, or
             some have no key where they need one; the error has their indexes in the batch.
-        InvalidTimestampError: some timestamps are too far from ``now_ms``; the error has their
+        InvalidTimestampError: some timestamps are too far from ``times_ms``; the error has their
             indexes, and those of records without key.
     """
+    records = iterate_records(batch)
     steps = checking_records(
-        batch, rules, iterate_records(batch), key_required=key_required, now_ms=now_ms, check=check
+        batch, rules, records, key_required=key_required, times_ms=times_ms, check=check
     )
     while True:
         try:
@@ -226,13 +219,13 @@ def checking_records(
     records: Iterable[Record],
     *,
     key_required: bool,
-    now_ms: int,
+    times_ms: Sequence[int],
     check: RecordCheck | None,
 ) -> Generator[None, None, RecordBatch]:
     """Do the work of :func:`checked_records` on the batch's ``records``, in short steps."""
     stamped_by_client = rules.timestamp_type is TimestampType.CREATE_TIME
-    earliest_ms = now_ms - rules.timestamp_before_max_ms
-    latest_ms = now_ms + rules.timestamp_after_max_ms
+    checks_times = stamped_by_client and bool(times_ms)
+    earliest_ms, latest_ms = _allowed_range(rules, times_ms[0] if times_ms else 0)
     largest_ms = NO_TIMESTAMP_MS
     blamed: dict[int, str] = {}
     badly_stamped = False
@@ -248,9 +241,9 @@ def checking_records(
         if key_required and record.key is None:
             reason = "it has no key, but the topic is compacted; give every record a key"
         elif (
-            stamped_by_client
-            and not earliest_ms <= timestamp_ms <= latest_ms
-            and timestamp_ms != NO_TIMESTAMP_MS
+            checks_times
+            and not earliest_ms <= timestamp_ms <= latest_ms  # The usual case needs no call.
+            and not any(_is_in_range(timestamp_ms, rules, each) for each in times_ms)
         ):
             badly_stamped, reason = True, f"its timestamp {timestamp_ms} is out of range"
         elif check is not None and (error := check(record.key, record.value, record.headers)):

@@ -40,5 +40,5 @@ class BrokerClock(Clock, Protocol):
     def postpones_expiry(self) -> bool:
         """Whether :meth:`expiry_ms` is behind the wall time."""
 
-    def plausible_ms(self, timestamp_ms: int) -> int:
-        """Return, of the times that it may be now, the one nearest to ``timestamp_ms``."""
+    def possible_times_ms(self) -> tuple[int, ...]:
+        """Return the times that it may be now, :meth:`wall_ms` first; none until confirmed."""

@@ -95,10 +95,9 @@ class ManualClock:
     def postpones_expiry(self) -> bool:
         return self.expiry_ms() < self.wall_ms()
 
-    def plausible_ms(self, timestamp_ms: int) -> int:
+    def possible_times_ms(self) -> tuple[int, ...]:
         times_ms = self.wall_ms(), self.wall_ms() + self.machine_ahead_ms
-        nearest_ms = min(times_ms, key=lambda each: abs(each - timestamp_ms))
-        return nearest_ms if self.is_confirmed else timestamp_ms
+        return times_ms if self.is_confirmed else ()
 
 
 class SlowDisk(SimulatedDisk):

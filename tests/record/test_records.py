@@ -289,7 +289,7 @@ def test_flipped_bytes_under_a_valid_checksum_are_refused_or_harmless(
     drain(batch)
     try:
         check_client_batch(batch, RULES)
-        checked_records(batch, RULES, key_required=False, now_ms=0)
+        checked_records(batch, RULES, key_required=False, times_ms=[0])
     except (*DAMAGE, InvalidTimestampError, UnsupportedCompressionError):
         pass
 

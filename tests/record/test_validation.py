@@ -66,7 +66,7 @@ def check(sent: RecordBatch, topic: AppendRules | None = None) -> RecordBatch:
     check_client_batch(sent, topic)
     if not need_records(sent.header, topic, now_ms=NOW_MS):
         return sent
-    return checked_records(sent, topic, key_required=False, now_ms=NOW_MS)
+    return checked_records(sent, topic, key_required=False, times_ms=[NOW_MS])
 
 
 def claiming(sent: RecordBatch, **fields: int) -> RecordBatch:
@@ -248,7 +248,7 @@ def test_timestamps_do_not_matter_where_the_broker_stamps() -> None:
 
 @pytest.mark.parametrize("codec", Codec)
 def test_records_that_are_what_the_header_says_are_taken(codec: Codec) -> None:
-    checked_records(batch(codec=codec), rules(), key_required=True, now_ms=NOW_MS)
+    checked_records(batch(codec=codec), rules(), key_required=True, times_ms=[NOW_MS])
 
 
 @pytest.mark.parametrize("codec", Codec)
@@ -257,7 +257,7 @@ def test_a_count_other_than_that_of_the_records_is_refused(codec: Codec, count: 
     sent = batch(codec=codec, record_count=count, last_offset_delta=count - 1)
 
     with pytest.raises(InvalidRecordError, match=f"{count} records"):
-        checked_records(sent, rules(), key_required=False, now_ms=NOW_MS)
+        checked_records(sent, rules(), key_required=False, times_ms=[NOW_MS])
 
 
 def test_a_record_without_key_is_refused_where_the_topic_is_compacted() -> None:
@@ -266,16 +266,16 @@ def test_a_record_without_key_is_refused_where_the_topic_is_compacted() -> None:
     builder.append(key=None, value=b"value", timestamp_ms=NOW_MS)
     sent = RecordBatch.at(builder.build())
 
-    checked_records(sent, rules(), key_required=False, now_ms=NOW_MS)
+    checked_records(sent, rules(), key_required=False, times_ms=[NOW_MS])
     with pytest.raises(InvalidRecordError, match=r"record 1 .*no key"):
-        checked_records(sent, rules(), key_required=True, now_ms=NOW_MS)
+        checked_records(sent, rules(), key_required=True, times_ms=[NOW_MS])
 
 
 def test_an_empty_key_is_a_key() -> None:
     builder = BatchBuilder()
     builder.append(key=b"", value=b"value", timestamp_ms=NOW_MS)
 
-    checked_records(RecordBatch.at(builder.build()), rules(), key_required=True, now_ms=NOW_MS)
+    checked_records(RecordBatch.at(builder.build()), rules(), key_required=True, times_ms=[NOW_MS])
 
 
 def test_each_record_that_is_too_old_or_too_new_is_named() -> None:
@@ -323,4 +323,4 @@ def test_the_records_of_ordinary_batches_are_not_read(sent: RecordBatch) -> None
 def test_timestamps_in_the_middle_do_not_matter_where_the_broker_stamps() -> None:
     topic = rules(timestamp_type=TimestampType.LOG_APPEND_TIME)
 
-    checked_records(stamped(NOW_MS, 2**62), topic, key_required=False, now_ms=NOW_MS)
+    checked_records(stamped(NOW_MS, 2**62), topic, key_required=False, times_ms=[NOW_MS])

@@ -75,7 +75,7 @@ def test_further_check_names_its_records_with_the_class_of_its_first_error(rejec
         return next(errors) if value[0] in rejected else None
 
     with pytest.raises(UnknownSchemaIdError, match=f"{summary} the batch: first") as raised:
-        checked_records(batch(), rules(), key_required=False, now_ms=NOW_MS, check=check)
+        checked_records(batch(), rules(), key_required=False, times_ms=[NOW_MS], check=check)
 
     assert raised.value.records == dict([(1, "first"), (2, "second")][: len(rejected)])
 
@@ -83,7 +83,7 @@ def test_further_check_names_its_records_with_the_class_of_its_first_error(rejec
 def test_decoded_records_may_have_the_earliest_and_latest_time_or_none():
     limits, times_ms = rules(timestamp_before_max_ms=5), (NOW_MS - 5, NOW_MS + HOUR_MS, -1)
 
-    checked = checked_records(stamped(*times_ms), limits, key_required=False, now_ms=NOW_MS)
+    checked = checked_records(stamped(*times_ms), limits, key_required=False, times_ms=[NOW_MS])
 
     assert checked.header.max_timestamp == NOW_MS + HOUR_MS
 
@@ -93,7 +93,7 @@ def test_rejection_of_a_time_states_the_allowed_ones(before_ms, earliest_ms):
     late, limits = stamped(NOW_MS + HOUR_MS + 1), rules(timestamp_before_max_ms=before_ms)
 
     with pytest.raises(InvalidTimestampError, match=f"allow {earliest_ms} to {NOW_MS + HOUR_MS}$"):
-        checked_records(late, limits, key_required=False, now_ms=NOW_MS)
+        checked_records(late, limits, key_required=False, times_ms=[NOW_MS])
 
 
 @pytest.mark.parametrize(

@@ -38,7 +38,7 @@ def test_timestamps_of_clients_are_ignored_with_log_append_time():
     limits = rules(timestamp_type=TimestampType.LOG_APPEND_TIME)
 
     assert need_records(sent.header, limits, now_ms=NOW_MS) is False
-    assert checked_records(sent, limits, key_required=True, now_ms=NOW_MS).header == sent.header
+    assert checked_records(sent, limits, key_required=True, times_ms=[NOW_MS]).header == sent.header
 
 
 def test_record_without_a_timestamp_is_not_decoded_as_too_old():
@@ -51,12 +51,12 @@ def test_record_without_a_timestamp_is_not_decoded_as_too_old():
     ("options", "error"),
     [
         ({"key_required": True}, InvalidRecordError),
-        ({"now_ms": NOW_MS - 2 * HOUR_MS}, InvalidTimestampError),
+        ({"times_ms": [NOW_MS - 2 * HOUR_MS]}, InvalidTimestampError),
         ({"check": lambda *_: InvalidRecordError("no")}, InvalidRecordError),
     ],
 )
 def test_error_lists_a_bounded_number_of_records(options, error):
-    options = {"key_required": False, "now_ms": NOW_MS} | options
+    options = {"key_required": False, "times_ms": [NOW_MS]} | options
 
     with pytest.raises(error) as raised:
         checked_records(too_many_to_list(), rules(), **options)

@@ -46,10 +46,8 @@ class ClusterClock:
     def postpones_expiry(self) -> bool:
         return not self.is_confirmed or self.postponed_ms > 0
 
-    def plausible_ms(self, timestamp_ms: int) -> int:
-        if not self.is_confirmed:
-            return timestamp_ms
-        return min(self.times_ms(), key=lambda each: abs(each - timestamp_ms))
+    def possible_times_ms(self) -> tuple[int, ...]:
+        return self.times_ms()[::-1] if self.is_confirmed else ()
 
     def times_ms(self) -> tuple[int, ...]:
         """Return the machine's time and, if it differs, the confirmed one.

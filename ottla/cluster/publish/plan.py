@@ -27,7 +27,7 @@ from ottla.model.publishers import NUMBER_MAX, epoch_and_sequence
 from ottla.record.batch import HEADER_BYTES, RecordBatch
 from ottla.record.builder import BatchBuilder, size_upper_bound
 from ottla.record.key_placement import key_rejection
-from ottla.record.validation import RecordCheck, check_batch_size, checked_records, time_to_check_by
+from ottla.record.validation import RecordCheck, check_batch_size, checked_records
 from ottla.runtime.clock import BrokerClock
 
 PUBLISHER_NAME_BYTES_MAX: Final = 255
@@ -138,13 +138,12 @@ class Plan:
 
     def _check(self, records: Sequence[RecordToPublish], schema_check: RecordCheck | None) -> None:
         batch = RecordBatch.at(build(records, self.wall_ms))
-        rules, clock = self.settings.rules, self._clock
         try:
             checked_records(
                 batch,
-                rules,
+                self.settings.rules,
                 key_required=self.settings.is_compacted,
-                now_ms=time_to_check_by(batch.header, rules, clock.wall_ms(), clock.plausible_ms),
+                times_ms=self._clock.possible_times_ms(),
                 check=schema_check,
             )
         except RefusedBatchError as error:

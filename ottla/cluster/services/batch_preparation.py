@@ -14,7 +14,7 @@ from ottla.model.errors import CorruptMessageError
 from ottla.record.batch import RecordBatch, crc_matches
 from ottla.record.records import iterate_records
 from ottla.record.rewriting import recompressed
-from ottla.record.validation import RecordCheck, checking_records, need_records, time_to_check_by
+from ottla.record.validation import RecordCheck, checking_records, need_records
 from ottla.runtime.clock import BrokerClock
 from ottla.runtime.decoding import INLINE_BYTES_MAX, decode_on_thread
 from ottla.runtime.memory import memory_budget
@@ -53,13 +53,12 @@ class BatchPreparation:
     async def _checked(
         self, batch: RecordBatch, settings: PartitionSettings, check: RecordCheck | None
     ) -> RecordBatch:
-        rules, clock = settings.rules, self._clock
         checking = partial(
             checking_records,
             batch,
-            rules,
+            settings.rules,
             key_required=settings.is_compacted,
-            now_ms=time_to_check_by(batch.header, rules, clock.wall_ms(), clock.plausible_ms),
+            times_ms=self._clock.possible_times_ms(),
             check=check,
         )
         try:

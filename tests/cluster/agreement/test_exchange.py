@@ -130,16 +130,15 @@ def test_a_broker_whose_peers_have_not_started_deletes_nothing_and_rejects_no_ti
         await cluster[CONTROLLER].join()
         await let_pass(SETTLED_MS)
         clock = cluster[CONTROLLER].cluster_clock
-        return clock.expiry_ms(), clock.postpones_expiry, clock.plausible_ms(17)
+        return clock.expiry_ms(), clock.postpones_expiry, clock.possible_times_ms()
 
-    assert with_cluster(scenario) == (0, True, 17)
+    assert with_cluster(scenario) == (0, True, ())
 
 
-def test_a_timestamp_is_judged_by_the_nearer_of_the_confirmed_time_and_the_machines():
+def test_a_timestamp_is_judged_by_the_confirmed_time_and_then_by_the_machines():
     async def scenario(cluster):
         await started(cluster, 1, -YEAR_MS)
-        clock, true_ms = cluster[1].cluster_clock, VirtualClock().wall_ms()
-        return [error_ms(clock.plausible_ms(true_ms + each)) for each in (YEAR_MS, 1 - YEAR_MS)]
+        return [error_ms(each) for each in cluster[1].cluster_clock.possible_times_ms()]
 
     assert with_cluster(scenario) == [0, -YEAR_MS]
 

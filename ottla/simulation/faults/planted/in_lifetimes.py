@@ -33,9 +33,8 @@ class _ExpiresByItsMachine(ClusterClock):
 
 
 class _ChecksByItsMachine(ClusterClock):
-    def plausible_ms(self, timestamp_ms: int) -> int:
-        del timestamp_ms
-        return self.machine.wall_ms()
+    def possible_times_ms(self) -> tuple[int, ...]:
+        return (self.machine.wall_ms(),)
 
 
 class _FollowsEveryLeap(ClusterClock):
