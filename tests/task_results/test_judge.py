@@ -64,6 +64,17 @@ def test_wrong_outcome_is_named(kind, root, entries, results):
     assert kinds(root, entries, **results) == [kind]
 
 
+@pytest.mark.parametrize(
+    ("end", "is_stranded"), [(["died", "dead"], False), (["died"], True), (["dead"], True)]
+)
+def test_begun_chord_needs_no_callback_only_if_its_sender_died_and_is_a_dead_letter(
+    end, is_stranded
+):
+    entries = [Entry("sender", "started", []), *(Entry("sender", it) for it in end), *ran("a")]
+
+    assert ("stranded chord" in kinds(Chain([Step("sender"), CHORD]), entries)) == is_stranded
+
+
 def test_success_that_changes_is_wrong():
     changed = outcome([*ran("a"), Entry("a", "dead")], a=FAILED)
     changed.earlier.append(("a", Result("SUCCESS", "A")))

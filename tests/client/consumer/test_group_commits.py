@@ -349,6 +349,35 @@ async def test_member_that_commits_without_a_pause_gives_partitions_up(trio: Fak
     assert len(kept) == 2
 
 
+async def test_partition_stays_during_a_commit_that_was_requested_behind_the_awaited_one(trio):
+    pending, owned = [], []
+
+    def commit():
+        pending.append(asyncio.create_task(one.commit({WEB_0: OffsetAndMetadata(0)})))
+
+    def took(request):
+        if isinstance(request, CommitOffsets):
+            owned.append(one.assignment())
+            if len(pending) == 1:
+                commit()
+
+    class Committing(Listener):
+        async def on_partitions_revoked(self, _):
+            if not pending:
+                commit()
+                await asyncio.sleep(0)
+
+    trio.groups.took = took
+    async with member(trio, enable_auto_commit=False) as one:
+        one.subscribe("web", listener=Committing())
+        await reads(one, ALL)
+        async with member(trio, "web", enable_auto_commit=False) as other:
+            await until(other.assignment)
+            await asyncio.gather(*pending)
+
+    assert owned == [ALL, ALL]
+
+
 # --- When it ends ---------------------------------------------------------------------------------
 
 

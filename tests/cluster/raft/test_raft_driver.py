@@ -238,6 +238,24 @@ async def test_failing_engine_ends_the_run_with_its_error() -> None:
     assert (await waiting).outcome is Outcome.UNKNOWN
 
 
+async def test_failing_engine_ends_the_waiting_proposals_in_their_order() -> None:
+    """Otherwise a seed of the simulation would not repeat."""
+    node, ended = Node(), []
+    await node.start()
+    node.engine.commits = False
+
+    async def propose(number):
+        await node.driver.propose(b"x", timeout_ms=10_000)
+        ended.append(number)
+
+    waiting = asyncio.gather(*map(propose, range(50)))
+    await asyncio.sleep(0)
+    node.engine.failing = True
+    await asyncio.gather(node.running, waiting, return_exceptions=True)
+
+    assert ended == list(range(50))
+
+
 async def test_engine_that_cannot_start_says_why() -> None:
     def broken() -> Engine:
         raise OSError("no journal")
