@@ -49,7 +49,21 @@ def test_demoted_broker_leaves_the_write_path_until_it_is_reinstated(user, share
 
     assert reinstated == "broker 2 is reinstated, and is in sync\n"
     assert 2 in partition(shared).in_sync_replicas
-    assert ChangeKind.BROKER_REINSTATED in {each.kind for each in admin.list_recent_changes()}
+
+
+def test_demotion_and_its_end_are_recent_changes(user, admin):
+    """A broker merges the changes of one second, unless it is asked between them."""
+
+    def newest():
+        kinds = ChangeKind.BROKER_DEMOTED, ChangeKind.BROKER_REINSTATED
+        return next((it.kind for it in admin.list_recent_changes(0) if it.kind in kinds), None)
+
+    user.run("cluster", "demote", 2)
+    eventually(lambda: newest() is ChangeKind.BROKER_DEMOTED)
+
+    user.run("cluster", "reinstate", 2)
+
+    assert eventually(lambda: newest() is ChangeKind.BROKER_REINSTATED)
 
 
 def test_second_demotion_says_where_the_broker_is_still_needed(user, admin):
