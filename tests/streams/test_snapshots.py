@@ -119,11 +119,16 @@ def test_snapshot_that_loses_its_connection_deletes_nothing_and_is_retried(sourc
     source.add("--wait")
     disconnect = """SELECT pg_terminate_backend(pid) FROM pg_stat_activity
         WHERE wait_event_type = 'Lock' AND application_name LIKE 'Debezium%'"""
+
+    def is_retrying_after_disconnect():
+        source.sql(disconnect)  # The report may come later, when there is nothing to disconnect.
+        return "retry" in reported(source).snapshot.phase
+
     with psycopg.connect(source.address, autocommit=True) as blocker:
         blocker.execute("BEGIN; LOCK users IN ROW EXCLUSIVE MODE")
         source.connect("snapshot", source.name, "--no-wait")
         blocker.execute("COMMIT; BEGIN; LOCK users")
-        source.until(lambda: source.sql(disconnect) and "retry" in reported(source).snapshot.phase)
+        source.until(is_retrying_after_disconnect)
 
     source.until(lambda: reported(source).snapshot.is_finished)
 
