@@ -31,6 +31,7 @@ from ottla.model.errors import (
     RequestTimedOutError,
     ThrottlingQuotaExceededError,
 )
+from ottla.model.keys import unknown_outcome
 from ottla.model.limits import GRPC_CALLS_MAX
 from ottla.runtime.broker_memory import BrokerMemory
 from ottla.runtime.logging import Event, Severity, emit
@@ -66,6 +67,9 @@ that others lead."""
 
 _ALL_ROUTED: Final = ROUTED | ROUTED_READS
 
+_HTTP_WRITES_BY_KEY: Final = frozenset({"http.PutKey", "http.DeleteKey"})
+"""They promise that nothing was written after any typed error but ``OUTCOME_UNKNOWN``."""
+
 
 class Interruptible:
     """The work of one request, which the broker can end with an error."""
@@ -88,9 +92,12 @@ class Interruptible:
         """Cancel the work."""
         assert self._task is not None, "not being served"
         self._calls.interruptible.pop(self, None)
-        self._error = RequestTimedOutError(
-            f"the request was interrupted, and may still take effect: {reason}"
-        )
+        if self.method in _HTTP_WRITES_BY_KEY:
+            self._error = unknown_outcome(f"the request was interrupted: {reason}")
+        else:
+            self._error = RequestTimedOutError(
+                f"the request was interrupted, and may still take effect: {reason}"
+            )
         self._task.cancel()
 
     def end(self, error: BaseException | None) -> BaseException | None:

@@ -59,10 +59,10 @@ class Served:
 
 
 @asynccontextmanager
-async def served(settings=None, memory=None):
+async def served(settings=None, memory=None, disk=None):
     memory = memory or BrokerMemory()
     config = broker_config(SETTINGS | (settings or {}))
-    broker = Broker(config, file_system=SlowDisk(seed=0), memory=memory)
+    broker = Broker(config, file_system=disk or SlowDisk(seed=0), memory=memory)
     try:
         async with Admin(str((await broker.start()).grpc)) as admin:
             yield Served(broker, admin, memory)

@@ -10,6 +10,7 @@ import pytest_asyncio
 from ottla.client import NewTopic
 from ottla.http.errors import body_of, headers_of, status_of
 from ottla.model.errors import OutcomeUnknownError
+from tests.cluster.world import SlowDisk
 from tests.http.clients import connected, until
 from tests.http_api.served import served, values
 
@@ -143,6 +144,25 @@ async def test_unknown_outcome_has_its_own_code_and_invites_no_retry():
 
     assert (status_of(error), headers_of(error)) == (504, ())
     assert b'"OUTCOME_UNKNOWN","message":"late","retriable":false' in body_of(error)
+
+
+@pytest.mark.parametrize(("method", "body"), [("PUT", b"2"), ("DELETE", None)])
+async def test_write_that_is_interrupted_before_its_commit_has_an_unknown_outcome(
+    key, method, body
+):
+    disk = SlowDisk(seed=0)
+    async with served(disk=disk) as api, connected(api.port) as client:
+        await api.admin.create_topics([NewTopic("orders", 1, configs=INDEXED)])
+        await put(api, key)
+        disk.hold()
+        client.send(method, key, body)
+        await until(lambda: disk.waiting)
+
+        api.broker._calls.interrupt_routed("no other broker responds")
+        reply = await client.reply()
+        disk.let_go()
+
+    assert (reply.status, reply.json["error"]["code"]) == (504, "OUTCOME_UNKNOWN")
 
 
 async def test_any_bytes_are_a_key_of_their_own(api):
