@@ -305,3 +305,13 @@ def test_error_callback_that_an_inner_chord_called_is_not_repeated_by_an_outer_g
         shop.run(shop.take())
 
     assert ([shop.state(each) for each in result], len(shop.errors)) == (["FAILURE"] * 2, 1)
+
+
+@pytest.mark.slow
+def test_error_callback_that_an_inner_group_called_is_not_repeated_by_an_outer_chord(shop):
+    inner = chord([shop.step.s(fails=True)], group([shop.step.s().on_error(shop.on_error)]))
+    result = chord([inner, shop.step.s()], app=shop.app)(shop.step.s().on_error(shop.on_error))
+    for _ in range(2):
+        shop.run(shop.take())
+
+    assert (shop.state(result), len(shop.errors)) == ("FAILURE", 1)

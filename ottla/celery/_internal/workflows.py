@@ -15,6 +15,7 @@ import operator
 import time
 from collections.abc import Collection, Iterable
 from contextlib import suppress
+from contextvars import ContextVar
 from functools import partial
 from typing import Any, Final
 
@@ -43,6 +44,9 @@ _REPORTED_LIFETIME_S: Final = 60
 _OUTAGE_MIN_S: Final = 1
 _HEAD_START_S: Final = 10
 """After an outage, a process beyond its hard time limit gets this long to store its result."""
+
+_called: Final[ContextVar[list[str]]] = ContextVar("called")
+"""The error callbacks that have run, while a chord fails."""
 
 
 class WorkflowBackend(KeyBackend):
@@ -243,14 +247,23 @@ class WorkflowBackend(KeyBackend):
         Celery may have copied the error callbacks of all outer chords to this body. They run only
         in the innermost one that fails, and each chord tells the next which have run.
         """
-        called = [*getattr(callback, "_ottla_called", ()), *map(_identity, _errbacks_of(callback))]
+        called = list(getattr(callback, "_ottla_called", ()))
         with patience.finishing():
-            info = super().chord_error_from_stack(callback, exc)
+            token = _called.set(called)
+            try:
+                info = super().chord_error_from_stack(callback, exc)
+            finally:
+                _called.reset(token)
             has_failed_chain = hasattr(KeyValueStoreBackend, "_fail_chain")  # new in Celery 5.7
             chain = () if has_failed_chain else callback.options.get("chain") or ()
             error = exc or exceptions.ChordError("the chord failed")
             self._fail_chain([*chain, callback], error, called=called)
             return info
+
+    def _call_task_errbacks(self, request: Any, exc: BaseException, traceback: str | None) -> None:
+        """Which callbacks of a group's members Celery calls depends on its version."""
+        _called.get([]).extend(map(_identity, maybe_list(request.errbacks) or ()))
+        super()._call_task_errbacks(request, exc, traceback)
 
     def is_needed(self, key: bytes) -> bool:
         """Return whether records without a lifetime must stay. Those of a closed chord need not."""
