@@ -89,7 +89,8 @@ def classes_in(module):
         members = vars(import_module(module)).values()
     except ModuleNotFoundError:  # an extra with an environment of its own
         return []
-    return [each for each in members if isinstance(each, type) and each.__module__ == module]
+    # isinstance would load Django's lazy settings.
+    return [each for each in members if issubclass(type(each), type) and each.__module__ == module]
 
 
 @pytest.mark.slow
