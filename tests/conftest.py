@@ -48,6 +48,14 @@ def pytest_collection():
         gc.enable()
 
 
+@pytest.fixture
+def no_collections():
+    """Only reference counting frees objects, as with those that a broker has frozen."""
+    gc.disable()
+    yield
+    gc.enable()
+
+
 def _loop_with_counted_time():
     """Return a loop whose turns do not depend on the machine's load: a slice has 32 readings."""
     loop = asyncio.new_event_loop()

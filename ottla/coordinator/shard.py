@@ -219,7 +219,7 @@ class GroupShard:
 
     def clock_read(self, reading: ClockReading, now_ms: int) -> None:
         """Take note of the wall clock. What follows comes with the next tick."""
-        self._groups.time.follow(reading, now_ms)
+        self._groups.time.follow(reading, now_ms, self._groups.group_ids)
 
     def deadline_ms(self) -> int | None:
         """Return when :meth:`tick` has something to do; ``None``: not before something happens."""

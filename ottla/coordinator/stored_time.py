@@ -55,9 +55,7 @@ class Correction(Struct, frozen=True, kw_only=True):
 class StoredTime:
     """See the module. Until the first reading, timestamps are in the shard's time."""
 
-    def __init__(self, keys: Callable[[], Iterable[str]]) -> None:
-        """``keys`` returns the ids of all groups or transactions, which have the timestamps."""
-        self._keys = keys
+    def __init__(self) -> None:
         self._ahead_ms = 0
         """How far the wall clock is ahead of the shard's time."""
         self._confirmed_lag_ms = 0
@@ -71,23 +69,28 @@ class StoredTime:
         """Begin: the timestamps so far were written by other shards."""
         self._loaded_ms = self._steady_since_ms = now_ms
 
-    def follow(self, reading: ClockReading, now_ms: int) -> None:
-        """Take a reading of the clock. A jump waits until the previous correction is complete."""
-        if not self._uncorrected:
-            self._follow_jump(reading, now_ms)
+    def follow(self, reading: ClockReading, now_ms: int, keys: Callable[[], Iterable[str]]) -> None:
+        """Take a reading of the clock. A jump waits until the previous correction is complete.
+
+        ``keys`` returns the ids of all groups or transactions, which have the timestamps.
+        """
+        if not self._uncorrected and (correction := self._follow_jump(reading, now_ms)):
+            self._uncorrected.extend((key, correction) for key in keys())
         timestamp_ms = self.timestamp_ms(now_ms)
         self._confirmed_lag_ms = max(0, timestamp_ms - reading.confirmed_ms)
         self._expiry_lag_ms = max(0, timestamp_ms - reading.expiry_ms)
 
-    def _follow_jump(self, reading: ClockReading, now_ms: int) -> None:
+    def _follow_jump(self, reading: ClockReading, now_ms: int) -> Correction | None:
         before_ms = self.timestamp_ms(now_ms)
         step_ms = reading.wall_ms - before_ms
         if step_ms >= CLOCK_JUMP_MIN_MS:
             # Earlier timestamps were written by other shards, whose clocks may have been right.
             first_ms = self.timestamp_ms(self._loaded_ms)
             self._ahead_ms += step_ms
-            self._begin(first_ms, before_ms, step_ms, latest_ms=reading.wall_ms)
-        elif step_ms <= -CLOCK_JUMP_MIN_MS:
+            return Correction(
+                first_ms=first_ms, last_ms=before_ms, step_ms=step_ms, latest_ms=reading.wall_ms
+            )
+        if step_ms <= -CLOCK_JUMP_MIN_MS:
             self._ahead_ms += step_ms
             # Nothing is rewritten yet: timestamps that are now in the future may be the right ones.
             self._steady_since_ms, self._has_corrected_future = now_ms, False
@@ -99,13 +102,10 @@ class StoredTime:
             self._has_corrected_future = True
             latest_ms = self.timestamp_ms(self._steady_since_ms)
             # A step of 0 only caps them, at the time from which they have counted so far.
-            self._begin(before_ms + 1, _END_OF_TIME_MS, 0, latest_ms=latest_ms)
-
-    def _begin(self, first_ms: int, last_ms: int, step_ms: int, *, latest_ms: int) -> None:
-        correction = Correction(
-            first_ms=first_ms, last_ms=last_ms, step_ms=step_ms, latest_ms=latest_ms
-        )
-        self._uncorrected.extend((key, correction) for key in self._keys())
+            return Correction(
+                first_ms=before_ms + 1, last_ms=_END_OF_TIME_MS, step_ms=0, latest_ms=latest_ms
+            )
+        return None
 
     @property
     def is_correcting(self) -> bool:

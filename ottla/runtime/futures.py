@@ -58,6 +58,23 @@ def drop_tracebacks(error: BaseException) -> None:
         error.__traceback__ = error.__cause__ = error.__context__ = None
 
 
+def freed_when_cancelled(task: asyncio.Task[T]) -> asyncio.Task[T]:
+    """Have the frames of ``task`` freed as soon as it ends by cancellation; return it.
+
+    On Python 3.11, a cancelled :class:`asyncio.TaskGroup` leaves them in a cycle.
+    """
+    task.add_done_callback(_drop_cancellation)
+    return task
+
+
+def _drop_cancellation(task: asyncio.Task[Any]) -> None:
+    if task.cancelled():
+        try:
+            task.result()
+        except asyncio.CancelledError as cancellation:
+            drop_tracebacks(cancellation)
+
+
 def _retrieve(future: asyncio.Future[Any]) -> None:
     if not future.cancelled():
         future.exception()

@@ -5,10 +5,11 @@ Nearly all of these live for days, and nearly everything else is freed by refere
 oldest generation is collected whenever it reaches a fixed size, and its survivors are *frozen*,
 which exempts them from further collections.
 
-A frozen object is still freed with its last reference, unless it is part of a cycle. Connections,
-calls, partitions and subscriptions leave none (:mod:`ottla.runtime.weak_calls`). For the few that
-remain, a full collection runs when the process has stayed larger than after the previous one for
-half an hour. So a wave of clients or topics causes none.
+A frozen object is still freed with its last reference, unless it is part of a cycle. Clients'
+connections, calls, partitions, subscriptions and former coordinators leave none with their state
+(:mod:`ottla.runtime.weak_calls`). Links between brokers and a queue's partitions do. So a full
+collection runs when the process has stayed larger than after the previous one for half an hour. A
+wave of clients or topics causes none.
 
 The collector counts objects, not bytes. But a rejected request usually ends in a cycle, because its
 error refers to the frames that hold the error, and a few such objects keep megabytes alive. So

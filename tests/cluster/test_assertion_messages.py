@@ -49,7 +49,7 @@ def test_waiting_for_a_key_twice_fails_with_the_conditions():
 
 
 def test_group_of_each_type_prints_its_type_and_id():
-    classic = ClassicGroup("billing", SETTINGS, str, StoredTime(list), 0)
+    classic = ClassicGroup("billing", SETTINGS, str, StoredTime(), 0)
     consumer = ConsumerGroup("billing", SETTINGS, new_member_id=str, image=IMAGE)
     share = ShareGroup("billing", SETTINGS.share, IMAGE)
 

@@ -22,7 +22,7 @@ class Shard:
     def __init__(self):
         self.now_ms, self.error_ms = START_MS, 0
         self.timestamps_ms = {}
-        self.time = StoredTime(self.timestamps_ms.keys)
+        self.time = StoredTime()
         self.time.loaded(self.now_ms)
 
     @property
@@ -37,7 +37,7 @@ class Shard:
         reading = ClockReading(
             wall_ms=self.wall_ms, confirmed_ms=confirmed_ms, expiry_ms=confirmed_ms // 2
         )
-        self.time.follow(reading, self.now_ms)
+        self.time.follow(reading, self.now_ms, self.timestamps_ms.keys)
         corrections = list(self.time.corrections())
         for key, correction in corrections:
             self.timestamps_ms[key] = correction.of(self.timestamps_ms[key])

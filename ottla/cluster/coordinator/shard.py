@@ -180,7 +180,7 @@ class HostedShard(Generic[Machine]):
     def end(self, error: OttlaError) -> None:
         """Lead no more; waiting requests fail with ``error``. The task of :meth:`run` goes on."""
         self._stop_machine(error)
-        self._refusal = lambda: NotCoordinatorError(str(error))
+        self._refusal = partial(NotCoordinatorError, str(error))
         self._load_ended.set()
 
     async def _load(self) -> tuple[Machine, int]:
@@ -334,7 +334,10 @@ class HostedShard(Generic[Machine]):
             finally:
                 waiting.forget(token)
         if isinstance(answer, OttlaError):
-            raise answer
+            try:
+                raise answer
+            finally:
+                del answer, future  # The traceback has this frame, so they would close a cycle.
         return answer
 
     def image_changed(self, image: ClusterImage) -> None:

@@ -37,6 +37,7 @@ from ottla.model.errors import (
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.topic_names import CONSUMER_OFFSETS
+from ottla.runtime.futures import freed_when_cancelled
 from ottla.runtime.waiting import wait_for_event
 
 CLOCK_CHECK_MS: Final = 1_000
@@ -147,7 +148,8 @@ class CoordinatorShards(Generic[Shard]):
                     for shard in self._shards.values():
                         if shard not in self._lives:
                             name = f"shard of {shard.log.topic_partition}"
-                            self._lives[shard] = runs.create_task(shard.run(), name=name)
+                            run = runs.create_task(shard.run(), name=name)
+                            self._lives[shard] = freed_when_cancelled(run)
                     self._changed.clear()
                     while not await wait_for_event(self._changed, CLOCK_CHECK_MS):
                         for shard in self._shards.values():

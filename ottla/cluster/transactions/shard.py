@@ -29,6 +29,7 @@ from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.model.errors import NotCoordinatorError, OttlaError
 from ottla.model.limits import GROUP_LOG_WRITABLE_INTERVAL_MS
 from ottla.model.transactions import TransactionState
+from ottla.runtime.futures import freed_when_cancelled
 
 T = TypeVar("T")
 
@@ -113,7 +114,7 @@ class HostedTransactions(HostedShard[TransactionShard]):
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as duties:
-            writing = duties.create_task(self._write_markers())
+            writing = freed_when_cancelled(duties.create_task(self._write_markers()))
             await super().run()
             writing.cancel()
 

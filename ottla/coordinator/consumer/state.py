@@ -306,7 +306,10 @@ class ConsumerGroupState:
         before, self._image = self._image, image
         if image.brokers is not before.brokers:
             self._expire_orphans(now_ms)
-        if changed and self.members and self.topics_due_ms is None:
+        if not self.members:
+            # Otherwise each abandoned group would keep an old image until it expires.
+            self.subscriptions.move_to(image)
+        elif changed and self.topics_due_ms is None:
             self.topics_due_ms = now_ms + CONSUMER_TOPIC_CHANGES_DELAY_MS
 
     def _expire_orphans(self, now_ms: int) -> None:

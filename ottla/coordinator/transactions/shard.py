@@ -114,7 +114,7 @@ class TransactionShard:
         self._known: dict[str, TransactionMetadata] = {}
         self._timers: Timers[str] = Timers()
         """When each is aborted or forgotten, whichever its state allows."""
-        self._time = StoredTime(lambda: self._known)
+        self._time = StoredTime()
         self._open_until_ms: dict[str, int] = {}
         """When each open transaction has timed out, whatever the wall clock shows."""
         self._prepared: dict[str, int] = {}
@@ -200,7 +200,7 @@ class TransactionShard:
 
     def clock_read(self, reading: ClockReading, now_ms: int) -> None:
         """Take note of the wall clock. What follows comes with the next tick."""
-        self._time.follow(reading, now_ms)
+        self._time.follow(reading, now_ms, self._known.keys)
 
     def deadline_ms(self) -> int | None:
         """Return when :meth:`tick` has something to do; ``None``: not before something happens."""

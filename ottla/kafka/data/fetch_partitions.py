@@ -7,7 +7,7 @@ changes an option that applies to all partitions.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container, Sequence
+from collections.abc import Collection, Container, Mapping, Sequence
 from typing import Final, NamedTuple, TypeAlias
 from uuid import UUID
 
@@ -49,17 +49,22 @@ def replica_id_of(request: FetchRequest) -> int:
 
 def name_of(key: TopicKey, image: ClusterImage) -> str | None:
     """Return the name of a topic; ``None`` for an unknown id."""
-    return image.topic_names.get(TopicId(key)) if isinstance(key, UUID) else key
+    return _name_in(image.topic_names, key)
+
+
+def _name_in(topic_names: Mapping[TopicId, str], key: TopicKey) -> str | None:
+    return topic_names.get(TopicId(key)) if isinstance(key, UUID) else key
 
 
 class Translation:
     """The topics of one request or one session."""
 
-    __slots__ = ("_image", "keys", "names", "options", "unknown")
+    __slots__ = ("_topic_names", "keys", "names", "options", "unknown")
 
     def __init__(self, options: ReadOptions, image: ClusterImage) -> None:
         self.options = options
-        self._image = image
+        self._topic_names = image.topic_names
+        """Not the whole image, because an abandoned session stays until it is evicted."""
         self.names: dict[TopicKey, str | None] = {}
         """In the order of the request."""
         self.keys: dict[str, TopicKey] = {}
@@ -69,11 +74,11 @@ class Translation:
 
     def advance(self, image: ClusterImage) -> bool:
         """Switch to ``image`` and return true, unless it changes the name of a topic id."""
-        if image.topic_names is not self._image.topic_names and any(
+        if image.topic_names is not self._topic_names and any(
             name_of(key, image) != name for key, name in self.names.items()
         ):
             return False
-        self._image = image
+        self._topic_names = image.topic_names
         return True
 
     def add(self, named: Named) -> list[PartitionToFetch]:
@@ -82,7 +87,7 @@ class Translation:
         for given, partitions in named:
             if not partitions:
                 continue
-            name = self.names[given] = name_of(given, self._image)
+            name = self.names[given] = _name_in(self._topic_names, given)
             if name is None:
                 numbers = self.unknown.setdefault(given, {})
                 numbers.update({each.partition: None for each in partitions})

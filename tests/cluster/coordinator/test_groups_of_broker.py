@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
+import weakref
 from collections.abc import AsyncIterator
 from functools import partial
 
@@ -12,6 +13,7 @@ import pytest
 from ottla.broker.group_parts import new_member_id
 from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.requests import (
+    ConsumerHeartbeat,
     JoinGroup,
     ListGroups,
     MemberProtocol,
@@ -21,7 +23,7 @@ from ottla.coordinator.shard import GroupShard
 from ottla.model.errors import OttlaError, UnknownMemberIdError
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from tests.cluster.coordinator.group_world import GroupWorld, commit
-from tests.cluster.world import ME, OTHER
+from tests.cluster.world import ME, OTHER, until
 
 SETTINGS = GroupSettings(initial_rebalance_delay_ms=0)
 
@@ -106,6 +108,51 @@ async def test_offsets_of_a_topic_that_was_deleted_are_gone(groups: GroupWorld) 
     assert await groups.committed() == -1
     await lead_again(groups)
     assert await groups.committed() == -1
+
+
+async def consumer_joins_and_leaves(groups):
+    for epoch, subscription in (
+        (0, {"subscribed_topic_names": ["web"], "rebalance_timeout_ms": 10_000, "owned": {}}),
+        (-1, {}),
+    ):
+        member = {"group_id": "new", "member_id": "one", "client_id": "", "client_host": ""}
+        await groups.groups.submit(ConsumerHeartbeat(**member, member_epoch=epoch, **subscription))
+    await groups.groups.submit(commit(7, group_id="new"))
+
+
+async def traced_image(groups):
+    """Publish an image, and return a weak reference to a part that no other image has."""
+    voters = frozenset({ME})
+    await groups.publish(voter_ids=voters)
+    await groups.create_topic("traced")
+    return weakref.ref(voters)
+
+
+async def publish_later_images(groups):
+    await groups.publish(voter_ids=frozenset({ME}))
+    await groups.create_topic("later")
+
+
+@pytest.mark.usefixtures("no_collections")
+async def test_abandoned_group_keeps_no_old_image(groups):
+    old = await traced_image(groups)
+    await consumer_joins_and_leaves(groups)
+
+    await publish_later_images(groups)
+
+    assert old() is None
+
+
+@pytest.mark.usefixtures("no_collections")
+async def test_former_coordinator_is_freed_without_a_garbage_collection(groups):
+    old = await traced_image(groups)
+    await joined(groups)
+    await consumer_joins_and_leaves(groups)
+
+    await groups.change_partition(CONSUMER_OFFSETS, 0, leader=OTHER, replicas=(ME, OTHER))
+    await publish_later_images(groups)
+
+    await until(lambda: old() is None)
 
 
 @pytest.mark.parametrize("seed", range(3))

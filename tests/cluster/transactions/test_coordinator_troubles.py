@@ -17,7 +17,7 @@ from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import TRANSACTION_STATE
 from ottla.model.transactions import TransactionState
 from tests.cluster.transactions.transaction_world import TransactionWorld
-from tests.cluster.world import ME, until
+from tests.cluster.world import ME, OTHER, until
 
 WEB = TopicPartition("web", 0)
 WEB_TOO = TopicPartition("web", 1)
@@ -122,6 +122,15 @@ async def test_tasks_of_completed_transactions_are_not_retained(world, producer)
 
     assert tasks
     assert [task() for task in tasks] == [None] * len(tasks)
+
+
+@pytest.mark.usefixtures("no_collections", "producer")
+async def test_former_coordinator_is_freed_without_a_garbage_collection(world):
+    (machine,) = world.machines
+
+    await world.change_partition(TRANSACTION_STATE, 0, leader=OTHER, replicas=(ME, OTHER))
+
+    await until(lambda: machine() is None)
 
 
 async def test_request_before_the_state_topic_exists_is_sent_to_find_the_coordinator(world):

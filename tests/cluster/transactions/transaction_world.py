@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import weakref
 from collections.abc import Sequence
 
 from ottla.cluster.api.transactions import Outcome, TransactionMarker
@@ -58,8 +59,9 @@ class TransactionWorld(World):
         self.leaders: dict[BrokerId, LeaderOfTest] = {}
         self.lease = LeaseOfTest()
         self.waiting = WaitingRequests()
+        self.machines: list[weakref.ref[TransactionShard]] = []
         context = ShardContext(
-            new_machine=lambda: TransactionShard(TransactionSettings()),
+            new_machine=self._new_machine,
             waiting=self.waiting,
             clock=self.clock,
             image=lambda: self.metadata.image,
@@ -109,6 +111,11 @@ class TransactionWorld(World):
             commit_wait_ms=commit_wait_ms,
         )
         self._running: asyncio.Task[None] | None = None
+
+    def _new_machine(self) -> TransactionShard:
+        machine = TransactionShard(TransactionSettings())
+        self.machines.append(weakref.ref(machine))
+        return machine
 
     def leader(self, broker_id: BrokerId) -> LeaderOfTest:
         return self.leaders.setdefault(broker_id, LeaderOfTest())

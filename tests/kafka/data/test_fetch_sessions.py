@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import weakref
 from collections.abc import Mapping
 
 import pytest
 
 from ottla.cluster.api.services import FetchFailed, PartitionFetched
+from ottla.kafka.data.fetch_partitions import ReadOptions, Translation
 from ottla.kafka.data.fetch_sessions import (
     FETCH_SESSION_EVICTED_AFTER_MS,
     FetchSessions,
@@ -19,6 +21,7 @@ from ottla.model.errors import (
     NotLeaderOrFollowerError,
 )
 from ottla.model.ids import TopicPartition
+from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.wire.messages.fetch import FetchPartition
@@ -367,3 +370,14 @@ async def test_topic_that_a_session_has_forgotten_can_be_added_again(kafka_serve
 
     assert (without.error_code, without.responses) == (0, [])
     assert [bool(part.records) for each in again.responses for part in each.partitions] == [True]
+
+
+def test_idle_session_keeps_no_old_image():
+    image = ClusterImage(cluster_id="one", voter_ids=frozenset({0}))
+    old = weakref.ref(image.voter_ids)
+    options = ReadOptions(read_committed=False, from_follower=False, rack="")
+    translation = Translation(options, image)
+
+    del image
+
+    assert (old(), translation.add([("web", [FetchPartition()])])[0].topic_partition) == (None, A)
