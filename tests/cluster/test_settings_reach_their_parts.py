@@ -52,6 +52,7 @@ LOOKED_UP = {
     "broker.rack": "test_rack_reading",
     "diagnostics.format": "test_broker_command",
     "diagnostics.level": "test_broker_command",
+    "group.resume.at.log.start": "test_missed_records",
     "grpc.advertised": "test_grpc_listeners",
     "grpc.inter.broker.listener": "test_securing_a_cluster",
     "grpc.listen": "test_broker",
@@ -82,6 +83,7 @@ LOOKED_UP = {
     "ssl.certificate.location": "test_tls",
     "ssl.certificate.hosts.check.enable": "test_certificate_checks",
     "ssl.client.auth": "test_tls",
+    "ssl.expired.connections.close.enable": "test_vouched_connections",
     "ssl.key.location": "test_tls",
     "unclean.leader.election.enable": "test_leaders",
 }
@@ -94,6 +96,7 @@ VALUES = {
     "archive.location": "/elsewhere",
     "controller.quorum.bootstrap.servers": "elsewhere:7092",
     "controller.quorum.voters": "0@127.0.0.1:7092,1@127.0.0.1:7093,2@127.0.0.1:7094",
+    "group.consumer.migration.policy": "disabled",
     "grpc.advertised": "elsewhere:7092",
     "grpc.listen": "127.0.0.1:7099",
     "http.listen": "127.0.0.1:8099",

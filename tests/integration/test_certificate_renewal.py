@@ -64,7 +64,8 @@ async def test_cluster_moves_to_another_authority_without_a_restart(tmp_path: Pa
                 )
 
         def give_new_ones() -> None:
-            for name in (f"broker-{broker}{part}" for broker in BROKERS for part in ("-key", "")):
+            owners = ("client", *(f"broker-{broker}" for broker in BROKERS))
+            for name in (f"{owner}{part}" for owner in owners for part in ("-key", "")):
                 put(live / f"{name}.pem", (other / f"{name}.pem").read_bytes())
 
         async with Producer(**client_of(cluster, live)) as producer:

@@ -11,7 +11,9 @@ import grpc
 import pytest
 
 from ottla.cluster.rpc.channels import LEFT_CHANNELS_MAX, BrokerChannels
+from ottla.config.broker_config import broker_config
 from ottla.runtime.dropping import Ends
+from ottla.security.certificate_files import CertificateFiles
 from ottla.security.chains import is_vouched_for
 from ottla.security.tls import channel_credentials, client_context
 from ottla.security.vouched_connections import FORGETTING_MIN, VouchedConnections
@@ -182,10 +184,19 @@ def is_closed(client):
 
 @pytest.mark.parametrize("closes_expired", [False, True])
 @pytest.mark.parametrize("after_ms", [-1, 1])
-def test_expiry_closes_a_connection_only_on_request(pair, closes_expired, after_ms):
+def test_expiry_closes_a_connection_only_on_request(pair, tmp_path, closes_expired, after_ms):
     (client, ends), ann = pair, issue("CN=ann", NEW)
-    trusted = frozenset({NEW.certificate})
-    connections = VouchedConnections(lambda: trusted, closes_expired=closes_expired)
+    own, key = issue("CN=broker-0", NEW).write(tmp_path, "broker")
+    (tmp_path / "ca.pem").write_bytes(NEW.pem)
+    settings = {
+        "listeners": "SSL://127.0.0.1:0",
+        "log.dir": str(tmp_path),
+        "ssl.ca.location": str(tmp_path / "ca.pem"),
+        "ssl.certificate.location": str(own),
+        "ssl.key.location": str(key),
+        "ssl.expired.connections.close.enable": str(closes_expired).lower(),
+    }
+    connections = CertificateFiles(broker_config(settings).tls).connections
     connections.called(ends, ann.pem)
 
     connections.review(int(ann.certificate.not_valid_after_utc.timestamp() * 1000) + after_ms)

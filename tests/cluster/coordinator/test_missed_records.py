@@ -13,7 +13,7 @@ from ottla.cluster.coordinator.lags import sample_groups
 from ottla.cluster.coordinator.loss_watch import LossWatch
 from ottla.cluster.partitions.lag_meter import Lag
 from ottla.config.group_settings import GroupSettings
-from ottla.config.resume_settings import RESUME_AT_LOG_START, RESUME_ROW
+from ottla.config.resume_settings import RESUME_AT_LOG_START
 from ottla.coordinator.requests import CommitOffsets, DeleteGroup, FetchOffsets, OffsetToCommit
 from ottla.coordinator.shard import GroupShard
 from ottla.model.ids import TopicPartition
@@ -212,7 +212,7 @@ async def test_metadata_stands_in_for_a_leader_that_does_not_respond(group):
 )
 async def test_setting_leaves_the_decision_to_the_consumer(group, of_all, of_group, resumes):
     await group.world.publish(
-        broker_configs={None: {RESUME_ROW.key: of_all}},
+        broker_configs={None: {"group.resume.at.log.start": of_all}},
         group_configs={"g": {RESUME_AT_LOG_START: of_group}} if of_group else {},
     )
     await group.commit(10)
