@@ -23,7 +23,7 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 public final class Member {
   private static final String PACKAGE = "org.apache.kafka.clients.consumer.";
   private static volatile boolean stopping = false;
-  // The client itself rejects commits while it rejoins; they are repeated on revocation.
+  // The client itself rejects commits while it rejoins; they are repeated after each poll.
   private static final Map<TopicPartition, OffsetAndMetadata> UNCOMMITTED = new HashMap<>();
 
   private Member() {}
@@ -81,10 +81,8 @@ public final class Member {
 
     @Override
     public void onPartitionsRevoked(Collection<TopicPartition> partitions) {
-      if (!UNCOMMITTED.isEmpty()) {
-        commit(consumer, new HashMap<>(UNCOMMITTED));
-        UNCOMMITTED.keySet().removeAll(partitions);
-      }
+      commit(consumer);
+      UNCOMMITTED.keySet().removeAll(partitions);
       tell("revoked", partitions(partitions.stream().map(TopicPartition::partition).toList()));
     }
 
@@ -95,15 +93,17 @@ public final class Member {
     }
   }
 
-  private static void commit(
-      KafkaConsumer<String, String> consumer, Map<TopicPartition, OffsetAndMetadata> done) {
+  private static void commit(KafkaConsumer<String, String> consumer) {
+    if (UNCOMMITTED.isEmpty()) {
+      return;
+    }
+    Map<TopicPartition, OffsetAndMetadata> done = new HashMap<>(UNCOMMITTED);
     Map<String, Long> plain = new TreeMap<>();
     done.forEach((place, offset) -> plain.put("\"" + place.partition() + "\"", offset.offset()));
     String offsets = ", \"offsets\": " + plain.toString().replace('=', ':');
     try {
-      UNCOMMITTED.putAll(done);
       consumer.commitSync(done);
-      UNCOMMITTED.keySet().removeAll(done.keySet());
+      UNCOMMITTED.clear();
       tell("committed", offsets);
     } catch (KafkaException error) {
       tell("not committed", offsets + why(error));
@@ -126,20 +126,18 @@ public final class Member {
     Set<Integer> told = null;
     try (KafkaConsumer<String, String> consumer = new KafkaConsumer<>(settings(arguments))) {
       consumer.subscribe(Set.of(arguments[2]), new Listener(consumer));
-      while (!stopping) {
-        Map<TopicPartition, OffsetAndMetadata> done = new HashMap<>();
+      // A client that is closed while it rejoins loses its partitions, and cannot commit.
+      while (!stopping || !UNCOMMITTED.isEmpty()) {
         for (ConsumerRecord<String, String> record : consumer.poll(Duration.ofMillis(100))) {
           tell(
               "processed",
               ", \"partition\": " + record.partition() + ", \"offset\": " + record.offset()
                   + ", \"value\": \"" + record.value() + "\"");
-          done.put(
+          UNCOMMITTED.put(
               new TopicPartition(record.topic(), record.partition()),
               new OffsetAndMetadata(record.offset() + 1, arguments[5]));
         }
-        if (!done.isEmpty()) {
-          commit(consumer, done);
-        }
+        commit(consumer);
         Set<Integer> assigned = new TreeSet<>();
         consumer.assignment().forEach(place -> assigned.add(place.partition()));
         if (!assigned.equals(told)) {

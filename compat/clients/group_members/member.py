@@ -79,7 +79,7 @@ signal.signal(signal.SIGTERM, lambda *_: stopping.set())
 consumer = Consumer(settings)
 consumer.subscribe([topic], on_revoke=revoked, on_lost=lost)
 told: list[int] | None = None
-while not stopping.is_set():
+while pending or not stopping.is_set():  # A rejected commit is repeated before leaving.
     for number in range(RECORDS_MAX):
         message = consumer.poll(0.1 if number == 0 else 0)
         if message is None:
