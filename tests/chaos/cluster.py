@@ -71,14 +71,16 @@ class NotHealedError(Exception):
 async def wait_healed(bootstrap: str, topic: str, *, timeout_s: float = HEALED_TIMEOUT_S) -> float:
     """Wait until every partition is led and in sync everywhere; return how long that took.
 
-    Raises :exc:`NotHealedError` if no further replica has joined for ``timeout_s``.
+    Raises :exc:`NotHealedError` if no further replica has joined for ``timeout_s``, plus the
+    probation of a broker that repeated faults have demoted.
     """
     started_s = progressed_s = time.monotonic()
-    most_in_sync, what = 0, "nobody answered"
+    most_in_sync, probation_s, what = 0, 0.0, "nobody answered"
     async with Admin(bootstrap_servers=bootstrap, request_timeout_ms=2_000) as admin:
-        while time.monotonic() - progressed_s < timeout_s:
+        while time.monotonic() - progressed_s < timeout_s + probation_s:
             try:
                 (description,) = await admin.describe_topics([topic])
+                brokers = (await admin.describe_cluster()).brokers
             except OttlaError as error:
                 what = str(error)
             else:
@@ -90,13 +92,15 @@ async def wait_healed(bootstrap: str, topic: str, *, timeout_s: float = HEALED_T
                 ]
                 if not wrong:
                     return time.monotonic() - started_s
-                what = str(wrong[:3])
+                what = f"{wrong[:3]}; {[one for one in brokers if one.is_fenced or one.demotion]}"
+                probations_s = (one.demotion.probation_ms / 1000 for one in brokers if one.demotion)
+                probation_s = max((probation_s, *probations_s))
                 in_sync = sum(len(each.in_sync_replicas) for each in description.partitions)
                 if in_sync > most_in_sync:
                     most_in_sync, progressed_s = in_sync, time.monotonic()
             await asyncio.sleep(ASK_AGAIN_S)
-    load = os.getloadavg()[0]
-    raise NotHealedError(f"no progress for {timeout_s:.0f} s, at a load of {load:.0f}: {what}")
+    load, waited_s = os.getloadavg()[0], timeout_s + probation_s
+    raise NotHealedError(f"no progress for {waited_s:.0f} s, at a load of {load:.0f}: {what}")
 
 
 async def controller_of(bootstrap: str) -> int:
