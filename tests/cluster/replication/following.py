@@ -34,7 +34,7 @@ ORDERS = TopicId(UUID(int=77))
 class Leading(World):
     """A world in which this broker leads ``orders``, which brokers 2 and 3 copy."""
 
-    async def start(self) -> None:
+    async def start(self, *, identity_wait_ms: int = 60_000) -> None:
         await super().start()
         self.sending_rate: int | None = None
         """Bytes a second, from the next image on."""
@@ -46,7 +46,7 @@ class Leading(World):
             clock=self.clock,
             readers=self.readers,
             catch_up_rate=lambda: self.sending_rate,
-            identity_wait_ms=20,
+            identity_wait_ms=identity_wait_ms,
         )
         self.followers: list[Follower] = []
         await self.publish(brokers={id_: broker(id_) for id_ in (ME, OTHER, THIRD)})

@@ -51,10 +51,14 @@ async def test_broker_that_has_just_registered_is_waited_for(leading: Leading) -
     await follower.has(1)
 
 
-async def test_unknown_broker_is_to_try_again(leading: Leading) -> None:
-    follower = leading.follower(9)
+async def test_unknown_broker_is_to_try_again() -> None:
+    leading = Leading()
+    await leading.start(identity_wait_ms=20)
 
-    assert isinstance(await follower.ended(), BrokerNotAvailableError)
+    error = await leading.follower(9).ended()
+
+    await leading.stop()
+    assert isinstance(error, BrokerNotAvailableError)
 
 
 async def test_caller_without_the_brokers_certificate_is_refused(leading: Leading) -> None:
