@@ -44,7 +44,7 @@ async def topic_with(api, schema=AVRO):
 
 
 async def records_of(api, path, query="schema=true"):
-    return (await api.ok("GET", f"{path}/records?wait_ms=0&{query}"))["records"]
+    return (await api.ok("GET", f"{path}/records?{query}"))["records"]
 
 
 def encoded(data):
@@ -126,7 +126,7 @@ async def test_record_that_does_not_match_is_named_and_nothing_is_stored(api):
     assert reply.status == 400
     assert message.startswith("record 1 has a value that does not match version 1 of subject")
     assert "field id" in message
-    assert await records_of(api, path) == []
+    assert await records_of(api, path, "wait_ms=0") == []
 
 
 @pytest.mark.parametrize(
@@ -196,7 +196,7 @@ async def test_small_request_cannot_grow_without_bound_through_defaults(api):
     batch = {"records": [{"value": {"id": 1}}] * 100}
     reply = await api.request("POST", f"{path}/batch?schema=true", batch)
 
-    assert (reply.status, await records_of(api, path)) == (413, [])
+    assert (reply.status, await records_of(api, path, "wait_ms=0")) == (413, [])
 
 
 @pytest.mark.slow
