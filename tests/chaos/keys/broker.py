@@ -1,6 +1,9 @@
 """The command ``ottla`` with indexes that are written after a few records, and perhaps a bug.
 
 python -m tests.chaos.keys.broker SEED FAULT broker ...     # FAULT may be empty
+
+A broker that is cut off turns clients away at about the time that it is replaced, which hides
+whether it confirms its leadership. So with a bug, and for every third seed, it keeps its clients.
 """
 
 import subprocess
@@ -26,6 +29,16 @@ def launcher(seed, fault):
     return launch
 
 
+class _KeepsItsClients:
+    """Stands in for the broker's ``Dismissal``."""
+
+    def set_staleness(self, _staleness):
+        pass
+
+    def close(self):
+        pass
+
+
 def _broker_type(seed, fault):
     sizes, limits = small_limits(seed)
     leader = partial(FAULTY_LEADERS[fault] if fault else LocalKeys, limits=limits)
@@ -34,6 +47,10 @@ def _broker_type(seed, fault):
         def _surroundings(self):
             usual = super()._surroundings()
             return replace(usual, key_index_sizes=sizes, key_leader=lambda: leader)
+
+        def _run_session(self, parts, kafka):
+            usual = super()._run_session(parts, kafka)
+            return _KeepsItsClients() if fault or seed % 3 == 1 else usual
 
     return SmallBroker
 
