@@ -24,6 +24,7 @@ _CERTAIN_CAUSES = {
 }
 """Nothing can record these reliably. They count as those events."""
 _CAUSES = ("raised", "dead", "revoked", "removed")
+_WORKER_DIED = "the Celery worker died"
 _NEVER_DEAD = ("returns", "returns much", "retries", "raises once", "is requeued once", "is async")
 _OUTAGE_ERRORS = {
     *("RequestTimedOutError", "DeliveryTimeoutError", "OutcomeUnknownError"),
@@ -207,6 +208,10 @@ class _Trial:
         if is_due and self._causes[step.id] and not self._has_errback(step.id):
             yield f"no error callback: {step.id} has {result}"
 
+    def _has_died(self, name):
+        """A step notes the death that it causes. That of its whole worker is in its dead letter."""
+        return self._has(name, "died") or _WORKER_DIED in self._details[name, "dead"]
+
     def _of_chord(self, chord):
         steps = steps_of(chord)
         bodies = _ids(_first_steps(chord.body))
@@ -216,7 +221,7 @@ class _Trial:
         has_begun = any(self._has(it.id, "sent") or self._has(it.id, "started") for it in steps)
         has_run = all(self._has(each, "started") or self._is_withdrawn(each) for each in bodies)
         senders = self._graph.places[steps[0].id].before
-        is_cut_short = any(self._has(it, "died") and "dead" in self._causes[it] for it in senders)
+        is_cut_short = any(self._has_died(it) and "dead" in self._causes[it] for it in senders)
         if has_begun and not (has_run or is_cut_short or self._has_errback(chord.id)):
             yield f"stranded chord: {chord.id} ran neither its body nor its error callback"
 

@@ -75,6 +75,12 @@ def test_begun_chord_needs_no_callback_only_if_its_sender_died_and_is_a_dead_let
     assert ("stranded chord" in kinds(Chain([Step("sender"), CHORD]), entries)) == is_stranded
 
 
+def test_begun_chord_needs_no_callback_if_faults_killed_the_worker_of_its_sender():
+    killed = [Entry("sender", "started", []), Entry("sender", "dead", "the Celery worker died")]
+
+    assert "stranded chord" not in kinds(Chain([Step("sender"), CHORD]), [*killed, *ran("a")])
+
+
 def test_success_that_changes_is_wrong():
     changed = outcome([*ran("a"), Entry("a", "dead")], a=FAILED)
     changed.earlier.append(("a", Result("SUCCESS", "A")))
