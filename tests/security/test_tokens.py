@@ -137,13 +137,21 @@ async def test_provider_that_hangs_holds_back_only_tokens_of_unknown_keys():
     assert await unknown == "ann"
 
 
-async def test_withdrawn_key_ends_new_tokens_and_those_that_were_accepted():
-    world, accepted = World(), token()
-    await world.outcome(accepted)
-    world.publish(jwk(NEW, kid="new"))
+class LoopWithoutTimeouts(asyncio.SelectorEventLoop):
+    """Its time stands still, so a provider responds in time even if its thread is delayed."""
 
-    assert await world.outcome(token(), after_ms=TOKEN_KEYS_REFRESH_MS) == "rejected"
-    assert await world.outcome(accepted) == "rejected"
+    def time(self):
+        return 0
+
+
+def test_withdrawn_key_ends_new_tokens_and_those_that_were_accepted():
+    world, accepted = World(), token()
+    with asyncio.Runner(loop_factory=LoopWithoutTimeouts) as runner:
+        runner.run(world.outcome(accepted))
+        world.publish(jwk(NEW, kid="new"))
+
+        assert runner.run(world.outcome(token(), after_ms=TOKEN_KEYS_REFRESH_MS)) == "rejected"
+        assert runner.run(world.outcome(accepted)) == "rejected"
 
 
 async def test_key_without_an_algorithm_serves_all_of_its_type_and_with_one_only_that():
