@@ -64,7 +64,8 @@ async def test_create_keeps_an_existing_object(store):
 
 
 async def test_one_of_concurrent_creates_succeeds(store):
-    created = await asyncio.gather(*(store.create("a", bytes([n])) for n in range(8)))
+    # SeaweedFS may admit one writer per round of a growing backoff: four take 7 s, eight 26 s.
+    created = await asyncio.gather(*(store.create("a", bytes([n])) for n in range(4)))
     assert created.count(True) == 1
     assert await store.get("a") == bytes([created.index(True)])
 
