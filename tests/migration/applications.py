@@ -19,6 +19,7 @@ from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 from tests import polling
 
 PATIENCE_S = 90
+REQUEST_S = 30  # A request may include a login, at a broker that is short of CPU.
 HEADERS = [("trace", b"\x00\xff"), ("trace", None)]
 
 
@@ -79,10 +80,13 @@ class Cluster:
         return closing(Consumer({**self._settings, **own, **dict(settings)}))
 
     def wait_for_brokers(self, count):
-        eventually(lambda: len(self.admin.list_topics(timeout=5).brokers) == count, "brokers")
+        eventually(lambda: len(self._metadata().brokers) == count, "brokers")
+
+    def _metadata(self):
+        return self.admin.list_topics(timeout=REQUEST_S)
 
     def partitions(self, topic):
-        found = self.admin.list_topics(timeout=5).topics.get(topic)
+        found = self._metadata().topics.get(topic)
         return sorted(found.partitions) if found else []
 
     def create(self, topic, partitions=1, settings=()):
@@ -119,7 +123,7 @@ class Cluster:
         """Return the start and the stable end of each partition."""
         with self.consumer("judge") as consumer:
             return [
-                consumer.get_watermark_offsets(TopicPartition(topic, number), 5)
+                consumer.get_watermark_offsets(TopicPartition(topic, number), REQUEST_S)
                 for number in self.partitions(topic)
             ]
 
