@@ -4,6 +4,7 @@ They use the users' passwords and their own copy of ``ca.pem``, as docs/servers.
 """
 
 import json
+import re
 import subprocess
 import sys
 import time
@@ -83,7 +84,8 @@ class Applications:
 
         def has_read():
             assert self._consumer.poll() is None, self._consumed.read_text()[-1000:]
-            return acknowledged <= set(lines_of(self._consumed))
+            read = lines_of(self._consumed)
+            return with_offsets(acknowledged, read) <= set(read)
 
         wait_until(has_read, "the group does not read all records")
         self._site.transcribe("# the group has read", "", f"{time.monotonic() - began_s:.0f} s")
@@ -94,8 +96,8 @@ class Applications:
         for kind in list(self._writers):
             self._stop_writer(kind)
         self._site.type_in(f"ottla --profile prod consume orders {AS_LINES} > stored")
-        stored = self._site.read("stored")
-        return sorted(self._acknowledged()), sorted(stored.splitlines())
+        stored = self._site.read("stored").splitlines()
+        return sorted(with_offsets(self._acknowledged(), stored)), sorted(stored)
 
     def close(self):
         self._stack.close()
@@ -125,6 +127,12 @@ class Applications:
             process, output = self._writers.pop(kind)
             process.communicate()
             assert process.returncode == 0, output.with_suffix(".log").read_text()
+
+
+def with_offsets(acknowledged, read):
+    """Fill in offsets that librdkafka omits when it infers a success from a later response."""
+    complete = {re.sub(r" \d+ ", " None ", line, count=1): line for line in read}
+    return {complete.get(line, line) for line in acknowledged}
 
 
 def lines_of(path):

@@ -177,8 +177,8 @@ class Writer(Application):
     """Writes compressed records. With transactions, it aborts every third."""
 
     def __init__(self, cluster, topic, compression, *, transactions=False):
-        self.acknowledged = {}
-        """The value of each record that was acknowledged and committed, by its place."""
+        self.acknowledged = set()
+        """The place and the value of each record that was acknowledged and committed."""
         self._topic, self._has_transactions = topic, transactions
         own = {"transactional.id": topic} if transactions else {}
         self._producer = cluster.producer({"compression.type": compression, **own})
@@ -202,11 +202,11 @@ class Writer(Application):
                 producer.abort_transaction(PATIENCE_S)
 
     def _send(self, number):
-        sent = {}
+        sent = set()
 
         def note(error, message):
             if error is None:
-                sent[place_of(message)] = message.value()
+                sent.add((place_of(message), message.value()))
 
         for key in range(12):
             value = f"{number} of customer {key} " * 8

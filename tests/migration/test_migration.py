@@ -227,14 +227,15 @@ def test_every_partition_has_the_same_start_end_offsets_and_bytes(migration):
 
 
 def test_every_acknowledged_record_of_both_clusters_is_at_its_offset(migration):
-    values = {
-        place: value
+    stored = {
+        ((topic, partition, reported), value)
         for records in migration.final.values()
-        for place, (_, value, *_) in records.items()
+        for (topic, partition, offset), (_, value, *_) in records.items()
+        for reported in (offset, None)  # None, if librdkafka infers success from a later response.
     }
     for writer in migration.writers:
         assert writer.acknowledged
-        assert writer.acknowledged.items() <= values.items()
+        assert writer.acknowledged <= stored
 
 
 def test_each_group_has_read_each_record_once(migration):
