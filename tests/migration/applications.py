@@ -2,6 +2,7 @@
 
 import itertools
 import threading
+import uuid
 from contextlib import closing, suppress
 from functools import cached_property
 
@@ -180,6 +181,7 @@ class Writer(Application):
         self.acknowledged = set()
         """The place and the value of each record that was acknowledged and committed."""
         self._topic, self._has_transactions = topic, transactions
+        self._name = uuid.uuid4().hex  # A success without an offset is judged by its value.
         own = {"transactional.id": topic} if transactions else {}
         self._producer = cluster.producer({"compression.type": compression, **own})
         super().__init__()
@@ -209,7 +211,7 @@ class Writer(Application):
                 sent.add((place_of(message), message.value()))
 
         for key in range(12):
-            value = f"{number} of customer {key} " * 8
+            value = self._name + f" {number} of customer {key}" * 8
             self._producer.produce(self._topic, value, str(key), headers=HEADERS, on_delivery=note)
         assert self._producer.flush(PATIENCE_S) == 0
         return sent
