@@ -65,11 +65,13 @@ class Queue:
         await self._configure(ARCHIVED)
         await eventually(self._is_archived)
         await self._configure({"remote.log.copy.disable": "true", "local.retention.ms": "-2"})
-        # A starved upload is repeated under another name. Only the last one has a page.
+        # A starved upload is repeated under another name. Only the last one has a page, but the
+        # broker would repair the archive from any of the others.
         (page,) = set(self.api.store.rglob("*.page")) - before
         self._object = page.with_suffix(".log")
         self._content = self._object.read_bytes()
-        self._object.unlink()
+        for upload in page.parent.glob("*.log"):
+            upload.unlink()
         return self
 
     def restore(self):
