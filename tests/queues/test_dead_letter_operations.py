@@ -19,6 +19,7 @@ from ottla.client.admin.dead_letters import LETTERS_PER_TRANSACTION_MAX
 from ottla.model import dead_letters as names
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.testing.sandbox_queue import OttlaQueue
+from tests.polling import until
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
@@ -103,14 +104,14 @@ async def test_unknown_id_changes_nothing(queue):
 async def test_interrupted_run_is_completed_without_duplicates(queue):
     values = [b"%d" % number for number in range(3 * LETTERS_PER_TRANSACTION_MAX)]
     await queue.fail(*values)
-    run = asyncio.create_task(queue.resend())
-    while not queue.broker.requests("EndTxn"):  # noqa: ASYNC110
-        await asyncio.sleep(0.001)
-    run.cancel()
-    await asyncio.wait([run])
+    async with asyncio.timeout(45):  # Unlike pytest's timeout, it shows where the test waits.
+        run = asyncio.create_task(queue.resend())
+        await until(lambda: queue.broker.requests("EndTxn"), lambda: f"no commit by {run}")
+        run.cancel()
+        await asyncio.wait([run])
 
-    assert (await queue.resend()).count > 0
-    assert await queue.values() == values
+        assert (await queue.resend()).count > 0
+        assert await queue.values() == values
 
 
 async def test_concurrent_runs_send_each_letter_once(queue):
