@@ -202,6 +202,7 @@ def test_incompatibility_is_found_without_trying_all_combinations_of_alternative
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(180)
 def test_too_many_combinations_of_alternatives_are_refused():
     choices = [*CHOICES, {"anyOf": [{"pattern": "a"}, NULL]}]
 
