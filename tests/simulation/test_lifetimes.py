@@ -31,6 +31,7 @@ def test_profile_of_a_planted_fault_passes_without_it(name):
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(1_800)  # It plays about 20 seeds, of 10 s of CPU time each.
 def test_nothing_goes_early_while_everything_that_is_due_goes():
     unseen = {
         *("wrong clocks", "wrong settings", "clock leaps", "clock.wrong", "settings.not_confirmed"),
