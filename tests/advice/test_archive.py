@@ -12,6 +12,7 @@ from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.advice.user import DEADLINE_S, eventually
+from tests.cluster.archive.lost_chunks import lose_chunks
 from tests.integration.test_archiving import ARCHIVED, chunks_in, cluster_in, local_bytes
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(180)]
@@ -49,7 +50,8 @@ def test_lost_objects_are_rebuilt_taken_from_a_backup_or_given_up(user, tmp_path
         archive(cluster, range(10, 20))
         archive(cluster, range(20, 30))
         assert "intact" in user.run("archive", "verify")
-    for lost in (*chunks_in(store)[:2], *store.rglob("*.page"), *store.glob("*/identity")):
+    lose_chunks(store, 0, 10)
+    for lost in (*store.rglob("*.page"), *store.glob("*/identity")):
         lost.unlink()
 
     with cluster_in(tmp_path / "data", store) as cluster:
@@ -87,7 +89,7 @@ def test_lost_chunk_is_repaired_without_a_loss(user, tmp_path):
         archive(cluster, range(10))
         held = user.holdings()
         user.run("backup", "create", backups)
-    chunks_in(store)[0].unlink()
+    lose_chunks(store, 0)
 
     with cluster_in(tmp_path / "data", store) as cluster:
         user.connect_to(cluster.bootstrap)

@@ -9,6 +9,7 @@ from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.advice.conftest import user  # noqa: F401
 from tests.advice.user import eventually
+from tests.cluster.archive.lost_chunks import lose_chunks
 
 # ruff: noqa: F811
 
@@ -43,24 +44,20 @@ def test_lost_chunk_and_damaged_batch_cost_only_their_records(user, tmp_path):
     data, store, backups = (tmp_path / name for name in ("data", "store", "backups"))
     settings = {"archive.location": str(store), "log.retention.check.interval.ms": "200"}
 
-    def archive(value):
+    def archive(offset, value):
         send(broker.grpc_address, "old", value)
-        eventually(lambda: f"{len(chunks) + 1:020}" == min(data.rglob("old-0/*.log")).stem)
-        uploads = (each for each in store.rglob("*.log") if value in each.read_bytes())
-        chunks.append(max(uploads, key=lambda each: each.stat().st_mtime_ns))  # if one was repeated
+        eventually(lambda: f"{offset + 1:020}" == min(data.rglob("old-0/*.log")).stem)
 
-    chunks = []
     with broker_with(settings, data) as broker:
         user.connect_to(broker.grpc_address)
         user.run("topic", "create", "old", "--partitions=1", *ARCHIVED)
         user.run("topic", "create", "keys", "--partitions=1", "--config=cleanup.policy=compact")
-        archive(b"saved")
+        archive(0, b"saved")
         user.run("backup", "create", backups)
-        archive(b"lost")
-        archive(b"intact")
+        archive(1, b"lost")
+        archive(2, b"intact")
         send(broker.grpc_address, "keys", b"before", b"rotten", b"after" * 2_000, b"last")
-    chunks[0].unlink()
-    chunks[1].unlink()
+    lose_chunks(store, 0, 1)
     with broker_with(settings, data) as broker:
         user.connect_to(broker.grpc_address)
         rot(data.rglob("keys-0/*.log"))

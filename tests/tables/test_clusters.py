@@ -15,6 +15,7 @@ from ottla.model.errors import OttlaError
 from ottla.storage.uuid_text import uuid_to_text
 from ottla.tables.topic import FETCH_BYTES
 from ottla.testing.cluster_processes import ClusterProcesses
+from tests.cluster.archive.lost_chunks import lose_chunks
 from tests.commands import run_ottla
 from tests.tables.topics import T0, Topics, wait_until
 
@@ -164,6 +165,7 @@ def test_archived_records_are_included_and_a_missing_object_fails_the_read(tmp_p
 
         (described,) = topics.admin.describe_topics([lost])
         objects = tmp_path.rglob(f"{uuid_to_text(described.topic_id)}/*/*/*")
-        max(objects, key=lambda path: path.stat().st_size).unlink()
+        largest = max(objects, key=lambda path: path.stat().st_size)
+        lose_chunks(largest.parent, int(largest.name.partition("-")[0]))
         with pytest.raises(OttlaError, match=f"cannot read {lost}-0"):
             topics.read(lost)

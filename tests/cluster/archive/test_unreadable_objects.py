@@ -18,6 +18,7 @@ from ottla.model.errors import StorageError
 from ottla.v1 import pubsub_pb2, pubsub_pb2_grpc
 from ottla.wire.messages import share_fetch
 from tests import polling
+from tests.cluster.archive.lost_chunks import lose_chunks
 from tests.http_api.served import MEMBER, SETTINGS, Served
 from tests.kafka.network.servers import Client
 
@@ -65,13 +66,11 @@ class Queue:
         await self._configure(ARCHIVED)
         await eventually(self._is_archived)
         await self._configure({"remote.log.copy.disable": "true", "local.retention.ms": "-2"})
-        # A starved upload is repeated under another name. Only the last one has a page, but the
-        # broker would repair the archive from any of the others.
+        # A starved upload is repeated under another name. Only the last one has a page.
         (page,) = set(self.api.store.rglob("*.page")) - before
         self._object = page.with_suffix(".log")
         self._content = self._object.read_bytes()
-        for upload in page.parent.glob("*.log"):
-            upload.unlink()
+        lose_chunks(page.parent, 0)
         return self
 
     def restore(self):
