@@ -12,8 +12,8 @@ from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.advice.user import DEADLINE_S, eventually
-from tests.cluster.archive.lost_chunks import lose_chunks
 from tests.integration.test_archiving import ARCHIVED, chunks_in, cluster_in, local_bytes
+from tests.lost_chunks import lose_chunks
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(180)]
 

@@ -9,7 +9,7 @@ from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.advice.conftest import user  # noqa: F401
 from tests.advice.user import eventually
-from tests.cluster.archive.lost_chunks import lose_chunks
+from tests.lost_chunks import lose_chunks
 
 # ruff: noqa: F811
 

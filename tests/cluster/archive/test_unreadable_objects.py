@@ -18,9 +18,9 @@ from ottla.model.errors import StorageError
 from ottla.v1 import pubsub_pb2, pubsub_pb2_grpc
 from ottla.wire.messages import share_fetch
 from tests import polling
-from tests.cluster.archive.lost_chunks import lose_chunks
 from tests.http_api.served import MEMBER, SETTINGS, Served
 from tests.kafka.network.servers import Client
+from tests.lost_chunks import lose_chunks
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
