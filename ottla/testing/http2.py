@@ -7,9 +7,10 @@ frames unchanged unless a fault applies.
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
+
+import hpack
 
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
@@ -28,10 +29,8 @@ PAYLOAD_BYTES_MAX: Final = 16_384
 """Every peer accepts frames of this size."""
 
 _HEAD_BYTES: Final = 9
-_STATIC_ENTRIES: Final = 61
-_STATIC_PATHS: Final = (4, 5)
-_DYNAMIC_ENTRIES_MAX: Final = 4_096
-"""Entries take at least 32 bytes each, so this covers a table of 128 KiB."""
+_HEADERS_BYTES_MAX: Final = 1 << 20
+"""More than a broker accepts, in one call or in the table of a connection."""
 
 
 class Frame(NamedTuple):
@@ -66,65 +65,19 @@ class FrameReader:
 
 
 class PathReader:
-    """Finds ``:path`` in the header blocks of one client, which it must see in order.
-
-    gRPC's C library, which Ottla's client uses, does not Huffman-code that header. A path that is
-    coded matches no method, so only the faults of the connection apply to its call.
-    """
+    """Finds ``:path`` in the header blocks of one client, which it must see in order."""
 
     def __init__(self) -> None:
-        self._table: deque[bytes | None] = deque(maxlen=_DYNAMIC_ENTRIES_MAX)
-        """Newest first: the value of each entry that is a path."""
-        self._block = b""
-        self._position = 0
+        self._decoder = hpack.Decoder(max_header_list_size=_HEADERS_BYTES_MAX)
+        self._decoder.max_allowed_table_size = _HEADERS_BYTES_MAX
 
     def path_in(self, block: bytes) -> bytes:
         """Return the path; empty if the block has none or is malformed."""
-        self._block, self._position, path = block, 0, None
         try:
-            while self._position < len(block):
-                path = self._field() or path
-        except IndexError:
+            headers = self._decoder.decode(block, raw=True)
+        except hpack.HPACKError:
             return b""
-        return path or b""
-
-    def _field(self) -> bytes | None:
-        first = self._block[self._position]
-        if first & 0x80:
-            return self._entry(self._integer(7))
-        is_added = first & 0x40
-        if first & 0x20 and not is_added:
-            self._integer(5)  # a change of the table's size
-            return None
-        index = self._integer(6 if is_added else 4)
-        is_path = self._entry(index) is not None if index else self._string() == b":path"
-        value = self._string()
-        if is_added:
-            self._table.appendleft(value if is_path else None)
-        return value if is_path else None
-
-    def _entry(self, index: int) -> bytes | None:
-        if index > _STATIC_ENTRIES:
-            return self._table[index - _STATIC_ENTRIES - 1]
-        return b"/" if index in _STATIC_PATHS else None
-
-    def _integer(self, prefix_bits: int) -> int:
-        limit = (1 << prefix_bits) - 1
-        value, shift = self._byte() & limit, 0
-        continues = value == limit
-        while continues:
-            byte = self._byte()
-            value, shift, continues = value + ((byte & 0x7F) << shift), shift + 7, bool(byte & 0x80)
-        return value
-
-    def _string(self) -> bytes:
-        size = self._integer(7)
-        self._position += size
-        return self._block[self._position - size : self._position]
-
-    def _byte(self) -> int:
-        self._position += 1
-        return self._block[self._position - 1]
+        return next((value for name, value in headers if name == b":path"), b"")
 
 
 def header_block(headers: Mapping[str, bytes]) -> bytes:

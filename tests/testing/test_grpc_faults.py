@@ -2,7 +2,8 @@
 
 import pytest
 
-from ottla.client import TopicPartition
+from ottla.client import TopicPartition, slow_links
+from ottla.client.addresses import parse_addresses
 from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.model.errors import (
     OffsetMetadataTooLargeError,
@@ -17,9 +18,13 @@ pytestmark = [pytest.mark.integration, pytest.mark.faults]
 QUICK = {"retry_backoff_ms": 5, "retry_backoff_max_ms": 20}
 
 
-@pytest.fixture
-def broker(ottla_shared_broker):
-    return ottla_shared_broker
+@pytest.fixture(params=["grpcio", "sockets"])
+def broker(request, ottla_shared_broker):
+    """Clients use sockets after a broker has hung for some seconds, and always under gevent."""
+    (address,) = parse_addresses(ottla_shared_broker.grpc)
+    (slow_links.suspect if request.param == "sockets" else slow_links.acquit)(address)
+    yield ottla_shared_broker
+    slow_links.acquit(address)
 
 
 @pytest.fixture
