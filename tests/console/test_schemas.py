@@ -275,12 +275,22 @@ async def test_page_of_a_large_schema_is_rendered_in_turns(site, registry):
     assert await longest_share_of_one_turn(site, f"/schemas/{schema_id}") < 1 / 3
 
 
-@pytest.mark.parametrize(("path", "query"), [("", {}), ("/0/0", {"whole": "1"})])
-async def test_pages_of_large_records_are_rendered_in_turns(site, path, query):
-    topic = await site.topic()
-    await produce(site, topic, *[json.dumps([{"a": 1}] * 50_000).encode()] * 30)
+LARGE_VALUE = json.dumps([{"a": 1}] * 50_000).encode()
 
-    assert await longest_share_of_one_turn(site, f"/topics/{topic}/records{path}", **query) < 1 / 3
+
+async def test_list_of_large_records_is_rendered_in_turns(site):
+    topic = await site.topic()
+    await produce(site, topic, *[LARGE_VALUE] * 30)
+
+    assert await longest_share_of_one_turn(site, f"/topics/{topic}/records") < 1 / 3
+
+
+async def test_whole_large_record_is_not_formatted_on_the_event_loop(site):
+    """Sending the page is a third of what is left for the loop; formatting would be nearly all."""
+    topic = await site.topic()
+    await produce(site, topic, LARGE_VALUE)
+
+    assert await longest_share_of_one_turn(site, f"/topics/{topic}/records/0/0", whole="1") < 2 / 3
 
 
 async def subjects_page_with(settings):
