@@ -6,10 +6,10 @@ from ottla.simulation.faults.planted.in_keys import FAULTY_LEADERS
 from tests.chaos.keys.recording import record
 from tests.chaos.porcupine import Verdict, judge, skip_without_porcupine
 
-pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(1200)]
 
-HISTORIES_MAX = 3
-"""The first usually has the race that shows the bug."""
+HISTORIES_MAX = 12
+"""A deposed leader has a second to serve a stale read, and does in about half the histories."""
 
 
 @pytest.mark.parametrize("fault", FAULTY_LEADERS)
