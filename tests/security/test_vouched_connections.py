@@ -25,6 +25,10 @@ from tests.security.issuing import issue
 OLD, NEW = issue("CN=old authority"), issue("CN=new authority")
 
 
+def abort(writer):
+    writer.transport.abort()
+
+
 class Secured:
     """A broker that trusts both CAs, and whose own certificate is from the new one."""
 
@@ -66,7 +70,7 @@ class Secured:
         context = client_context(**self.files(authority))
         context.set_alpn_protocols(["h2", "http/1.1"])
         reader, writer = await asyncio.open_connection(*address, ssl=context)
-        self.stack.callback(writer.transport.abort)
+        self.stack.callback(abort, writer)  # A writer that is freed closes its connection.
         return self.running(reader.read())
 
     async def stream(self, authority, *chain):
