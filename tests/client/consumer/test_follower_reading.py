@@ -291,13 +291,14 @@ async def test_leader_is_asked_again_after_the_age_of_metadata(
     await fill(trio, 100)
     async with nearby(trio, metadata_max_age_ms=50) as consumer:
         seen = await begun(consumer, follower)
-        seen = await rest(consumer, seen, 100)
         partition.preferred = None
-        await until(lambda: trio.readings_at(LEADER)[0].places)
-        served = follower.batches_sent
         await fill(trio, 100, start=100)
+        seen = await rest(consumer, seen, 200)  # No response that names the follower is left.
+        await until(lambda: [each.broker for each in trio.readings if each.places] == [LEADER])
+        served = follower.batches_sent
+        await fill(trio, 100, start=200)
 
-        assert await rest(consumer, seen, 200) == list(range(200))
+        assert await rest(consumer, seen, 300) == list(range(300))
         assert follower.batches_sent == served
 
 
