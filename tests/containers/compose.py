@@ -10,7 +10,6 @@ import time
 import urllib.error
 import urllib.request
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -21,6 +20,18 @@ PROGRAM: Final = Path(__file__).with_name("exchange.py")
 READY_TIMEOUT_S: Final = 120.0
 COMMAND_TIMEOUT_S: Final = 900.0
 """The first build installs what the image needs."""
+
+
+def is_ready(http_port: int) -> bool:
+    """Whether the broker at this port of the machine reports that it is ready."""
+    try:
+        with urllib.request.urlopen(f"http://127.0.0.1:{http_port}/readyz", timeout=2):
+            return True
+    except urllib.error.HTTPError as error:
+        error.close()  # It is an open response, of which Python 3.14 warns.
+        return False
+    except OSError:
+        return False
 
 
 def answers() -> bool:
@@ -81,8 +92,7 @@ class Compose:
         waiting = list(broker_ids)
         while waiting:
             assert time.monotonic() < deadline_s, f"{waiting} not ready:\n{self('logs')[-4000:]}"
-            url = f"http://127.0.0.1:{8092 + waiting[0]}/readyz"
-            with suppress(OSError, urllib.error.URLError), urllib.request.urlopen(url, timeout=2):
+            if is_ready(8092 + waiting[0]):
                 waiting.pop(0)
                 continue
             time.sleep(0.1)

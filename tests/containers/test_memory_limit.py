@@ -6,15 +6,13 @@ import asyncio
 import os
 import re
 import time
-import urllib.request
 from collections.abc import Iterator
-from contextlib import suppress
 from typing import Any
 
 import pytest
 
 from ottla.model.limits import BATCH_BYTES_MAX, MIB
-from tests.containers.compose import READY_TIMEOUT_S, ROOT
+from tests.containers.compose import READY_TIMEOUT_S, ROOT, is_ready
 from tests.containers.floods import LARGE_BYTES, PRODUCE, Clients, produce_request
 
 pytestmark = [pytest.mark.containers, pytest.mark.timeout(1200)]
@@ -36,11 +34,9 @@ class Limited:
     def start(self) -> None:
         self.container.start()
         self.container.reload()
-        url = f"http://127.0.0.1:{self._port(8092)}/readyz"
+        http_port = self._port(8092)
         deadline_s = time.monotonic() + READY_TIMEOUT_S
-        while True:
-            with suppress(OSError), urllib.request.urlopen(url, timeout=2):
-                return
+        while not is_ready(http_port):
             assert time.monotonic() < deadline_s, self.container.logs().decode()[-4000:]
             time.sleep(0.1)
 

@@ -102,9 +102,11 @@ def cluster(roomy, transactions, application):
 
 
 def is_full(broker):
-    with suppress(HTTPError):  # It is not ready until the others have noticed their full disks.
+    try:
         return "is full" in call(broker, "/readyz")
-    return False
+    except HTTPError as error:  # It is not ready until the others have noticed their full disks.
+        error.close()
+        return False
 
 
 def call(broker, path, body=None):
