@@ -159,5 +159,6 @@ RELEASES: Final = (
     Release("0.3.0", "f327bea088b64833823f0735e63517a6b9527332", 3),
     Release("0.4.0", "fe8199876c9d8e904693b904a55a693c78d1576a", 4),
     Release("0.5.0", "23a2dabb2e432fbfbcf6c6b0ffe884e25f125a8f", 5),
+    Release("0.6.0", "eeb5e4d5e055992b1d1786bc4933b11e48be3adf", 6),
 )
 """Oldest first. The working tree must work with each."""

@@ -18,6 +18,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.upgrade, pytest.mark.timeout(
 
 FIRST = [each for each in RELEASES if each.metadata_level == FIRST_LEVEL]
 SECOND = [each for each in RELEASES if each.metadata_level == FIRST_LEVEL + 1]
+BELOW_LATEST = [each for each in RELEASES if each.metadata_level < LATEST_LEVEL]
 
 
 def set_group_setting(bootstrap, key="consumer.session.timeout.ms"):
@@ -85,7 +86,7 @@ def test_finishing_the_upgrade_unblocks_new_features(release, user, tmp_path):  
         assert "finish-upgrade" not in user.run(*describe, status=1)
 
 
-@pytest.mark.parametrize("release", RELEASES[-1:], indirect=True, ids=str)
+@pytest.mark.parametrize("release", BELOW_LATEST[-1:], indirect=True, ids=str)
 def test_finishing_the_upgrade_ends_its_finding(release, user, tmp_path):  # noqa: F811
     with cluster_of(Version.of(release), release, 1, tmp_path) as cluster:
         upgrade(cluster.brokers[0])
