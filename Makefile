@@ -110,17 +110,17 @@ slow: $(FRAMEWORKS)  ## tests that take long, or need more than Python packages
 
 faults: $(READY)     ## brokers that are killed, hung, cut off, filled up, flooded, lose power or have wrong clocks; run it as root
 	@$(PY) -m compat.system_packages mkfs.ext4=e2fsprogs mkfs.xfs=xfsprogs losetup=mount faketime tc=iproute2 $(JAVA) || [ $$? = 77 ]
-	@$(PYTEST) -m "faults and not upgrade" $(IN_TESTS)
+	@$(PYTEST) --slowest 20 -m "faults and not upgrade" $(IN_TESTS)
 
 containers: $(READY) ## docker-compose.yml as it is, plain and with TLS, and a broker in 512 MiB; needs a container engine
 	@$(PY) -m compat.system_packages curl jq npm go=golang-go $(JAVA) || [ $$? = 77 ]
 	@$(PYTEST) tests/containers
 
 .PHONY: deploy
-deploy: $(READY)     ## the Helm chart in a real API server, and docs/servers.md over SSH under systemd; needs root, Debian and micromamba
+deploy: $(READY)     ## the Helm chart in a real API server, and docs/servers.md over SSH under systemd; needs root, Debian and micromamba; ONLY=test_chart
 	@$(PY) -m compat.system_packages $(JAVA) || [ $$? = 77 ]
 	@scripts/setup-deploy || [ $$? = 77 ]
-	@$(PYTEST) tests/deploy
+	@$(PYTEST) --slowest 10 tests/deploy -k "$(ONLY)"
 
 .PHONY: migration
 migration: $(READY)  ## docs/migration.md from Apache Kafka 4 and 3, under load and with kills; needs Java and Maven; ONLY=kafka-4
@@ -228,7 +228,7 @@ task-results: $(COMPARISON) $(FRAMEWORKS) ## generated workflows of Celery and t
 	  $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--workflows $(COUNT)) $(if $(ONLY),--only $(ONLY)) $(if $(RUNS),--runs $(RUNS))
 
 upgrade: $(STREAMS)  ## every release beside this version: its data, its programs, rolling upgrades; QUICK=1 RELEASE=0.3.0
-	@$(PYTEST) -n 2 --dist loadscope -m upgrade $(if $(QUICK),--quick) tests/upgrade \
+	@$(PYTEST) -n 2 --dist loadscope --slowest 20 -m upgrade $(if $(QUICK),--quick) tests/upgrade \
 	  -k "$(or $(RELEASE),test_)$(if $(QUICK), and not three and not command_line and not its_own)"
 
 browser: $(READY)    ## work with the console in Chromium, which it installs on Debian; CHROMIUM=PATH
@@ -244,15 +244,15 @@ monitoring: $(READY) ## alerts and dashboard, with a real Prometheus
 	@$(PYTEST) tests/monitoring
 
 simulate: $(READY)   ## whole clusters in simulated time; SEEDS=1-200 PROFILE=usual
-	@.venv/bin/ottla simulate --seeds $(or $(SEEDS),1-200) $(if $(PROFILE),--profile $(PROFILE))
+	@$(PY) -m ottla simulate --seeds $(or $(SEEDS),1-200) $(if $(PROFILE),--profile $(PROFILE))
 
 chaos: $(READY)      ## hurt three brokers under plain and transactional load, in containers where an engine runs; ROUNDS=12
 	@$(PY) -m tests.chaos --rounds $(or $(ROUNDS),12) $(if $(SEED),--seed $(SEED)) $(if $(ON),--on $(ON))
 
 .PHONY: soak
-soak: $(BENCH)       ## all features on three secured brokers; memory, descriptors, threads and disk must level off; MINUTES=120
+soak: $(BENCH)       ## all features on three secured brokers; memory, descriptors, threads and disk must level off; MINUTES=120 QUICK=1
 	@$(PY) -m compat.system_packages faketime || [ $$? = 77 ]
-	@$(PY) -m tests.soak $(if $(MINUTES),--minutes $(MINUTES))
+	@$(PY) -m tests.soak $(if $(MINUTES),--minutes $(MINUTES)) $(if $(QUICK),--quick)
 
 .PHONY: linearizability
 linearizability: $(READY) ## histories of keys on three brokers under faults, judged by Porcupine; needs Go; HISTORIES=10 SEED=1 FAULT=ignored-tail

@@ -44,11 +44,6 @@ def commit_if_clean(root: Path) -> str | None:
         return None
 
 
-def tracked_files(root: Path) -> list[str]:
-    """Return the names of the files that git tracks."""
-    return _git(root, "ls-files", "-z").split("\0")[:-1]
-
-
 def changed_files(root: Path) -> list[str]:
     """Return the names of the files that were added, changed or deleted since the last commit."""
     status = _git(root, "status", "--porcelain", "-z", "--no-renames", "--untracked-files=all")

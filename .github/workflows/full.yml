@@ -1,4 +1,5 @@
 # One job per part of .ci/full. "Re-run failed jobs" repeats only those parts, with the same seeds.
+# A nightly run has both tiers, with new seeds. A release calls it for its own tier.
 name: full
 
 on:
@@ -7,9 +8,13 @@ on:
   workflow_dispatch:
     inputs:
       parts:
-        description: Names or patterns of the parts to run; empty for all
+        description: Tiers, names or patterns of the parts to run; empty for both tiers
         type: string
   workflow_call:
+    inputs:
+      parts:
+        type: string
+        required: true
 
 permissions:
   contents: read
@@ -33,7 +38,7 @@ jobs:
           if [ "$GITHUB_REF_TYPE" = tag ]; then seed=; fi # a release has its own seeds
           printf 'matrix=%s\nfirst-seed=%s\n' "$matrix" "$seed" >>"$GITHUB_OUTPUT"
         env:
-          PARTS: ${{ inputs.parts }}
+          PARTS: ${{ inputs.parts || 'release nightly' }}
 
   part:
     name: ${{ matrix.part }}

@@ -10,6 +10,8 @@ permissions:
 jobs:
   full:
     uses: ./.github/workflows/full.yml
+    with:
+      parts: release
 
   release:
     needs: full

@@ -2,8 +2,8 @@
 
 Read in this order:
 
-- :mod:`scripts.full.parts` lists the parts, with their commands and durations;
-- :mod:`scripts.full.source` decides which files a part's result belongs to;
+- :mod:`scripts.full.parts` lists the parts of each tier, with their commands and durations;
 - :mod:`scripts.full.running` runs one part within its limit, and judges it;
-- ``__main__`` selects the parts, and keeps their results.
+- :mod:`scripts.full.record` keeps the attempts, and decides which of them still count;
+- ``__main__`` selects the parts, and runs them in turn.
 """

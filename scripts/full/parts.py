@@ -1,7 +1,12 @@
-"""The parts of the full run. Each must pass alone in a clean clone, because the host runs it so."""
+"""The parts of each tier. Each must pass alone in a clean clone, because the host runs it so.
+
+The release tier has what could lose data, break a promise or stop a newcomer, and must end within
+180 minutes on two cores. Every other long check is nightly.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -10,7 +15,8 @@ FIRST_SEED: Final = 30_779_272
 the fault, and the host repeats what has passed locally. Nightly runs use other seeds."""
 
 SEED_COUNT: Final = 50
-"""Seeds per simulation profile. A seed takes 3 to 13 s of CPU time."""
+"""Seeds per simulation profile. A seed takes 1 to 13 s of CPU time, and all must fit into the time
+that the other parts of a release spend waiting."""
 
 JOB_OVERHEAD_MINUTES: Final = 10
 """What a hosted job needs besides its part: to clone, to stop the part, and to upload the logs."""
@@ -24,20 +30,23 @@ class Part:
 
     name: str
     minutes: int
-    """The expected duration on two busy cores, after everything has been installed."""
+    """The expected duration on two cores, after everything has been installed."""
     command: str
     """``{seed}`` stands for the first seed, and ``{seeds}`` for a range of them."""
-    reads: str = ""
-    """Patterns of its own tests, and of the pages that they read; see :mod:`.source`."""
     is_timed: bool = False
     """Whether it ends by the clock, so that a slow machine does not make it longer."""
-    ignores: str = ""
-    """Patterns of the product's files that it never runs."""
+    is_simulation: bool = False
+    """Whether it only computes, so that it can run beside the others at the lowest priority."""
 
     @property
     def limit_minutes(self) -> int:
         """The time after which it is stopped, and has failed."""
         return self.minutes * (1 if self.is_timed else 2) + _INSTALLING_MINUTES
+
+    @property
+    def is_repeated_after_a_fix(self) -> bool:
+        """Whether a pass counts only for its own commit, and not for the whole version."""
+        return self.is_simulation or self == GATE
 
 
 PROFILES: Final = (
@@ -45,54 +54,57 @@ PROFILES: Final = (
     *("restarts", "schemas", "moves", "backups", "archive", "disasters", "overload", "crowds"),
     *("keys", "clocks", "full-disks", "degraded", "mirrors"),
 )
-_INTEGRATIONS: Final = (
-    "ottla/celery/* ottla/django/* ottla/eventsourcing/* ottla/streams/* ottla/tables/*"
-)
-_SIMULATION: Final = "ottla/simulation/*"
-_PACKAGE: Final = f"README.md docs/getting-started.md tests/tracing/receiver.py {_SIMULATION}"
-_DEPLOY: Final = (
-    "tests/deploy/* docs/servers.md docs/kubernetes.md docs/networking.md docs/backup.md "
-    "docs/connect.md"
-)
-_COMPAT: Final = "compat/suites/* compat/expectations.toml"
-_SLOW: Final = f"tests/* docs/* README.md examples/* .ci/* scripts/full/* {_COMPAT} {_SIMULATION}"
+_SERVERS_PAGE: Final = "test_servers.py or test_one_server.py"
 _LIBRDKAFKA: Final = "librdkafka,librdkafka-consumer,librdkafka-share"
 
+GATE: Final = Part("gate", 6, ".ci/run")
 
-def _suites(name: str, minutes: int, selection: str) -> Part:
-    return Part(name, minutes, f"make compat {selection}", _COMPAT, ignores=_INTEGRATIONS)
+RELEASE: Final = (
+    GATE,
+    Part("faults", 40, "make faults"),
+    Part("upgrade", 25, "make upgrade"),
+    Part("chaos", 8, "make chaos ROUNDS=8 ON=containers"),
+    Part("linearizability", 8, "make linearizability SEED={seed}"),
+    Part("servers-page", 15, f"make deploy ONLY='{_SERVERS_PAGE}'"),
+    Part("one-migration", 5, "make migration ONLY=kafka-4"),
+    Part("package", 20, "make package"),
+    Part("quick-compat", 8, "make compat QUICK=1"),
+    Part("short-soak", 15, "make soak QUICK=1", is_timed=True),
+    *(
+        Part(
+            f"simulate-{name}",
+            4,
+            f"make simulate PROFILE={name} SEEDS={{seeds}}",
+            is_simulation=True,
+        )
+        for name in PROFILES
+    ),
+)
 
-
-PARTS: Final = (
-    Part("gate", 8, ".ci/run", "*"),
-    Part("workflows", 1, "make workflows", ".github/*"),
-    Part("site", 2, "make site", "*.md docs/*"),
-    Part("slow", 40, "make slow", _SLOW),
-    Part("faults", 40, "make faults", "tests/*.py"),
-    Part("upgrade", 40, "make upgrade", "tests/upgrade/*"),
-    Part("package", 20, "make package", _PACKAGE),
-    Part("package-3.14", 8, "make package ON=3.14", _PACKAGE),
-    Part("package-3.14.4", 8, "make package ON=3.14.4", _PACKAGE),
-    Part("package-3.15", 8, "make package ON=3.15", _PACKAGE),
-    Part("containers", 10, "make containers", "tests/containers/*"),
-    Part("deploy", 30, "make deploy", _DEPLOY),
-    Part("migration", 15, "make migration", "tests/migration/* docs/migration.md"),
-    Part("buckets", 5, "make buckets", "tests/buckets/*"),
-    Part("chaos", 8, "make chaos ROUNDS=8", "tests/chaos/__main__.py"),
-    Part("linearizability", 8, "make linearizability SEED={seed}", "tests/chaos/keys*"),
-    Part("fuzz", 1, "make fuzz", "tests/wire/fuzz.py"),
-    Part("values", 15, "make values SEED={seed}", "tests/values/*"),
-    Part("journeys", 20, "make journeys SEED={seed}", "tests/journeys/*"),
-    Part("queries", 20, "make queries SEED={seed}", "tests/queries/*"),
-    Part("streams", 10, "make streams", "tests/streams/* docs/streams.md"),
-    Part("django", 3, "make django", "tests/queues/test_django.py docs/django.md"),
-    Part("celery", 20, "make celery", "tests/comparison/* docs/celery.md"),
-    Part("celery-suite", 25, "make celery-suite", "tests/comparison/celery_suite*"),
-    Part("task-results", 20, "make task-results SEED={seed}", "tests/task_results/*"),
-    Part("eventsourcing", 3, "make eventsourcing", "tests/eventsourcing/*"),
-    Part("servers", 12, "make servers", "tests/servers/*"),
-    Part("browser", 8, "make browser", "tests/browser/*"),
-    Part("monitoring", 12, "make monitoring", "tests/monitoring/*"),
+NIGHTLY: Final = (
+    Part("workflows", 1, "make workflows"),
+    Part("site", 2, "make site"),
+    Part("slow", 40, "make slow"),
+    Part("package-3.14", 8, "make package ON=3.14"),
+    Part("package-3.14.4", 8, "make package ON=3.14.4"),
+    Part("package-3.15", 8, "make package ON=3.15"),
+    Part("containers", 10, "make containers"),
+    Part("deploy", 15, f"make deploy ONLY='not ({_SERVERS_PAGE})'"),
+    Part("migration", 10, "make migration ONLY='not (kafka-4)'"),
+    Part("buckets", 5, "make buckets"),
+    Part("fuzz", 1, "make fuzz"),
+    Part("values", 15, "make values SEED={seed}"),
+    Part("journeys", 20, "make journeys SEED={seed}"),
+    Part("queries", 20, "make queries SEED={seed}"),
+    Part("streams", 10, "make streams"),
+    Part("django", 3, "make django"),
+    Part("celery", 20, "make celery"),
+    Part("celery-suite", 25, "make celery-suite"),
+    Part("task-results", 20, "make task-results SEED={seed}"),
+    Part("eventsourcing", 3, "make eventsourcing"),
+    Part("servers", 12, "make servers"),
+    Part("browser", 8, "make browser"),
+    Part("monitoring", 12, "make monitoring"),
     Part("demo", 1, "make demo"),
     Part("demo-orders", 2, "make demo-orders"),
     Part("demo-jobs", 2, "make demo-jobs"),
@@ -101,22 +113,22 @@ PARTS: Final = (
     Part("demo-activity", 3, "make demo-activity QUICK=1"),
     Part("demo-logs", 5, "make demo-logs QUICK=1"),
     Part("demo-warehouse", 3, "make demo-warehouse QUICK=1"),
-    Part("benchmarks", 15, "make bench-peers QUICK=1", "benchmarks/peers/*"),
-    Part("bench-keys", 5, "make bench-keys SYSTEMS=ottla ROUNDS=1 SCALE=0.02", "benchmarks/keys/*"),
-    *(
-        Part(
-            f"simulate-{name}",
-            5,
-            f"make simulate PROFILE={name} SEEDS={{seeds}}",
-            _SIMULATION,
-            ignores=_INTEGRATIONS,
-        )
-        for name in PROFILES
-    ),
-    _suites("compat", 45, f"WITHOUT={_LIBRDKAFKA}"),
-    _suites("librdkafka", 26, "ONLY=librdkafka"),
-    _suites("librdkafka-consumer", 13, "ONLY=librdkafka-consumer"),
-    _suites("librdkafka-share", 20, "ONLY=librdkafka-share"),
-    _suites("compat-large", 15, "ONLY=flink,spark,storm,samza,otelcol"),
-    Part("soak", 135, "make soak", "tests/soak/*", is_timed=True, ignores=_INTEGRATIONS),
+    Part("benchmarks", 15, "make bench-peers QUICK=1"),
+    Part("bench-keys", 5, "make bench-keys SYSTEMS=ottla ROUNDS=1 SCALE=0.02"),
+    Part("compat", 45, f"make compat WITHOUT={_LIBRDKAFKA}"),
+    Part("librdkafka", 26, "make compat ONLY=librdkafka"),
+    Part("librdkafka-consumer", 13, "make compat ONLY=librdkafka-consumer"),
+    Part("librdkafka-share", 20, "make compat ONLY=librdkafka-share"),
+    Part("compat-large", 15, "make compat ONLY=flink,spark,storm,samza,otelcol"),
+    Part("soak", 135, "make soak", is_timed=True),
 )
+
+Tiers = Mapping[str, Sequence[Part]]
+
+TIERS: Final[Tiers] = {"release": RELEASE, "nightly": NIGHTLY}
+
+
+def expected_minutes(parts: Sequence[Part]) -> int:
+    """Return how long these parts take, if the simulations run beside the others."""
+    simulations = sum(part.minutes for part in parts if part.is_simulation)
+    return max(simulations, sum(part.minutes for part in parts) - simulations)

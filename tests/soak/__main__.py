@@ -2,7 +2,8 @@
 
 Broker 0 stays up, while the others restart or have wrong clocks, and each is degraded in turn. The
 plot, the samples and the logs are written to build/soak; after a failure, the data stays there too.
-A run that is too short to judge growth exits with status 77.
+A run that is too short to judge growth exits with status 77, unless it is --quick, which asks only
+for the other checks.
 """
 
 from __future__ import annotations
@@ -35,12 +36,17 @@ from tests.soak.run import Run
 OUTPUT: Final = Path(__file__).resolve().parents[2] / "build" / "soak"
 MINUTES_MIN: Final = 5
 """Every feature has had a turn by then."""
+QUICK_MINUTES: Final = 12
+"""Each broker has been starved by then, and both others have restarted and had a wrong clock."""
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.soak", description=__doc__)
-    parser.add_argument("--minutes", type=int, default=120)
-    minutes = parser.parse_args().minutes
+    length = parser.add_mutually_exclusive_group()
+    length.add_argument("--minutes", type=int, default=120)
+    length.add_argument("--quick", action="store_true", help=f"{QUICK_MINUTES} minutes")
+    asked = parser.parse_args()
+    minutes = QUICK_MINUTES if asked.quick else asked.minutes
     if minutes < MINUTES_MIN:
         parser.error(f"--minutes must be at least {MINUTES_MIN}")
     if sys.platform != "linux":
@@ -80,7 +86,9 @@ def main() -> int:
             print(f"{family_cpu_s([os.getpid()]) / (time.monotonic() - began_s):12.2f} cores")
             plot(run.series, minutes, OUTPUT / "soak.png")
     print(f"every record is accounted for; the plot is {OUTPUT / 'soak.png'}")
-    status = judge(run.series, minutes)
+    if asked.quick:
+        print("a quick soak does not judge growth")
+    status = 0 if asked.quick else judge(run.series, minutes)
     for log in sorted(OUTPUT.glob("*.log")):
         if "Traceback (most recent call last)" in log.read_text(errors="replace"):
             print(f"FAILED: {log} has a traceback")
