@@ -1,6 +1,9 @@
 """Hurt a cluster under load, again and again, and account for every record.
 
-The load is plain records on one topic and transactions on a compacted topic.
+Brokers are killed, paused and isolated under two workloads: plain records on one topic, and
+transactions from ottla.client and librdkafka on a compacted topic. Twelve rounds include every kind
+of fault; one-way partitions need processes (`make chaos ON=processes`). A run fails if it proved
+too little.
 
 python -m tests.chaos                      # on containers
 python -m tests.chaos --rounds 20 --seed 7 --on processes

@@ -1,3 +1,9 @@
+"""``make deploy`` types docs/servers.md on machines made of namespaces (``site.py``).
+
+The machines have SSH and systemd, and the cluster is under load. The directory of a run keeps a
+``transcript``. The other tests here are of the Helm chart and docs/kubernetes.md.
+"""
+
 from contextlib import closing
 
 import pytest

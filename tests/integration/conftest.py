@@ -1,4 +1,11 @@
-"""Real brokers for the tests of this directory."""
+"""Real brokers for the tests of this directory.
+
+``make faults`` runs the tests with the mark ``faults``, most of which are here. It needs root and
+loop devices. ``LoopDisk`` (``loop_disk.py``) gives a broker its own ext4 or xfs, which a test can
+fill, or shut down without a flush so that unsynced data is lost. ``WallClocks``
+(``wall_clocks.py``) sets the wall clock of one broker's process. The tests of degraded machines
+also need a C compiler and tun devices.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""``make journeys``: prints each journey that is not right, then the counts per way in and out."""
+"""``make journeys``: prints each journey that is not right, then the counts per way in and out.
+
+It sends generated tables in by twelve ways and out by eighteen, and compares each answer with that
+of PostgreSQL, or of DuckDB on the original. A refusal fails too. ``BASE=DIRECTORY`` judges another
+checkout.
+"""
 
 import argparse
 import gc

@@ -1,4 +1,10 @@
-"""``make mutants``: do the tests notice a seeded sample of small mistakes in the source?"""
+"""``make mutants``: do the tests notice a seeded sample of small mistakes in the source?
+
+``make mutants SEED=1 COUNT=100`` mutates the sample in memory only, and prints the mutants that no
+test detects. Survivors do not fail the command. ``PACKAGES=`` selects parts of the source, which
+are listed below. Keep samples of ``backup,archive,delivery,access,values,writing`` at 90 % or more.
+To rerun a mutant, pass the same ``SEED``, and its name in ``ONLY=``.
+"""
 
 import argparse
 import subprocess

@@ -1,4 +1,13 @@
-"""``make queries``: prints each wrong or refused answer, then the counts of the verdicts."""
+"""``make queries``: prints each wrong or refused answer, then the counts of the verdicts.
+
+It generates 2,000 queries from DuckDB's catalogue of functions and from its clauses, and runs each
+with and without ``--typed``. Every answer must be that of DuckDB on the source. A note excuses a
+difference only in a column such as ``17.1``, ``17.10``. At most 2% may be refused, each with a
+remedy.
+
+With ``BASE=DIRECTORY``, the right answers of that checkout must keep their values, types and
+spellings, and the ratio of the CPU times is printed.
+"""
 
 import argparse
 import os

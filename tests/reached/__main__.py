@@ -3,6 +3,9 @@
 ``start`` makes every process of the checkout's environments record; ``report`` prints the share
 per package and the functions that never ran; ``stop`` ends the recording. The environments need
 Python 3.13 or newer, and the source must not change in between.
+
+Run ``.venv/bin/python -m tests.reached start``, then any checks, then the same with ``report``, and
+with ``stop``.
 """
 
 import argparse

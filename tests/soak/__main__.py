@@ -1,9 +1,16 @@
 """Run all features on three secured brokers, account for every record, and check for growth.
 
+Groups, jobs, transactions, keys, the archive, backups and a mirror run for two hours, while topics
+and clients come and go. Leave it a whole core. It fails if a record is lost or duplicated, if a
+feature does no work for ten minutes, or if a measurement in soak.png does not level off
+(growth.py).
+
+One broker at a time restarts, is starved or has a wrong clock (mishaps.py).
 Broker 0 stays up, while the others restart or have wrong clocks, and each is degraded in turn. The
 plot, the samples and the logs are written to build/soak; after a failure, the data stays there too.
-A run that is too short to judge growth exits with status 77, unless it is --quick, which asks only
-for the other checks.
+
+With `make soak MINUTES=` below 90, the check of growth is reported as not run, with status 77.
+`make soak QUICK=1` is the short soak of a release, which asks only for the other checks.
 """
 
 from __future__ import annotations

@@ -1,6 +1,12 @@
 """``make task-results``: does every job of Celery and Django end with a final and true result?
 
 The same workflows run on Redis, on Ottla without faults (``calm``), and on Ottla with faults.
+
+There are 200 generated Celery workflows and 100 Django tasks, whose jobs end in every way
+(``plans.py``). Each result must become final and agree with the record that the tasks keep, and
+each chord must run its body or its error callback. Without faults, outcomes must equal those on
+Redis. ``ONLY=`` repeats single workflows, and ``build/task-results`` keeps the record and the
+workers' logs.
 """
 
 import argparse

@@ -1,4 +1,10 @@
-"""Record histories of keys on three real brokers under faults, and judge them with Porcupine."""
+"""Record histories of keys on three real brokers under faults, and judge them with Porcupine.
+
+`make linearizability` records ten histories, with ottla.client and HTTP, while leaders are killed,
+paused and cut off. An inconclusive check by Porcupine (https://github.com/anishathalye/porcupine)
+fails. Failed runs stay in build/linearizability. FAULT=unconfirmed-leader, ignored-tail or
+ignored-repeat plants a bug.
+"""
 
 import argparse
 import asyncio
