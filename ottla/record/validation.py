@@ -160,10 +160,16 @@ def need_records(header: BatchHeader, rules: AppendRules, *, now_ms: int) -> boo
     if rules.timestamp_type is _LOG_APPEND_TIME:
         return False
     first_ms, largest_ms = header.base_timestamp, header.max_timestamp
-    if largest_ms != first_ms and (largest_ms < first_ms or header.record_count == 1):
+    if header.record_count == 1:
+        if largest_ms != first_ms:
+            return True
+    elif largest_ms < first_ms or (
+        rules.timestamp_before_max_ms < now_ms and header.record_count > 1
+    ):
         return True
-    if header.record_count > 1 and rules.timestamp_before_max_ms < now_ms:
-        return True
+    earliest_ms, latest_ms = _allowed_range(rules, now_ms)
+    if earliest_ms <= first_ms and largest_ms <= latest_ms:
+        return False
     return not (_is_in_range(first_ms, rules, now_ms) and _is_in_range(largest_ms, rules, now_ms))
 
 
@@ -202,9 +208,15 @@ def checked_records(
             indexes, and those of records without key.
     """
     records = iterate_records(batch)
-    steps = checking_records(
-        batch, rules, records, key_required=key_required, times_ms=times_ms, check=check
+    return run_to_end(
+        checking_records(
+            batch, rules, records, key_required=key_required, times_ms=times_ms, check=check
+        )
     )
+
+
+def run_to_end(steps: Generator[None, None, RecordBatch]) -> RecordBatch:
+    """Return the result of :func:`checking_records`, without pausing between its steps."""
     while True:
         try:
             next(steps)

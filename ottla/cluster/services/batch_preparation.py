@@ -1,24 +1,51 @@
 """Checks single records before an append, and recompresses them, where a topic requires that.
 
-Records are checked on the event loop, in slices: on a thread they would hold the GIL, and delay
-every wake-up of the loop. The codecs release the GIL, so large batches use them on a thread.
+:func:`checks_records` decides which batches are concerned. A few records are checked at once, so
+that their request needs no task. More are checked on the event loop, in slices: on a thread they
+would hold the GIL, and delay every wake-up of the loop. The codecs release the GIL, so large
+batches use them on a thread.
 """
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Generator, Iterable
 from functools import partial
+from typing import Final
 
 from ottla.cluster.partitions.settings import PartitionSettings
 from ottla.model.errors import CorruptMessageError
-from ottla.record.batch import RecordBatch, crc_matches
-from ottla.record.records import iterate_records
+from ottla.model.limits import KIB
+from ottla.record.batch import CODEC_MASK, BatchHeader, RecordBatch, crc_matches
+from ottla.record.records import Record, iterate_records
 from ottla.record.rewriting import recompressed
-from ottla.record.validation import RecordCheck, checking_records, need_records
+from ottla.record.validation import RecordCheck, checking_records, need_records, run_to_end
 from ottla.runtime.clock import BrokerClock
 from ottla.runtime.decoding import INLINE_BYTES_MAX, decode_on_thread
 from ottla.runtime.memory import memory_budget
 from ottla.runtime.scheduler import in_slices
+
+RECORDS_CHECKED_AT_ONCE_MAX: Final = 64
+"""Records of one request that are checked without a task: less than a slice of the scheduler."""
+
+BYTES_CHECKED_AT_ONCE_MAX: Final = 16 * KIB
+"""Their decompressed size, which bounds the number of their headers."""
+
+
+def checks_records(
+    header: BatchHeader, settings: PartitionSettings, wall_ms: int, *, trusts_keys: bool = False
+) -> bool:
+    """Whether the records of a batch must be decoded; ``trusts_keys`` if a broker checked those."""
+    return (
+        settings.checks_values
+        or (settings.checks_keys and not trusts_keys)
+        or need_records(header, settings.rules, now_ms=wall_ms)
+    )
+
+
+def must_recompress(header: BatchHeader, settings: PartitionSettings) -> bool:
+    """Whether the topic's ``compression.type`` differs from the codec of a batch."""
+    return settings.codec is not None and header.attributes & CODEC_MASK != settings.codec
 
 
 class BatchPreparation:
@@ -43,30 +70,61 @@ class BatchPreparation:
         """
         if not crc_matches(batch):
             return batch
-        rules, codec = settings.rules, settings.codec
-        if check or settings.is_compacted or need_records(batch.header, rules, now_ms=wall_ms):
+        if checks_records(batch.header, settings, wall_ms):
             batch = await self._checked(batch, settings, check)
-        if codec is None or batch.header.codec is codec:
+        if settings.codec is None or batch.header.codec is settings.codec:
             return batch
-        return await decode_on_thread(partial(recompressed, batch, codec))
+        return await decode_on_thread(partial(recompressed, batch, settings.codec))
+
+    def prepared_at_once(
+        self,
+        batch: RecordBatch,
+        settings: PartitionSettings,
+        check: RecordCheck | None,
+        *,
+        batch_count: int,
+    ) -> RecordBatch | None:
+        """Like :meth:`prepared`; ``None`` if that takes long. The request has ``batch_count``."""
+        header = batch.header
+        is_large = header.record_count * batch_count > RECORDS_CHECKED_AT_ONCE_MAX
+        if is_large or must_recompress(header, settings):
+            return None
+        bytes_max = BYTES_CHECKED_AT_ONCE_MAX // batch_count
+        if batch.view.nbytes > bytes_max:
+            return None
+        if not crc_matches(batch):
+            return batch
+        try:
+            records = iterate_records(batch, decompressed_bytes_max=bytes_max)
+        except CorruptMessageError:
+            return None  # It is larger, or ``prepared`` finds the same error.
+        return run_to_end(self._checking(batch, settings, check, records))
 
     async def _checked(
         self, batch: RecordBatch, settings: PartitionSettings, check: RecordCheck | None
     ) -> RecordBatch:
-        checking = partial(
-            checking_records,
-            batch,
-            settings.rules,
-            key_required=settings.is_compacted,
-            times_ms=self._clock.possible_times_ms(),
-            check=check,
-        )
         try:
             records = iterate_records(batch, decompressed_bytes_max=INLINE_BYTES_MAX)
         except CorruptMessageError:
             pass  # It is larger, or the thread finds the same error.
         else:
-            return await in_slices(checking(records))
+            return await in_slices(self._checking(batch, settings, check, records))
         async with self._large:
             records = await decode_on_thread(partial(iterate_records, batch))
-            return await in_slices(checking(records))
+            return await in_slices(self._checking(batch, settings, check, records))
+
+    def _checking(
+        self,
+        batch: RecordBatch,
+        settings: PartitionSettings,
+        check: RecordCheck | None,
+        records: Iterable[Record],
+    ) -> Generator[None, None, RecordBatch]:
+        return checking_records(
+            batch,
+            settings.rules,
+            records,
+            key_required=settings.is_compacted,
+            times_ms=self._clock.possible_times_ms(),
+            check=check,
+        )

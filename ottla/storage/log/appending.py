@@ -18,6 +18,8 @@ larger than a segment: that is atomic per segment. The active segment is rolled 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from operator import attrgetter
+from typing import Final
 
 from ottla.model.errors import OffsetOutOfRangeError, RecordListTooLargeError, StorageError
 from ottla.model.ids import NO_TIMESTAMP_MS, LeaderEpoch, Offset
@@ -37,6 +39,8 @@ from ottla.storage.log.producer_replay import remember
 from ottla.storage.log.state import LogState
 from ottla.storage.segment.segment import Extent, Span
 from ottla.storage.segment.tail import HeldBatches
+
+_SIZE_BYTES: Final = attrgetter("view.nbytes")
 
 
 def append(
@@ -198,6 +202,8 @@ def _note_marker(state: LogState, batch: RecordBatch, offset: int, now_ms: int) 
 
 def runs_within(batches: Sequence[RecordBatch], size_bytes: int) -> list[list[RecordBatch]]:
     """Divide batches into runs of at most that size, or of one batch."""
+    if batches and sum(map(_SIZE_BYTES, batches)) <= size_bytes:
+        return [list(batches)]
     runs: list[list[RecordBatch]] = []
     room_bytes = -1
     for batch in batches:

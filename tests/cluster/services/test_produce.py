@@ -203,8 +203,8 @@ async def test_records_whose_header_has_no_largest_timestamp_are_found_by_time(
     assert found.offset == 0
 
 
-async def test_batch_whose_header_contradicts_itself_is_read_on_a_thread(world: World) -> None:
-    right = RecordBatch.at(batch(b"a", b"b"))
+async def test_large_batch_whose_header_contradicts_itself_is_read_in_a_task(world: World) -> None:
+    right = RecordBatch.at(batch(*[b"a"] * 100))
     sent = with_header(replace(right.header, max_timestamp=-1), right.records)
     parts = to_append(("web", 0, batch() + bytes(sent.view)))
 

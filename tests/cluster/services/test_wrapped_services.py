@@ -36,7 +36,7 @@ def throttled(world):
 
 def sampled_batch():
     headers = [("traceparent", f"00-{TRACE:032x}-{PARENT:016x}-01".encode())]
-    return batch(key=b"key", headers=headers)
+    return batch(*[b"value"] * 100, key=b"key", headers=headers)
 
 
 @pytest.mark.parametrize("configs", [{"cleanup_policy": "compact"}, {"compression_type": "zstd"}])
