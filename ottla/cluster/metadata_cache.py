@@ -7,10 +7,10 @@ with a deadline, for an image that satisfies a condition.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 from ottla.model.errors import BrokerNotAvailableError, RequestTimedOutError
-from ottla.model.ids import BrokerId
+from ottla.model.ids import BrokerId, TopicId
 from ottla.model.image import BrokerImage, ClusterImage
 
 ImageListener = Callable[[ClusterImage], None]
@@ -21,18 +21,19 @@ class MetadataCache:
     """The latest image. It reflects the metadata log up to its ``metadata_offset``."""
 
     def __init__(self, image: ClusterImage) -> None:
-        self._image = image
+        self.image = image
+        """The latest image that was applied here. Only :meth:`publish` changes it."""
         self._listeners: list[ImageListener] = []
         self._waiting: dict[asyncio.Future[ClusterImage], Condition] = {}
 
     @property
-    def image(self) -> ClusterImage:
-        """The latest image that was applied here."""
-        return self._image
+    def topic_names(self) -> Mapping[TopicId, str]:
+        """The names of all topics, by their ids."""
+        return self.image.topic_names
 
     def broker(self, broker_id: BrokerId) -> BrokerImage:
         """Return a registered broker; raises :exc:`BrokerNotAvailableError`."""
-        broker = self._image.brokers.get(broker_id)
+        broker = self.image.brokers.get(broker_id)
         if broker is None:
             raise BrokerNotAvailableError(f"broker {broker_id} is not in this broker's metadata")
         return broker
@@ -43,11 +44,11 @@ class MetadataCache:
 
     def publish(self, image: ClusterImage) -> None:
         """Take a newer image."""
-        assert image.metadata_offset >= self._image.metadata_offset, (
+        assert image.metadata_offset >= self.image.metadata_offset, (
             image.metadata_offset,
-            self._image.metadata_offset,
+            self.image.metadata_offset,
         )
-        self._image = image
+        self.image = image
         for listener in self._listeners:
             listener(image)
         for future, condition in list(self._waiting.items()):
@@ -61,8 +62,8 @@ class MetadataCache:
             RequestTimedOutError: there was none in time; ``what`` says in its message what was
                 waited for.
         """
-        if condition(self._image):
-            return self._image
+        if condition(self.image):
+            return self.image
         future: asyncio.Future[ClusterImage] = asyncio.get_running_loop().create_future()
         self._waiting[future] = condition
         try:
@@ -71,7 +72,7 @@ class MetadataCache:
         except TimeoutError:
             raise RequestTimedOutError(
                 f"timed out after {timeout_ms} ms waiting for {what}; this broker's metadata is at "
-                f"offset {self._image.metadata_offset}"
+                f"offset {self.image.metadata_offset}"
             ) from None
         finally:
             del self._waiting[future]

@@ -201,7 +201,7 @@ class ServedApi(Struct, frozen=True, kw_only=True):
     advertised_min_version: int | None = None
     """Set if it differs from ``min_version``."""
     takes_bytes: bool = False
-    """Whether the handler gets the body of a request undecoded."""
+    """Whether the handler gets a view of a request's undecoded body."""
 
 
 ADVERTISED_FROM: Final = {ApiKey.PRODUCE: 0}

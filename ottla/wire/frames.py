@@ -30,8 +30,8 @@ from ottla.wire.writer import Writer
 _REQUEST: Final = Struct(">hhih")  # kind, version, correlation id, bytes of the client's name
 _SIZE: Final = Struct(">i")
 _SIZE_AND_ID: Final = Struct(">ii")
-_WITH_THROTTLE_TIME: Final = {8: Struct(">iii"), 9: Struct(">iixi")}
-"""A response's header and its first field, by the size of the header."""
+_RESPONSE_HEADERS: Final = {8: _SIZE_AND_ID, 9: Struct(">iix")}
+"""By their size: without and with tagged fields."""
 
 _CORRELATION_ID_AT: Final = 4
 _CLIENT_ID_AT: Final = 8
@@ -52,10 +52,13 @@ class RequestHeader(msgspec.Struct, gc=False):
 
 
 class EncodedResponse(msgspec.Struct, gc=False):
-    """A response that begins with its throttle time, and whose other fields are encoded already."""
+    """A response whose fields are encoded already, except for its throttle time."""
 
     parts: list[Buffer]
+    """The fields after the throttle time."""
     throttle_time_ms: int = 0
+    head: bytes = b""
+    """The fields before it."""
 
 
 class UnsupportedRequestError(UnsupportedVersionError):
@@ -119,52 +122,46 @@ def read_correlation_id(frame: memoryview) -> int:
 class RequestCodec:
     """Decodes requests whose headers differ only in the correlation id, and encodes responses."""
 
-    __slots__ = (
-        "_api_key",
-        "_body_at",
-        "_header_end",
-        "_reader",
-        "_response_header_bytes",
-        "_version",
-        "_writer",
-        "client_id",
-    )
+    __slots__ = ("_header", "_known", "_reader", "_response_header", "_writer", "client_id")
 
     def __init__(self, frame: memoryview) -> None:
         """Decode the header of the first request; raises as :func:`read_request_header`."""
-        header, self._body_at = read_request_header(frame)
-        self._api_key, self._version = api_key, version = header.api_key, header.api_version
+        header, body_at = read_request_header(frame)
+        api_key, version = header.api_key, header.api_version
         self.client_id: Final = header.client_id
-        is_short = self._body_at <= _REMEMBERED_HEADER_BYTES_MAX
-        self._header_end = frame[_CLIENT_ID_AT : self._body_at].tobytes() if is_short else None
+        self._header = Struct(f">ii{body_at - _CLIENT_ID_AT}s")
+        """The API key with the version, the correlation id, and the rest."""
+        kind, _, rest = self._header.unpack_from(frame)
+        self._known = (kind, rest) if body_at <= _REMEMBERED_HEADER_BYTES_MAX else None
         self._reader = request_reader(api_key, version)
         self._writer = response_writer(api_key, version)
-        self._response_header_bytes = _response_header_bytes(api_key, version)
+        self._response_header = _RESPONSE_HEADERS[_response_header_bytes(api_key, version)]
 
-    def matches(self, api_key: int, version: int, frame: memoryview) -> bool:
-        """Whether a request has the header of the first one, apart from the correlation id."""
-        return (
-            api_key == self._api_key
-            and version == self._version
-            and frame[_CLIENT_ID_AT : self._body_at].tobytes() == self._header_end
-        )
+    def correlation_id(self, frame: memoryview) -> int | None:
+        """Return a request's correlation id; ``None`` if its header differs in anything else."""
+        correlation_id: int
+        try:
+            kind, correlation_id, rest = self._header.unpack_from(frame)
+        except StructError:
+            return None
+        return correlation_id if (kind, rest) == self._known else None
 
-    def read(self, frame: memoryview) -> tuple[int, Message]:
-        """Return the correlation id and the body; raises :exc:`MalformedError`."""
-        request, _ = read_with(self._reader, frame, self._body_at, WIRE_REQUEST_ELEMENTS_MAX)
-        return read_correlation_id(frame), request
+    def read(self, frame: memoryview) -> Message:
+        """Decode the body; raises :exc:`MalformedError`."""
+        return read_with(self._reader, frame, self._header.size, WIRE_REQUEST_ELEMENTS_MAX)[0]
 
-    def split(self, frame: memoryview) -> tuple[int, bytes]:
-        """Return the correlation id and the undecoded body."""
-        return read_correlation_id(frame), frame[self._body_at :].tobytes()
+    def body(self, frame: memoryview) -> memoryview:
+        """Return the undecoded body."""
+        return frame[self._header.size :]
 
     def write(self, correlation_id: int, response: Message | EncodedResponse) -> list[Buffer]:
         """Return a response as :func:`write_response_frame` does."""
-        if isinstance(response, EncodedResponse):
-            start = _WITH_THROTTLE_TIME[self._response_header_bytes]
-            size = start.size - _SIZE.size + sum(map(len, response.parts))
-            return [start.pack(size, correlation_id, response.throttle_time_ms), *response.parts]
-        return _response_frame(self._writer, self._response_header_bytes, correlation_id, response)
+        header = self._response_header
+        if not isinstance(response, EncodedResponse):
+            return _response_frame(self._writer, header.size, correlation_id, response)
+        start = response.head + _SIZE.pack(response.throttle_time_ms)
+        size = header.size - _SIZE.size + len(start) + sum(map(len, response.parts))
+        return [header.pack(size, correlation_id) + start, *response.parts]
 
 
 def write_request_frame(

@@ -308,6 +308,10 @@ class AuthorizedClusterService:
         """
         return self._seen_by_caller(self._inner.image)
 
+    @property
+    def topic_names(self) -> Mapping[TopicId, str]:
+        return self._inner.topic_names
+
     async def metadata(
         self, names: Sequence[str], *, allow_auto_creation: bool
     ) -> list[tuple[str, Result[TopicDescription]]]:

@@ -23,6 +23,7 @@ from collections.abc import (
     Callable,
     Collection,
     Iterable,
+    Mapping,
     Sequence,
 )
 from enum import Enum
@@ -535,6 +536,10 @@ class ClusterService(Protocol):
     @property
     def image(self) -> ClusterImage:
         """The cluster as this broker knows it."""
+
+    @property
+    def topic_names(self) -> Mapping[TopicId, str]:
+        """The image's names of all topics, which cost less than the image that a caller may see."""
 
     async def metadata(
         self, names: Sequence[str], *, allow_auto_creation: bool

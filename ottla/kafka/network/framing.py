@@ -67,7 +67,8 @@ class Frame(msgspec.Struct, frozen=True, gc=False):
 
 
 CheckSize = Callable[[int, int, int], None]
-"""Raises :exc:`DisconnectError` for an unsupported API or version, or an oversized request."""
+"""Raises :exc:`DisconnectError` for an unsupported API or version, or an oversized request. What
+it has accepted once, it must accept again, also at a smaller size."""
 
 
 class FrameReader:
@@ -78,6 +79,8 @@ class FrameReader:
         "_buffer",
         "_bytes_max",
         "_check_size",
+        "_checked_api",
+        "_checked_size",
         "_claim",
         "_filled",
         "_sasl",
@@ -102,6 +105,9 @@ class FrameReader:
         self._claim = claim
         self._bytes_max = bytes_max
         self._check_size = check_size
+        self._checked_api = (0, 0)
+        self._checked_size = 0
+        """With ``_checked_api``, the last request that was checked."""
         self._sasl = sasl
         self._start = b""
         """The first bytes of a request, if there are too few to know its size."""
@@ -172,12 +178,12 @@ class FrameReader:
             return self._split_token(view[:end])
         while end - position >= START_BYTES:
             size, api_key, api_version = _START.unpack_from(view, position)
-            if not _FRAME_BYTES_MIN <= size <= self._bytes_max:
-                raise _invalid_size(size, view[position : position + START_BYTES])
-            self._check_size(size, api_key, api_version)
+            api = api_key, api_version
+            if api != self._checked_api or not _FRAME_BYTES_MIN <= size <= self._checked_size:
+                self._check(size, api, view[position : position + START_BYTES])
             position += SIZE_BYTES
             if end - position < size:
-                return self._begin(size, (api_key, api_version), view[position:end])
+                return self._begin(size, api, view[position:end])
             content = memoryview(view[position : position + size].tobytes())
             position += size
             self._claim.add(size)
@@ -185,6 +191,12 @@ class FrameReader:
         if position < end:
             self._start = bytes(view[position:end])
         return True
+
+    def _check(self, size: int, api: tuple[int, int], start: memoryview) -> None:
+        if not _FRAME_BYTES_MIN <= size <= self._bytes_max:
+            raise _invalid_size(size, start)
+        self._check_size(size, *api)
+        self._checked_api, self._checked_size = api, size
 
     def _split_token(self, received: memoryview) -> bool:
         """Take or begin one bare token; the client awaits its response before it sends more."""

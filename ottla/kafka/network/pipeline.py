@@ -28,7 +28,7 @@ from collections.abc import Awaitable, Coroutine, Sequence
 from contextlib import AbstractContextManager
 from contextvars import copy_context
 from functools import partial
-from typing import Any, Final, Protocol, TypeAlias
+from typing import Any, Final, Protocol
 
 from msgspec import Struct
 
@@ -71,8 +71,6 @@ KAFKA_LOOKUPS_PER_TURN_MAX: Final = 32
 
 _LIST_OFFSETS: Final = int(ApiKey.LIST_OFFSETS)
 
-_Unfinished: TypeAlias = tuple[Request, Awaitable[Message | None]]
-
 
 class Outlet(Protocol):
     """The connection, as its pipeline sees it."""
@@ -110,7 +108,8 @@ class Pipeline:
     """Handles the requests of one connection in order."""
 
     def __init__(self, dispatch: Dispatch, connection: Connection, outlet: Outlet) -> None:
-        self._dispatcher = Dispatcher(dispatch)
+        self._dispatcher = Dispatcher(dispatch, connection)
+        self._dispatch = dispatch
         self._connection = connection
         self._outlet = outlet
         self._context = copy_context()
@@ -120,7 +119,6 @@ class Pipeline:
         self._scheduler = running_scheduler()
         self._lanes = self._scheduler.lanes
         self._waiting: deque[Frame] = deque()
-        self._waiting_bytes = 0
         self._is_full = False
         self._loop = asyncio.get_running_loop()
         self._worker: asyncio.Task[None] | None = None
@@ -148,8 +146,6 @@ class Pipeline:
         if self._is_closing:
             return
         self._waiting += frames
-        for frame in frames:
-            self._waiting_bytes += frame.size
         if not self._will_resume:
             self._context.run(self._begin_waiting)
         if self._waiting:
@@ -158,7 +154,7 @@ class Pipeline:
     def _check_full(self) -> None:
         is_full = (
             len(self._waiting) >= KAFKA_REQUESTS_READ_AHEAD_MAX
-            or self._waiting_bytes >= KAFKA_BYTES_READ_AHEAD_MAX
+            or sum(frame.size for frame in self._waiting) >= KAFKA_BYTES_READ_AHEAD_MAX
         )
         if is_full != self._is_full:
             self._is_full = is_full
@@ -174,7 +170,6 @@ class Pipeline:
         """Begin no more requests. Those in progress still get their responses."""
         self._is_closing = True
         self._waiting.clear()
-        self._waiting_bytes = 0
 
     def cancel(self) -> None:
         """Stop everything: the client is gone."""
@@ -223,7 +218,7 @@ class Pipeline:
         request = self._dispatcher.request(frame)
 
         async def append() -> None:
-            outcome = self._dispatcher.begin(request, frame, self._connection)
+            outcome = self._dispatcher.begin(request, frame)
             _discard(outcome if isinstance(outcome, Begun) else await outcome)
             request.finished()
             self._append_unserved(frames)
@@ -235,7 +230,7 @@ class Pipeline:
     def _begin_waiting(self) -> None:
         """Begin as many requests as may be begun now. Runs in the connection's context."""
         self._will_resume = False
-        while self._may_begin():
+        while self._waiting and self._may_begin():
             lane = self._lanes[WORK_BY_API_KEY[self._waiting[0].api_key]]
             if not lane.is_free:
                 self._will_resume, self._queued_at_s = True, self._scheduler.stopwatch()
@@ -245,7 +240,7 @@ class Pipeline:
 
     def _begin_in_turn(self) -> None:
         self._will_resume = False
-        if self._may_begin():
+        if self._waiting and self._may_begin():
             self._begin_next()
         self._queued_at_s = None
         if self._worker is None:
@@ -253,8 +248,7 @@ class Pipeline:
 
     def _may_begin(self) -> bool:
         return (
-            bool(self._waiting)
-            and self._worker is None
+            self._worker is None
             and self._mute is None
             and len(self._line) < KAFKA_REQUESTS_BEGUN_MAX
             and self._line_bytes < KAFKA_BYTES_BEGUN_MAX
@@ -262,32 +256,29 @@ class Pipeline:
         )
 
     def _begin_next(self) -> None:
-        api_key = self._waiting[0].api_key
-        unfinished = self._call_lookups() if api_key == _LIST_OFFSETS else self._call_handler()
-        if unfinished is not None:
-            request, outcome = unfinished
-            awaited = _Awaited(request, api_key)
-            self._start_worker(awaited, self._work(awaited, outcome))
+        if self._waiting[0].api_key == _LIST_OFFSETS:
+            self._call_lookups()
+        else:
+            self._call_handler()
 
-    def _call_lookups(self) -> _Unfinished | None:
+    def _call_lookups(self) -> None:
         """Begin consecutive ListOffsets requests in one turn, and send their responses together.
 
         A starting consumer of librdkafka sends one per partition. A turn and a write for each would
         cost several times as much as the lookups.
         """
         self._will_resume = True  # The caller continues.
+        waiting = self._waiting
         with self._outlet.corked():
             for _ in range(KAFKA_LOOKUPS_PER_TURN_MAX):
-                unfinished = self._call_handler()
-                if unfinished or not self._may_begin() or self._waiting[0].api_key != _LIST_OFFSETS:
+                self._call_handler()
+                if not (waiting and waiting[0].api_key == _LIST_OFFSETS and self._may_begin()):
                     break
         self._will_resume = False
-        return unfinished
 
-    def _call_handler(self) -> _Unfinished | None:
-        """Begin the next request; return it if a worker must await its outcome."""
+    def _call_handler(self) -> None:
+        """Begin the next request, and start a worker if its outcome must be awaited."""
         frame = self._waiting.popleft()
-        self._waiting_bytes -= frame.size
         if self._is_full:
             self._check_full()
         request = self._dispatcher.request(frame)
@@ -295,23 +286,26 @@ class Pipeline:
             request.queued_s = self._scheduler.stopwatch() - self._queued_at_s
         self.requests_begun += 1
         try:
-            if self._connection.sasl is not None:
-                self._identify(self._connection.sasl.principal)
-            outcome = self._dispatcher.begin(request, frame, self._connection)
+            sasl = self._connection.sasl
+            if sasl is not None and sasl.principal != self._connection.principal:
+                self._identify(sasl.principal)
+            outcome = self._dispatcher.begin(request, frame)
         except Exception as error:  # noqa: BLE001 -- logged; only this connection closes
             self.close()
             self._failed(request, error)
-            return None
+            return
         if isinstance(outcome, Begun):
             self._put_in_line(request, outcome)
-            return None
-        return request, outcome
+        else:
+            awaited = _Awaited(request, frame.api_key)
+            self._start_worker(awaited, self._work(awaited, outcome))
 
     def _identify(self, principal: str | None) -> None:
-        """Run later requests as the authenticated principal."""
-        if principal is not None and principal != self._connection.principal:
+        """Run later requests as the authenticated principal, if there is one yet."""
+        if principal is not None:
             self._outlet.identified(principal)
             self._connection = replace(self._connection, principal=principal)
+            self._dispatcher = Dispatcher(self._dispatch, self._connection)
             CALLER.set(Caller(principal, self._connection.client.host))
 
     def _failed(self, request: Request, error: BaseException) -> None:

@@ -24,7 +24,7 @@ from ottla.kafka.data.init_producer_id import InitProducerIdHandler
 from ottla.kafka.data.list_offsets import ListOffsetsHandler
 from ottla.kafka.data.offset_for_leader_epoch import OffsetForLeaderEpochHandler
 from ottla.kafka.data.produce import ProduceHandler
-from ottla.kafka.handling import Begun, Connection, RequestContext
+from ottla.kafka.handling import Begun, Connection, RequestContext, Throttled
 from ottla.model.errors import NotControllerError
 from ottla.model.ids import BrokerEpoch, BrokerId, ProducerId
 from ottla.model.image import BrokerImage
@@ -112,7 +112,7 @@ class DataServer:
         self.quotas = BrokerQuotasService(
             world.metadata, windows=QuotaWindows(samples=2, size_ms=1_000), clock=world.clock
         )
-        self.produce_handler = ProduceHandler(world.produce, world.metadata, leaders, self.quotas)
+        self.produce_handler = producing(world.produce, world.metadata, leaders, self.quotas)
         self.fetch_handler = FetchHandler(
             world.fetch,
             world.metadata,
@@ -168,9 +168,9 @@ class DataServer:
                 for name, index, records in entries
             ],
         )
-        handled = self.produce_handler(on or context(version), arrived(request, version))
+        handled = self.produce_handler(on or context(version), request)
         answer = handled.response() if isinstance(handled, Begun) else handled
-        return _answered(answer, version)
+        return answered(answer, version)
 
     async def produced(
         self,
@@ -304,7 +304,7 @@ def arrived(request: M, version: int) -> M:
 def encoded(response, version):
     """Return the body of a response."""
     if isinstance(response, EncodedResponse):
-        return b"".join([response.throttle_time_ms.to_bytes(4), *response.parts])
+        return b"".join([response.head, response.throttle_time_ms.to_bytes(4), *response.parts])
     return write_message(response, version)
 
 
@@ -318,11 +318,24 @@ def received(response: M, version: int) -> M:
     return read_message(type(response), version, write_message(response, version))
 
 
-async def _answered(answer: Awaitable[Any], version: int) -> Any:
+async def answered(answer: Awaitable[Any], version: int) -> Any:
     response = await answer
     if isinstance(response, Begun):
         response = await response.response()
-    return received(response, version) if isinstance(response, ProduceResponse) else response
+    if isinstance(response, Throttled):
+        return Throttled(produce_response(response.response, version), response.mute_ms)
+    return produce_response(response, version)
+
+
+def produce_response(response, version=12):
+    """Return a response of the Produce handler as a client reads it."""
+    return response and read_message(ProduceResponse, version, encoded(response, version))
+
+
+def producing(*parts):
+    """Return a Produce handler that is called with messages, which it gets as bytes."""
+    handler = ProduceHandler(*parts)
+    return lambda on, request: handler(on, memoryview(write_message(request, on.api_version)))
 
 
 class LeadingServer(DataServer):

@@ -23,7 +23,7 @@ from ottla.wire.messages.produce import (
 )
 from tests.batches import batch
 from tests.cluster.world import ME, OTHER, START_MS, until
-from tests.kafka.data.server import DataServer, context
+from tests.kafka.data.server import DataServer, context, produce_response
 
 NONE, CORRUPT, UNKNOWN_TOPIC, NOT_LEADER, TIMED_OUT, TOO_LARGE = 0, 2, 3, 6, 7, 10
 POLICY_VIOLATION = 44
@@ -415,7 +415,11 @@ async def waiting_request(kafka_server):
     topics = [TopicProduceData(name="web", partition_data=data)]
     request = ProduceRequest(acks=-1, timeout_ms=30_000, topic_data=topics)
     begun, responses = kafka_server.produce_handler(context(12), request), []
-    begun.when_ready(lambda: responses.append(begun.build().responses[0].partition_responses[0]))
+
+    def respond():
+        responses.extend(produce_response(begun.build()).responses[0].partition_responses)
+
+    begun.when_ready(respond)
     return responses
 
 
@@ -467,7 +471,7 @@ async def test_a_topic_that_recompresses_is_prepared_first(kafka_server: DataSer
     assert not isinstance(handled, Begun)
     begun = await handled
     assert isinstance(begun, Begun)
-    response = await begun.response()
+    response = produce_response(await begun.response())
 
     assert isinstance(response, ProduceResponse)
     assert response.responses[0].partition_responses[0].error_code == NONE
@@ -491,21 +495,7 @@ async def produced_looked_at(
 ) -> PartitionProduceResponse:
     """Produce to a new topic whose settings make the broker read the records."""
     await kafka_server.world.create_topic("table", **settings)
-    request = ProduceRequest(
-        acks=-1,
-        topic_data=[
-            TopicProduceData(name="table", partition_data=[PartitionProduceData(records=records)])
-        ],
-    )
-    handled = kafka_server.produce_handler(context(12), request)
-    assert not isinstance(handled, Begun)
-    begun = await handled
-    assert isinstance(begun, Begun)
-    response = await begun.response()
-    assert isinstance(response, ProduceResponse)
-    answer = response.responses[0].partition_responses[0]
-    assert isinstance(answer, PartitionProduceResponse)
-    return answer
+    return await kafka_server.produced(records, name="table")
 
 
 async def test_records_without_keys_are_pointed_out_in_a_compacted_topic(

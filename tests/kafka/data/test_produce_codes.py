@@ -3,7 +3,6 @@
 import pytest
 
 from ottla.kafka.data.current_leaders import CurrentLeaders
-from ottla.kafka.data.produce import ProduceHandler
 from ottla.model.errors import (
     InvalidTransactionStateError,
     NotLeaderOrFollowerError,
@@ -15,7 +14,7 @@ from ottla.model.errors import (
     TransactionAbortableError,
 )
 from tests.batches import batch
-from tests.kafka.data.server import address_of
+from tests.kafka.data.server import address_of, producing
 from tests.kafka.data.test_quotas import set_quota
 
 
@@ -34,7 +33,7 @@ class Failing:
 
 def failing(server, error):
     metadata, service = server.world.metadata, Failing(error)
-    server.produce_handler = ProduceHandler(
+    server.produce_handler = producing(
         service, metadata, CurrentLeaders(metadata, address_of), server.quotas
     )
     return service

@@ -5,7 +5,6 @@ from types import SimpleNamespace
 import pytest
 
 from ottla.kafka.data.current_leaders import CurrentLeaders
-from ottla.kafka.data.produce import ProduceHandler
 from ottla.kafka.handling import DisconnectError, Throttled
 from ottla.model.errors import (
     CorruptMessageError,
@@ -19,7 +18,7 @@ from ottla.model.replacing import replace
 from ottla.record.batch import HEADER_BYTES
 from ottla.simulation.loop import now_ms
 from tests.batches import batch
-from tests.kafka.data.server import address_of, context
+from tests.kafka.data.server import address_of, context, produce_response, producing
 from tests.kafka.data.test_quotas import produce_request, set_quota
 from tests.virtual_time import in_virtual_time
 
@@ -45,9 +44,9 @@ class Exceeded:
 
 @in_virtual_time
 async def test_request_that_cannot_queue_for_its_quota_is_delayed_and_then_times_out():
-    handler = ProduceHandler(None, None, None, Exceeded(is_queue_full=True))
+    handler = producing(None, None, None, Exceeded(is_queue_full=True))
 
-    response = (await handler(context(12), produce_request())).build()
+    response = produce_response((await handler(context(12), produce_request())).build())
 
     (result,) = response.responses[0].partition_responses
     assert (result.error_code, result.error_message) == (RequestTimedOutError.code, "too many wait")
@@ -57,9 +56,9 @@ async def test_request_that_cannot_queue_for_its_quota_is_delayed_and_then_times
 async def test_request_that_waited_for_its_quota_is_prepared_and_appended(kafka_server):
     world = kafka_server.world
     await world.alter_topic("web", compression_type="gzip")
-    handler = ProduceHandler(world.produce, world.metadata, None, Exceeded(is_queue_full=False))
+    handler = producing(world.produce, world.metadata, None, Exceeded(is_queue_full=False))
 
-    response = await (await handler(context(12), produce_request())).response()
+    response = produce_response(await (await handler(context(12), produce_request())).response())
 
     assert (response.responses[0].partition_responses[0].error_code, world.log_end()) == (0, 1)
 
@@ -91,7 +90,7 @@ async def test_error_message_names_a_topic_only_to_a_client_that_may_know_its_na
     world, named = kafka_server.world, "there is no batch for web-0; send exactly one"
     assert await message(version=13) == named
     hiding = CurrentLeaders(SimpleNamespace(image=replace(world.image, topics={})), address_of)
-    kafka_server.produce_handler = ProduceHandler(
+    kafka_server.produce_handler = producing(
         world.produce, world.metadata, hiding, kafka_server.quotas
     )
 

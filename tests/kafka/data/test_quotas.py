@@ -21,7 +21,7 @@ from ottla.wire.messages.produce import (
     TopicProduceData,
 )
 from tests.batches import batch
-from tests.kafka.data.server import DataServer, context
+from tests.kafka.data.server import DataServer, answered, context
 
 TEST = QuotaEntity(client_id="test")
 """The requests of :func:`context` are this client's."""
@@ -54,8 +54,7 @@ async def produced(
     kafka_server: DataServer, **request: Any
 ) -> ProduceResponse | Throttled[Any] | None:
     handled = kafka_server.produce_handler(context(12), produce_request(**request))
-    answer = handled if isinstance(handled, Begun) else await handled
-    return await answer.response() if isinstance(answer, Begun) else answer
+    return await answered(handled.response() if isinstance(handled, Begun) else handled, 12)
 
 
 async def fetched(

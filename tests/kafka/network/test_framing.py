@@ -197,3 +197,14 @@ def test_bare_tokens_of_any_size_are_received_whole(at_most):
 def test_bare_token_that_is_too_large_or_followed_by_more_is_rejected(content):
     with pytest.raises(DisconnectError, match="SASL token"):
         receiving_tokens().feed(content)
+
+
+def test_request_is_checked_again_if_it_is_larger_or_of_another_kind():
+    receiving = Receiving()
+
+    for size, api_key, version in ((20, 0, 9), (20, 0, 9), (12, 0, 9), (21, 0, 9), (8, 0, 8)):
+        receiving.feed(
+            size.to_bytes(4) + api_key.to_bytes(2) + version.to_bytes(2) + bytes(size - 4)
+        )
+
+    assert receiving.checked == [(20, 0, 9), (21, 0, 9), (8, 0, 8)]
