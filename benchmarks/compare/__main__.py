@@ -4,6 +4,8 @@ make bench-compare                            # the working tree against HEAD
 make bench-compare BASE=f327bea ONLY=waiting  # against a commit, at one workload
 make bench-compare BASE=../old NEW=HEAD~1     # either side is a directory or a commit
 make bench-compare ROUNDS=6 SCALE=2           # more rounds, and longer ones
+make bench-compare ONLY=writes                # each kind of write; also secured-writes
+make bench-compare ONLY=memory,secured-idle   # memory, and the CPU time of idle brokers
 make bench-compare ONLY=neighbours NEIGHBOURS=idle,replay PROBES=kafka DURATION=4 LOGS=build/logs
 make bench-compare BASE=. NEW_PYTHON=/opt/venv-3.14/bin/python
 make bench-compare BASE=. NEW_PYTHON="PYTHONMALLOC=malloc .venv/bin/python"
@@ -30,21 +32,41 @@ from typing import Final
 from benchmarks import machine
 from benchmarks.compare.ratios import table
 from benchmarks.compare.versions import ottla_of
+from benchmarks.keys import scenarios as keys
 from benchmarks.load.tool import BenchmarkError
-from benchmarks.peers import ordinary, queues, scenarios
+from benchmarks.peers import ordinary, queues, scenarios, start
 from benchmarks.peers.bench import Bench, say
 from benchmarks.peers.results import Results
 from benchmarks.sharing.options import add_choices, choices_of
 from benchmarks.systems.system import System
 from compat.verdict import NotAvailableError, SetupFailedError, conclude, status_of
 
+_ALSO_SECURED: Final = {
+    "jobs": partial(queues.share_consumers, 16),
+    "worker": partial(queues.workers, 16),
+    "appends": keys.appends,
+    "three": scenarios.SCENARIOS["three"],
+    "failover": scenarios.SCENARIOS["failover"],
+    "idle": start.idle,
+}
 _SCENARIOS: Final = {
     # "authorization" patches the working tree's broker, and cannot run another version.
     **{name: each for name, each in scenarios.SCENARIOS.items() if name != "authorization"},
     "many-five": partial(ordinary.WORKS["many"], brokers=5),
-    "worker": partial(queues.workers, 16),
+    **_ALSO_SECURED,
+    **{
+        f"secured-{name}": partial(each, security="SASL_SSL")
+        for name, each in _ALSO_SECURED.items()
+    },
 }
-_GROUPS: Final = {**scenarios.GROUPS, "bulk": ["one", "three"], "memory": ["start"]}
+_WRITES: Final = ("waiting", "lone", "many", "java", "tasks", "jobs", "worker", "appends", "three")
+_GROUPS: Final = {
+    **scenarios.GROUPS,
+    "bulk": ["one", "three"],
+    "memory": ["start", "idle"],
+    "writes": _WRITES,
+    "secured-writes": [f"secured-{name}" for name in _WRITES],
+}
 _TAKE_OWN_TURNS: Final = ("neighbours", "overload", *scenarios.ON_HOSTS)
 _LEAD_IN_S: Final = 1.0
 """It replaces the warm-up, which only a JVM needs."""

@@ -23,6 +23,7 @@ _TITLES: Final = {
     "client us": "clients' CPU per record, µs",
     "ms/MB": "brokers' CPU, ms/MB",
     "client ms/MB": "clients' CPU, ms/MB",
+    "CPU %": "CPU of a broker, % of a core",
     "MB": "memory of a broker, MB",
 }
 _OMITTED: Final = {"compilers ms/MB", "MB/s", "min"}

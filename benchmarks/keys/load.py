@@ -61,7 +61,7 @@ class _Client:
 
 @asynccontextmanager
 async def _client(options: argparse.Namespace) -> AsyncIterator[_Client]:
-    store = _STORES[options.system](options.brokers, options.topic)
+    store = _STORES[options.system](options.brokers, options.topic, options.login)
     await store.connect()
     async with aclosing(store):
         yield _Client(store, options.keys)

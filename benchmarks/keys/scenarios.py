@@ -10,8 +10,9 @@ from typing import Final
 
 from benchmarks import processes
 from benchmarks.keys import rows
-from benchmarks.load import programs
+from benchmarks.load import logins, programs
 from benchmarks.peers.bench import Bench, say
+from benchmarks.peers.results import OTTLA
 from benchmarks.systems.jetstream import JetStreamBuckets
 from benchmarks.systems.ottla_brokers import Ottla
 from benchmarks.systems.system import System, addresses_of
@@ -19,6 +20,7 @@ from benchmarks.systems.system import System, addresses_of
 _FEW_KEYS: Final = 1_000
 _MILLION: Final = 1_000_000
 _FILL_TIMEOUT_S: Final = 3_600
+_MANY_CLIENTS: Final = {"seconds": 1.5, "processes": 2, "tasks": 32}
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +37,9 @@ class _Topic:
         ports = system.peer_ports if isinstance(system, Ottla) and work != "fill" else system.ports
         leader = system.leader(self.name)
         brokers = sorted(set(range(system.size)) - {without}, key=lambda each: each != leader)
-        flags |= {"system": system.name, "work": work, "topic": self.name, "keys": self.key_count}
+        flags |= {"work": work, "topic": self.name, "keys": self.key_count}
+        flags["system"] = OTTLA if isinstance(system, Ottla) else system.name
+        flags |= logins.as_flag(system.load_for(self.name, 1).settings)
         flags["brokers"] = addresses_of([ports[each] for each in brokers])
         return [*system.python, "-m", "benchmarks.keys.load", *programs.flags(flags)]
 
@@ -56,18 +60,25 @@ def _topic(
 
 def latency(bench: Bench) -> None:
     """One client."""
-    _take_turns(bench, rows.ONE_CLIENT, seconds=1.0)
+    _take_turns(bench, bench.systems(3), rows.ONE_CLIENT, seconds=1.0)
 
 
 def rate(bench: Bench) -> None:
     """64 clients."""
-    _take_turns(bench, rows.MANY_CLIENTS, seconds=1.5, processes=2, tasks=32)
+    _take_turns(bench, bench.systems(3), rows.MANY_CLIENTS, **_MANY_CLIENTS)
 
 
-def _take_turns(bench: Bench, works: dict[str, str], **flags: float) -> None:
+def appends(bench: Bench, **options: str) -> None:
+    """Only the conditional appends of 64 clients."""
+    _take_turns(bench, bench.systems(3, **options), {"append": bench.scenario}, **_MANY_CLIENTS)
+
+
+def _take_turns(
+    bench: Bench, systems: Sequence[System], works: dict[str, str], **flags: float
+) -> None:
     with ExitStack() as stack:
         entrants = []
-        for system in bench.systems(3):
+        for system in systems:
             plain = stack.enter_context(_topic(system, has_index=False))
             indexed = stack.enter_context(_topic(system, _FEW_KEYS if "read" in works else 0))
             entrants += [(plain if work == "write" else indexed, work) for work in works]

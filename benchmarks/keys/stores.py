@@ -15,6 +15,7 @@ import confluent_kafka
 import nats
 import nats.js.errors
 
+from benchmarks.load import logins
 from ottla.client import ABSENT, Keys, Producer
 
 FILL_BATCH_RECORDS: Final = 100
@@ -27,11 +28,12 @@ _NATS_RETRIES_MAX: Final = 100
 
 
 class Store(ABC):
-    """One client of one topic. A peer's client connects to the first address."""
+    """One client of one topic. A peer's client connects to the first address, without a login."""
 
-    def __init__(self, addresses: str, topic: str) -> None:
+    def __init__(self, addresses: str, topic: str, login: logins.Login) -> None:
         self._addresses = addresses.split(",")
         self._topic = topic
+        self._login = login
 
     @abstractmethod
     async def connect(self) -> None: ...
@@ -65,8 +67,9 @@ class OttlaStore(Store):
 
     async def connect(self) -> None:
         """Only the client that is used connects."""
-        self._keys = Keys(self._topic, bootstrap_servers=self._addresses)
-        self._producer = Producer(self._addresses, linger_ms=0)
+        login = logins.for_ottla(self._login)
+        self._keys = Keys(self._topic, bootstrap_servers=self._addresses, **login)
+        self._producer = Producer(self._addresses, linger_ms=0, **login)
 
     async def aclose(self) -> None:
         await self._keys.stop()

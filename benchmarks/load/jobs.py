@@ -4,7 +4,8 @@
 
 Each worker is a client with its own connections. They are spread over two processes. A round has
 two parts: workers are held while a backlog is written, and are timed as they drain it; then jobs
-are sent at a fixed rate, each with the time at which it was due.
+are sent at a fixed rate, each with the time at which it was due. The first part is the window of
+:mod:`benchmarks.load.programs`.
 """
 
 from __future__ import annotations
@@ -25,6 +26,8 @@ import confluent_kafka
 import nats
 import uvloop
 
+from benchmarks.load import logins
+from benchmarks.processes import cpu_s
 from benchmarks.report import percentile
 from compat.polling import holds_within
 from ottla.client import Worker, blocking
@@ -90,6 +93,7 @@ async def _ottla_workers(options: argparse.Namespace, count: int, tally: Tally) 
                 tally.run,
                 bootstrap_servers=options.brokers,
                 allow_auto_create_topics=False,
+                **logins.for_ottla(options.login),
             )
             await stack.enter_async_context(worker)
             tally.ready.value += 1
@@ -101,7 +105,7 @@ async def _librdkafka_workers(options: argparse.Namespace, count: int, tally: Ta
 
     def work() -> None:
         settings = {"bootstrap.servers": options.brokers, "group.id": options.topic}
-        with confluent_kafka.ShareConsumer(settings) as consumer:
+        with confluent_kafka.ShareConsumer(settings | options.login) as consumer:
             consumer.subscribe([options.topic])
             with lock:
                 tally.ready.value += 1
@@ -164,7 +168,8 @@ class _OttlaSender:
     def __init__(self, options: argparse.Namespace) -> None:
         self._topic, self._is_delayed = options.topic, options.delayed
         size = BATCH_JOBS * (_VALUE.size + 10)
-        self._producer = blocking.Producer(options.brokers, linger_ms=0, batch_size=size)
+        login = logins.for_ottla(options.login)
+        self._producer = blocking.Producer(options.brokers, linger_ms=0, batch_size=size, **login)
 
     def send(self, due_s: float) -> None:
         due_ms = int((due_s + DELAY_S) * 1000) if self._is_delayed and due_s else None
@@ -185,6 +190,7 @@ class _LibrdkafkaSender:
                 "linger.ms": 0,
                 "batch.num.messages": BATCH_JOBS,
                 "queue.buffering.max.messages": 0,
+                **options.login,
             }
         )
 
@@ -233,10 +239,13 @@ _CLIENTS: Final = {
 class Rounds:
     """The producer's side."""
 
-    def __init__(self, options: argparse.Namespace, tallies: Sequence[Tally]) -> None:
+    def __init__(
+        self, options: argparse.Namespace, tallies: Sequence[Tally], worker_pids: Sequence[int]
+    ) -> None:
         self._sender = _CLIENTS[options.client][1](options)
         self._seconds = options.seconds
         self._tallies = tallies
+        self._worker_pids = worker_pids
         self._backlog = _BACKLOG_JOBS[0]
         self._sent = 0
 
@@ -247,12 +256,15 @@ class Rounds:
         for _ in range(jobs):
             self._sender.send(0)
         self._sender.flush()
-        began_s = time.monotonic()
+        print("begin", flush=True)
+        began_s, before_s = time.monotonic(), cpu_s(self._worker_pids)
         self._hold(is_open=True)
         self._wait_for(jobs, "the backlog is drained")
-        rate = jobs / (time.monotonic() - began_s)
+        seconds, workers_s = time.monotonic() - began_s, cpu_s(self._worker_pids) - before_s
+        print("end", flush=True)
+        rate = jobs / seconds
         self._backlog = int(min(max(rate * self._seconds, _BACKLOG_JOBS[0]), _BACKLOG_JOBS[1]))
-        return {"records/s": rate}
+        return {"count": jobs, "seconds": seconds, "client s": workers_s}
 
     def paced(self) -> dict[str, float]:
         """Return the percentiles of the time from when a job was due until it started."""
@@ -306,7 +318,7 @@ def main() -> None:
     for process in processes:
         process.start()
     wait_until(lambda: sum(each.ready.value for each in tallies) == options.workers, "all start")
-    rounds = Rounds(options, list(tallies))
+    rounds = Rounds(options, list(tallies), [process.pid for process in processes])
     warm_s = time.monotonic() + options.warm
     rounds.drain()
     rounds.paced()
@@ -336,6 +348,7 @@ def _options() -> argparse.Namespace:
     add("--seconds", type=float, default=1.5, help="of each part of a round")
     add("--warm", type=float, default=0, help="seconds of warm-up, at least")
     add("--delayed", type=int, default=0, help="1: schedule the jobs, and measure their lateness")
+    logins.add_flag(parser)
     return parser.parse_args()
 
 

@@ -1,6 +1,6 @@
 """Runs the loads of ordinary traffic, and relates their figures to the brokers' CPU time.
 
-The franz-go load (``applications``) and the Python load (:mod:`benchmarks.load.python_tasks`) print
+The franz-go load (``applications``) and the Python loads (``python_tasks`` and ``jobs``) print
 ``begin`` and ``end`` at the edges of their measured window, and then a line of JSON. The brokers'
 CPU time is read at those two lines, so connecting and closing do not count.
 """
@@ -61,16 +61,29 @@ def flags(values: Mapping[str, object]) -> list[str]:
 
 def run_windowed(command: Sequence[str], brokers_s: Clock) -> Figures:
     """Run a load that announces its window. Raises :exc:`BenchmarkError`."""
-    edges_s, last = {}, ""
+    return run_windowed_rounds(command, brokers_s)[-1]
+
+
+def run_windowed_rounds(command: Sequence[str], brokers_s: Clock) -> list[Figures]:
+    """Run a load that prints one line of JSON per round, after that round's window if it has one.
+
+    Raises :exc:`BenchmarkError`.
+    """
+    edges_s, printed = {"begin": 0.0, "end": 0.0}, []
     with _output_of(command) as lines:
-        for line in lines:
-            last = line.strip()
-            if last in ("begin", "end"):
-                edges_s[last] = brokers_s()
-    figures: Figures = json.loads(last)
+        for line in map(str.strip, lines):
+            if line in edges_s:
+                edges_s[line] = brokers_s()
+            elif line.startswith("{"):
+                printed.append((line, edges_s["end"] - edges_s["begin"]))
+    return [_with_costs(json.loads(line), used_s) for line, used_s in printed]
+
+
+def _with_costs(figures: Figures, brokers_s: float) -> Figures:
+    if "count" not in figures:
+        return figures
     count, seconds, client_s = (figures.pop(name) for name in ("count", "seconds", "client s"))
-    costs = _costs(count, edges_s["end"] - edges_s["begin"], client_s)
-    return {"records/s": count / seconds, **figures, **costs}
+    return {"records/s": count / seconds, **figures, **_costs(count, brokers_s, client_s)}
 
 
 def run_rounds(command: Sequence[str], timeout_s: float = _TIMEOUT_S) -> list[Figures]:

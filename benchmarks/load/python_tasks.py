@@ -22,6 +22,7 @@ from typing import NamedTuple
 import uvloop
 from aiokafka import AIOKafkaProducer
 
+from benchmarks.load import logins
 from benchmarks.report import percentile
 from ottla.client import Producer
 
@@ -113,9 +114,10 @@ async def _senders(options: argparse.Namespace) -> AsyncIterator[list[Operation]
 
 def _producer(options: argparse.Namespace) -> Producer | AIOKafkaProducer:
     if options.client == "ottla":
-        return Producer(options.brokers)
+        return Producer(options.brokers, **logins.for_ottla(options.login))
     # Idempotence implies acks=all; both are defaults of ottla.client, but not of aiokafka.
-    return AIOKafkaProducer(bootstrap_servers=options.brokers, enable_idempotence=True)
+    login = logins.for_aiokafka(options.login)
+    return AIOKafkaProducer(bootstrap_servers=options.brokers, enable_idempotence=True, **login)
 
 
 def common_parser(description: str) -> argparse.ArgumentParser:
@@ -128,6 +130,7 @@ def common_parser(description: str) -> argparse.ArgumentParser:
     add("--tasks", type=int, default=1, help="per process")
     add("--lead-in", type=float, default=1.0, help="seconds before the window")
     add("--seconds", type=float, default=3.0, help="length of the window")
+    logins.add_flag(parser)
     return parser
 
 

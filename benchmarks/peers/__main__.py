@@ -2,8 +2,8 @@
 
 make bench-peers                        # everything but degraded and distance
 make bench-peers ONLY=ordinary          # many clients with default settings; also curve, wide, bulk
-make bench-peers ONLY=secured           # three of those works with TLS, SCRAM and access rules
-make bench-peers ONLY=queues            # workers and scheduled records
+make bench-peers ONLY=secured           # five of those works with TLS, SCRAM and access rules
+make bench-peers ONLY=queues            # workers and scheduled records; also secured-queues
 make bench-peers ONLY=neighbours        # a probe beside other applications; NEIGHBOURS=idle,replay
 make bench-peers ONLY=overload          # hundreds of clients start at once; SHAPES=rollout
 make bench-peers ONLY=degraded          # one bad machine; FAULTS=disk-2s CLIENTS=java
@@ -55,6 +55,7 @@ _PART_OF: Final = {
     "neighbours": page.NEIGHBOURS,
     "overload": page.OVERLOAD,
     "queues": page.QUEUES,
+    "secured-queues": page.QUEUES,
     "degraded": page.DEGRADED,
     **dict.fromkeys(GROUPS["distance"], page.DISTANCE),
 }

@@ -23,16 +23,16 @@ _EAGER: Final = AT_ONCE | {
 }
 
 
-def measure(bench: Bench) -> None:
+def measure(bench: Bench, **options: str) -> None:
     """Before a round, the victim of the last one is started again."""
-    for system in bench.turns([each for each in bench.systems(3) if each.is_product]):
+    for system in bench.turns([each for each in bench.systems(3, **options) if each.is_product]):
         with bench.attempt(system.name):
             system.start()
             with system.topic() as load:
                 meter = bench.quiet_meter(system)
                 outage_s, times_s = _lose_leader(system, load.using(_EAGER), bench.scale)
                 doubts = meter.doubts(must_be_warm=False)
-                bench.record("failover", system, {"s": outage_s}, doubts, times_s)
+                bench.record(bench.scenario, system, {"s": outage_s}, doubts, times_s)
     bench.stop()
 
 

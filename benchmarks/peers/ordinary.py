@@ -13,7 +13,7 @@ from functools import partial
 from typing import Final
 
 from benchmarks import processes
-from benchmarks.load import programs
+from benchmarks.load import logins, programs
 from benchmarks.load.programs import Figures
 from benchmarks.load.tool import Load
 from benchmarks.peers.bench import WORK_WARM_UP_PART, Bench
@@ -123,20 +123,22 @@ def _applications(
         _rounds(bench, loads, franz_go(bench, flags))
 
 
-def _java(bench: Bench) -> None:
+def _java(bench: Bench, **options: str) -> None:
     tool = programs.producer_performance()
 
     def run(system: System, load: Load, *, share: float = 1.0) -> Figures:
-        target = {"bootstrap-server": load.addresses, "topic": load.topic}
+        login = system.home / "producer.properties"
+        login.write_text(logins.for_java(load.settings))
+        target = {"bootstrap-server": load.addresses, "topic": load.topic, "command-config": login}
         command = [*tool, *programs.flags(target | {"record-size": 1_000, "throughput": -1})]
         records = int(_JAVA_RECORDS * share * bench.scale)
         return programs.run_producer_performance(command, records, partial(_brokers_s, system))
 
-    with warm_topics(bench, PARTITIONS, partial(run, share=0.5)) as loads:
+    with warm_topics(bench, PARTITIONS, partial(run, share=0.5), **options) as loads:
         _rounds(bench, loads, run)
 
 
-def _python(flags: Flags, bench: Bench) -> None:
+def _python(flags: Flags, bench: Bench, **options: str) -> None:
     """``ottla.client`` speaks gRPC, so Apache Kafka gets the same load from aiokafka."""
 
     def run(system: System, load: Load) -> Figures:
@@ -144,9 +146,10 @@ def _python(flags: Flags, bench: Bench) -> None:
         client = {"client": "aiokafka"}
         if isinstance(system, Ottla):
             client = {"client": "ottla", "brokers": addresses_of(system.peer_ports)}
-        return _run_windowed(bench, system, command, _target(load) | client | dict(flags))
+        target = _target(load) | client | logins.as_flag(load.settings)
+        return _run_windowed(bench, system, command, target | dict(flags))
 
-    with warm_topics(bench, PARTITIONS, run) as loads:
+    with warm_topics(bench, PARTITIONS, run, **options) as loads:
         _rounds(bench, loads, run)
 
 
@@ -197,6 +200,6 @@ WORKS: Final[Mapping[str, Callable[[Bench], None]]] = {
 """By the name of the scenario."""
 SECURED_WORKS: Final[Mapping[str, Callable[[Bench], None]]] = {
     f"secured-{name}": partial(WORKS[name], security="SASL_SSL")
-    for name in ("waiting", "lone", "many")
+    for name in ("waiting", "lone", "many", "java", "tasks")
 }
 """The same with TLS on every connection, SCRAM and access rules."""

@@ -24,6 +24,8 @@ _THROUGHPUT: Final = ("records/s", *_LATENCY)
 _PACED: Final = ("records/s", "p50", "p99", "end-to-end p50", "end-to-end p99", "brokers us")
 _LIGHT: Final = (*_PACED, "cores %")
 _PYTHON: Final = (*_THROUGHPUT, "client us")
+_JAVA: Final = "Java's `ProducerPerformance` with its defaults, 1 KB, no keys"
+_TASKS: Final = "64 waiting tasks in one process: `ottla.client` on Ottla, aiokafka on Kafka"
 _MANY: Final = "50 clients, 2,000 records/s in all, linger 5 ms, 48 partitions, 2 consumers"
 _RATIO_GOALS: Final = {
     ("lone", "p50"): 1.5,
@@ -71,16 +73,8 @@ ORDINARY: Final[Sections] = {
         "busy",
         _PACED,
     ),
-    **_section(
-        "Java's `ProducerPerformance` with its defaults, 1 KB, no keys",
-        "java",
-        ("records/s", "brokers us"),
-    ),
-    **_section(
-        "64 waiting tasks in one process: `ottla.client` on Ottla, aiokafka on Kafka",
-        "tasks",
-        _PYTHON,
-    ),
+    **_section(_JAVA, "java", ("records/s", "brokers us")),
+    **_section(_TASKS, "tasks", _PYTHON),
     **_section("The same tasks in eight processes", "processes", _PYTHON),
     **_section(
         "Consecutive transactions of 100 records of 100 B, 3 partitions",
@@ -94,6 +88,8 @@ SECURED: Final[Sections] = {
     **_section("1 client, one record at a time", "secured-lone", _LATENCY),
     **_section("64 such clients", "secured-waiting", _THROUGHPUT),
     **_section(_MANY, "secured-many", _PACED),
+    **_section(_JAVA, "secured-java", ("records/s", "brokers us")),
+    **_section(_TASKS, "secured-tasks", _PYTHON),
 }
 CURVE: Final[Sections] = {
     "Overload": (

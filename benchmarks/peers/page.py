@@ -78,7 +78,7 @@ SECURED: Final = Part(
     command="make bench-peers ONLY=secured",
     sections=ordinary_rows.SECURED,
     method=f"""\
-Three workloads of [ordinary traffic](#ordinary-traffic), with both systems secured alike. Clients
+Five workloads of [ordinary traffic](#ordinary-traffic), with both systems secured alike. Clients
 connect with TLS and log in with SCRAM-SHA-256 as an ordinary user, whom {RULES:,} access rules
 restrict. Replication and the controllers use mutual TLS. Handshakes and logins precede the
 measurement. Ottla syncs before it acknowledges; Apache Kafka, by default, does not.

@@ -15,6 +15,9 @@ def _rows(title: str, work: str, **goal: float) -> dict[str, list[Row]]:
         f"{title}, jobs/s": [
             Row(name, f"{work} {count}", "records/s", **goal) for count, name in names.items()
         ],
+        f"{title}, brokers' CPU per job, µs": [
+            Row(name, f"{work} {count}", "brokers us") for count, name in names.items()
+        ],
         f"{title}, ms from send to start": [
             row
             for count, name in names.items()
@@ -29,6 +32,8 @@ def _rows(title: str, work: str, **goal: float) -> dict[str, list[Row]]:
 SECTIONS: Final[Sections] = {
     **_rows("confluent-kafka or nats-py", "jobs", ratio=1),
     **_rows("`ottla.client.Worker`", "worker", goal=5_000),
+    **_rows("Secured, confluent-kafka", "secured jobs", ratio=1),
+    **_rows("Secured, `ottla.client.Worker`", "secured worker"),
     "Scheduled records, ms from due to start": (
         Row("earliest", "scheduled", "min"),
         Row("median", "scheduled", "p50"),

@@ -7,11 +7,11 @@ With several leaders, librdkafka waits at each in turn, and that would be all th
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Final
 
-from benchmarks.load import programs
+from benchmarks.load import logins, programs
 from benchmarks.peers.bench import Bench, say
 from benchmarks.peers.queue_rows import WORKERS
 from benchmarks.systems.apache_kafka import ApacheKafka
@@ -29,6 +29,19 @@ _WARM_UP_PART: Final = 1.2
 def measure(bench: Bench) -> None:
     """Run all of it."""
     systems = with_variants(bench.systems(3, of=(KafkaProtocolSystem, JetStream)))
+    _compare(bench, systems)
+    for system in systems:
+        if isinstance(system, Ottla):
+            with bench.attempt(system.name):
+                _jobs(bench, system, "scheduled", {"client": "ottla", "delayed": 1})
+
+
+def secured(bench: Bench) -> None:
+    """Run the workers with TLS on every connection, SCRAM and access rules."""
+    _compare(bench, with_variants(bench.systems(3, of=KafkaProtocolSystem, security="SASL_SSL")))
+
+
+def _compare(bench: Bench, systems: Sequence[System]) -> None:
     for system in systems:
         if isinstance(system, ApacheKafka):
             with bench.attempt(system.name):
@@ -41,15 +54,17 @@ def measure(bench: Bench) -> None:
             if isinstance(system, Ottla):
                 with bench.attempt(system.name):
                     _jobs(bench, system, f"worker {count}", {"workers": count, "client": "ottla"})
-    for system in systems:
-        if isinstance(system, Ottla):
-            with bench.attempt(system.name):
-                _jobs(bench, system, "scheduled", {"client": "ottla", "delayed": 1})
 
 
-def workers(count: int, bench: Bench) -> None:
+def share_consumers(count: int, bench: Bench, **options: str) -> None:
+    """Run confluent-kafka's ``ShareConsumer`` alone."""
+    for system in bench.systems(3, of=Ottla, **options):
+        _jobs(bench, system, f"jobs {count}", {"workers": count})
+
+
+def workers(count: int, bench: Bench, **options: str) -> None:
     """Run ``ottla.client.Worker`` alone."""
-    for system in bench.systems(3, of=Ottla):
+    for system in bench.systems(3, of=Ottla, **options):
         _jobs(bench, system, f"worker {count}", {"workers": count, "client": "ottla"})
 
 
@@ -68,15 +83,18 @@ def _jobs(bench: Bench, system: System, work: str, flags: Mapping[str, object]) 
             given["brokers"] = addresses_of(system.peer_ports)
         if isinstance(system, KafkaProtocolSystem):
             system.configure_group(load.topic, {"share.auto.offset.reset": "earliest"})
+            if system.security:
+                system.allow_groups()
+                given |= logins.as_flag(load.settings)
+                work = work and f"secured {work}"
         return _run(bench, system, work, given)
 
 
 def _run(bench: Bench, system: System, work: str, flags: Mapping[str, object]) -> float | None:
     given = {"rounds": bench.rounds, "seconds": _SECONDS * bench.scale, **flags}
     meter = bench.quiet_meter(system)
-    rounds = programs.run_rounds(
-        [*system.python, "-m", "benchmarks.load.jobs", *programs.flags(given)]
-    )
+    command = [*system.python, "-m", "benchmarks.load.jobs", *programs.flags(given)]
+    rounds = programs.run_windowed_rounds(command, lambda: meter.brokers_s() - meter.compiling_s())
     doubts = meter.doubts()
     say(f"  {work or 'warm-up'}, {system.name}: took {meter.seconds():.0f} s")
     for figures in rounds if work else ():

@@ -34,6 +34,7 @@ SCENARIOS: Final = {
     "three": throughput.three_brokers,
     "latency": latency.measure,
     "queues": queues.measure,
+    "secured-queues": queues.secured,
     "failover": failover.measure,
     "start": start.measure,
     **ON_HOSTS,

@@ -27,9 +27,9 @@ def one_broker(bench: Bench) -> None:
     _compare(bench, bench.systems(1), (100, 1_000, 10_000))
 
 
-def three_brokers(bench: Bench) -> None:
+def three_brokers(bench: Bench, **options: str) -> None:
     """With three replicas; Ottla also without syncing, as the others are."""
-    _compare(bench, bench.systems(3), (100, 1_000))
+    _compare(bench, bench.systems(3, **options), (100, 1_000))
 
 
 def secured(bench: Bench) -> None:
@@ -69,10 +69,12 @@ def _warm_up(bench: Bench, system: System) -> None:
 
 def _round(bench: Bench, system: System, size: int, configs: Mapping[str, str]) -> None:
     def record(action: str, moved: Moved, meter: Meter) -> None:
+        brokers_s = meter.brokers_s() - meter.compiling_s()
         figures = {
             "records/s": moved.records_per_s,
             "MB/s": moved.megabytes / moved.seconds,
-            "ms/MB": (meter.brokers_s() - meter.compiling_s()) * 1e3 / moved.megabytes,
+            "brokers us": brokers_s * 1e6 / moved.records,
+            "ms/MB": brokers_s * 1e3 / moved.megabytes,
             "compilers ms/MB": meter.compiling_s() * 1e3 / moved.megabytes,
             "client ms/MB": meter.client_s() * 1e3 / moved.megabytes,
         }

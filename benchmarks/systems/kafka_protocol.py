@@ -80,6 +80,12 @@ class KafkaProtocolSystem(System):
         ]
         _wait(self._admin.create_acls(rules))
 
+    def allow_groups(self) -> None:
+        """Let the user of a secured cluster use the groups that are named like its topics."""
+        user = f"User:{_USER}"
+        rule = admin.AclBinding("GROUP", "load-", "PREFIXED", user, "*", "ALL", "ALLOW")
+        _wait(self._admin.create_acls([rule]))
+
     def configure_group(self, group: str, configs: Mapping[str, str]) -> None:
         """Set settings of one group."""
         changes = [

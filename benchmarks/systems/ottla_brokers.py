@@ -28,6 +28,11 @@ class Ottla(KafkaProtocolSystem):
         """The HTTP port of each broker."""
         return [free_port() for _ in range(self.size)]
 
+    @cached_property
+    def replication_ports(self) -> list[int]:
+        """The replication port of each broker, which it keeps over a restart."""
+        return [free_port() for _ in range(self.size)]
+
     def controller(self) -> int:
         with self.admin() as admin:
             return admin.describe_cluster().controller_id
@@ -55,8 +60,8 @@ class Ottla(KafkaProtocolSystem):
             settings["ssl.ca.location"] = self.home / "ca.pem"
             settings["ssl.certificate.location"] = self._key_and_certificate(broker)
             settings["ssl.key.location"] = self._key_and_certificate(broker)
-            if self.has_replication_port:
-                settings[REPLICATION_LISTEN] = f"{self.hosts[broker]}:0"
+        if self.has_replication_port:
+            settings[REPLICATION_LISTEN] = f"{self.hosts[broker]}:{self.replication_ports[broker]}"
         flags = (f"--set={key}={value}" for key, value in settings.items())
         return ["broker", "--json", "--data", str(self.home / "data"), *flags]
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from benchmarks.load.programs import run_producer_performance, run_windowed
+from benchmarks.load.programs import run_producer_performance, run_windowed, run_windowed_rounds
 from benchmarks.load.tool import BenchmarkError
 
 JAVA_OUTPUT = """\
@@ -25,6 +25,19 @@ def test_cpu_time_between_the_edges_of_the_window_is_divided_by_its_records():
     figures = run_windowed(load, clock(10, 11))
 
     assert figures == {"records/s": 500, "p50": 3, "brokers us": 1_000, "client us": 500}
+
+
+def test_each_round_gets_the_cpu_time_of_its_own_window_and_not_that_of_a_warm_up():
+    window = "begin\nend\n"
+    one_round = window + '{"count": 1000, "seconds": 2, "client s": 0.5}\n'
+
+    rounds = run_windowed_rounds(printing(window + one_round * 2), clock(0, 9, 10, 11, 20, 23))
+
+    assert [figures["brokers us"] for figures in rounds] == [1_000, 3_000]
+
+
+def test_round_without_a_window_keeps_its_figures():
+    assert run_windowed_rounds(printing('{"p99": 7}'), clock()) == [{"p99": 7}]
 
 
 def test_failed_load_gives_its_error_and_no_figures():

@@ -8,6 +8,8 @@ from typing import Any, Final
 
 import msgspec
 
+from benchmarks.load import logins
+
 PARTITIONS: Final = 12
 PROBE: Final = "load-probe"
 """The probe's topic. The access rules of a secured cluster allow this prefix."""
@@ -39,13 +41,7 @@ class Target(msgspec.Struct, frozen=True, kw_only=True):
 
     def ottla(self) -> dict[str, Any]:
         """Return the arguments that connect ``ottla.client``."""
-        names = {
-            "ssl.ca.location": "ssl_ca_location",
-            "sasl.username": "username",
-            "sasl.password": "password",
-        }
-        login = {names[key]: value for key, value in self.login.items() if key in names}
-        return {"bootstrap_servers": self.grpc, **login}
+        return {"bootstrap_servers": self.grpc, **logins.for_ottla(self.login)}
 
     def team_topics(self, count: int, first: int = 0) -> list[str]:
         """Return consecutive quiet topics, at most all of them."""
