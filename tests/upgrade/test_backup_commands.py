@@ -4,7 +4,7 @@ import pytest
 
 from ottla.backup.store import BackupStore
 from ottla.model.ids import NO_BROKER
-from ottla.model.metadata_levels import ARCHIVE, KEY_INDEXES, RESTORED_TOPICS
+from ottla.model.metadata_levels import ARCHIVE, KEY_INDEXES, LATEST_LEVEL, RESTORED_TOPICS
 from ottla.runtime.stores import open_blocking_store
 from ottla.simulation.loop import run_in_virtual_time
 from ottla.testing.broker_process import BrokerProcess
@@ -62,7 +62,8 @@ def test_older_commands_reject_a_cluster_and_a_backup_with_a_key_index(release, 
         printed = ottla(old, "backup", "create", backups, *at, status=status)
         assert ("upgrade the command" in printed) == status
         ottla(NEW, "backup", "create", backups, *at)
-    ottla(old, "restore", backups, "--data", tmp_path / "restored", status=1)
+    status = int(release.metadata_level < LATEST_LEVEL)
+    ottla(old, "restore", backups, "--data", tmp_path / "restored", status=status)
 
 
 @pytest.mark.parametrize("is_offline", [False, True], ids=["unreadable", "offline"])
