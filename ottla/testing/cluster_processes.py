@@ -24,6 +24,7 @@ from typing import Final, Self
 
 from ottla.config.broker_config import BadConfigurationError
 from ottla.config.inter_broker_settings import SECRET_LOCATION
+from ottla.config.listeners import REPLICATION_LISTEN
 from ottla.config.sources import Found, load_broker_config
 from ottla.security.broker_secret import create_secret_file
 from ottla.testing.broker_process import BrokerProcess, Launcher, hold_free_port, spawn
@@ -131,7 +132,7 @@ class ClusterProcesses:
             self.data_directory = Path(self._undo.enter_context(directory))
             common["log.ephemeral"] = "true"
         # Held until the end, or another process could take one while its broker is down.
-        held = [hold_free_port() for _ in range(3 * self.size)]
+        held = [hold_free_port() for _ in range(4 * self.size)]
         for each in held:
             self._undo.callback(each.release)
         ports = [each.port for each in held]
@@ -151,7 +152,11 @@ class ClusterProcesses:
                 kafka_name=self._kafka_name,
                 subcommand=("broker",),
                 arguments=_arguments(
-                    {**common, **self._settings_of(broker_id, ports[2 * self.size + broker_id])}
+                    {
+                        REPLICATION_LISTEN: f"127.0.0.1:{ports[3 * self.size + broker_id]}",
+                        **common,
+                        **self._settings_of(broker_id, ports[2 * self.size + broker_id]),
+                    }
                 ),
                 environment=self.environment,
                 start_timeout_s=self.start_timeout_s,

@@ -27,9 +27,13 @@ class _Pipe:
 class LinkProxy:
     """Passes on what arrives at :attr:`port` to ``target_port``; both on loopback."""
 
-    def __init__(self, target_port: int) -> None:
-        """Prepare; an asynchronous context manager begins to listen, on a free port."""
+    def __init__(self, target_port: int, *, host: str = "127.0.0.1", port: int = 0) -> None:
+        """Prepare; an asynchronous context manager begins to listen, by default on a free port.
+
+        On another loopback ``host``, the proxy can have the same ``port`` as its target.
+        """
         self._target_port = target_port
+        self._listen = host, port
         self._there = _Pipe()
         self._back = _Pipe()
         self._server: asyncio.Server | None = None
@@ -55,7 +59,7 @@ class LinkProxy:
                 connection.cancel()
 
     async def __aenter__(self) -> Self:
-        self._server = await asyncio.start_server(self._accept, "127.0.0.1", 0)
+        self._server = await asyncio.start_server(self._accept, *self._listen)
         return self
 
     async def __aexit__(

@@ -26,6 +26,7 @@ from typing import TYPE_CHECKING, Final, Self
 
 from ottla.config.addresses import Address
 from ottla.config.inter_broker_settings import SECRET, SECRET_LOCATION
+from ottla.config.listeners import REPLICATION_LISTEN
 from ottla.config.registry_settings import REGISTRY_LISTEN
 from ottla.security.broker_secret import create_secret_file
 from ottla.testing import forked_brokers
@@ -280,6 +281,7 @@ class OttlaCluster:
             "node.id": str(broker_id),
             "log.ephemeral": "true",
             "advertised.listeners": f"PLAINTEXT://{HOST}:{proxy.port}",
+            REPLICATION_LISTEN: "",  # followers would bypass the proxies between brokers
         }
         grpc_proxy = None
         if self._has_grpc_faults and not GRPC_LISTENER_SETTINGS & settings.keys():

@@ -120,6 +120,7 @@ class ContainerCluster:
             "OTTLA_CONTROLLER_QUORUM_VOTERS": voters,
             "OTTLA_GRPC_LISTEN": f"0.0.0.0:{GRPC_PORT}",
             "OTTLA_GRPC_ADVERTISED": f"127.0.0.1:{self._grpc_ports[broker_id]}",
+            "OTTLA_GRPC_REPLICATION_LISTEN": "0.0.0.0:7292",
             "OTTLA_HTTP_LISTEN": f"0.0.0.0:{HTTP_PORT}",
             "OTTLA_LISTENERS": f"PLAINTEXT://0.0.0.0:{KAFKA_PORT}",
             "OTTLA_ADVERTISED_LISTENERS": f"PLAINTEXT://127.0.0.1:{self._kafka_ports[broker_id]}",

@@ -2,6 +2,10 @@
 
 Each broker has another address for every voter: that of a proxy of its own. So the link from
 one broker to another can be cut, in either direction, without touching clients.
+
+A follower calls its leader's replication port at the host of that address. So each broker calls
+the others at a loopback host of its own, where proxies have the numbers of the real ports.
+Linux has those hosts; elsewhere, add 127.0.1.1 to 127.0.1.3 to the loopback device.
 """
 
 from __future__ import annotations
@@ -9,6 +13,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
+from itertools import permutations
 from pathlib import Path
 from typing import Final
 
@@ -24,9 +29,9 @@ class ProcessCluster:
     """Three broker processes; see :class:`tests.chaos.cluster.FaultyCluster`."""
 
     def __init__(
-        self, brokers: Sequence[BrokerProcess], links: dict[tuple[int, int], LinkProxy]
+        self, brokers: Sequence[BrokerProcess], links: Sequence[tuple[int, int, LinkProxy]]
     ) -> None:
-        """Hurt ``brokers``; ``links`` are by source and target."""
+        """Hurt ``brokers``; each of ``links`` has a source, a target and the proxy of one port."""
         self.brokers = brokers
         self.links = links
 
@@ -71,13 +76,13 @@ class ProcessCluster:
 
     async def isolate(self, broker_id: int) -> None:
         """Cut every link from it, and to it."""
-        for ends, link in self.links.items():
+        for *ends, link in self.links:
             if broker_id in ends:
                 link.cut()
 
     async def isolate_one_way(self, broker_id: int, *, deaf: bool) -> None:
         """Drop all messages to it (``deaf``), or all from it."""
-        for (source, target), link in self.links.items():
+        for source, target, link in self.links:
             if broker_id == source:
                 link.cut(there=not deaf, back=deaf)
             elif broker_id == target:
@@ -85,7 +90,7 @@ class ProcessCluster:
 
     async def reconnect(self, broker_id: int) -> None:
         """Heal every link from it, and to it."""
-        for ends, link in self.links.items():
+        for *ends, link in self.links:
             if broker_id in ends:
                 link.heal()
 
@@ -106,26 +111,37 @@ PROCESS_FAULTS: Final = (
 """Proxies can do to a link what networks of containers cannot."""
 
 
+def _host(source: int, target: int) -> str:
+    """Return the host at which one broker calls another, or itself."""
+    return "127.0.0.1" if source == target else f"127.0.1.{source + 1}"
+
+
 @asynccontextmanager
 async def process_cluster(
     directory: Path, *, settings: Sequence[str] = (), launcher: Launcher = spawn
 ) -> AsyncIterator[ProcessCluster]:
     """Run a cluster for the time of a ``with`` block; ``settings`` are KEY=VALUE."""
     ports = [free_port() for _ in range(BROKERS)]
+    replication_ports = [free_port() for _ in range(BROKERS)]
     async with AsyncExitStack() as stack:
-        links = {
-            (source, target): await stack.enter_async_context(LinkProxy(ports[target]))
-            for source in range(BROKERS)
-            for target in range(BROKERS)
-            if source != target
-        }
+        links = [
+            (source, target, LinkProxy(port, host=_host(source, target), port=port))
+            for source, target in permutations(range(BROKERS), 2)
+            for port in (ports[target], replication_ports[target])
+        ]
+        for *_, link in links:
+            await stack.enter_async_context(link)
         brokers = []
         for broker_id, port in enumerate(ports):
             voters = ",".join(
-                f"{other}@127.0.0.1:{port if other == broker_id else links[broker_id, other].port}"
-                for other in range(BROKERS)
+                f"{other}@{_host(broker_id, other)}:{ports[other]}" for other in range(BROKERS)
             )
-            given = [f"node.id={broker_id}", f"controller.quorum.voters={voters}", *settings]
+            given = [
+                f"node.id={broker_id}",
+                f"controller.quorum.voters={voters}",
+                f"grpc.replication.listen=127.0.0.1:{replication_ports[broker_id]}",
+                *settings,
+            ]
             brokers.append(
                 BrokerProcess(
                     data_directory=directory,

@@ -354,9 +354,31 @@ def test_no_secret_is_made_where_none_is_missing(cluster: Cluster, settings: lis
     assert not list(cluster.directory.iterdir())
 
 
-@pytest.mark.parametrize(("client_auth", "ports"), [("unless-login", 3), ("required", 0)])
-def test_brokers_behind_a_tls_relay_get_replication_ports(tmp_path, client_auth, ports):
-    plan = Cluster(tmp_path).plan(3, [f"ssl.client.auth={client_auth}"], certificates=tmp_path)
+def replication_ports(plan):
+    return {int(each.rpartition(":")[2]) for each in value_in(plan, "grpc.replication.listen")}
 
-    listen = {broker.settings.get("grpc.replication.listen") for broker in plan.brokers}
-    assert len(listen - {None}) == ports
+
+@pytest.mark.parametrize("client_auth", [None, "unless-login", "required"])
+def test_each_broker_gets_a_replication_port_that_it_keeps_over_restarts(tmp_path, client_auth):
+    settings = [f"ssl.client.auth={client_auth}"] if client_auth else []
+
+    plan = Cluster(tmp_path).plan(3, settings, certificates=client_auth and tmp_path)
+
+    assert len(replication_ports(plan) - {0}) == 3
+
+
+def test_clusters_side_by_side_get_different_replication_ports(tmp_path):
+    one, other = (Cluster(tmp_path / name).plan() for name in ("one", "other"))
+
+    assert replication_ports(one).isdisjoint(replication_ports(other))
+
+
+def test_configured_replication_port_is_the_first_of_consecutive_ones(cluster):
+    plan = cluster.plan(3, ["grpc.replication.listen=127.0.0.1:61400"])
+
+    assert replication_ports(plan) == {61_400, 61_401, 61_402}
+
+
+def test_overlap_with_replication_ports_names_their_setting(cluster):
+    with pytest.raises(CommandError, match=r"--grpc-port and grpc\.replication\.listen further"):
+        cluster.plan(3, ["grpc.replication.listen=127.0.0.1:61502"], grpc_port=61_500)

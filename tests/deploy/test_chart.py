@@ -212,6 +212,17 @@ def test_every_port_of_a_service_leads_to_a_listener(settings, render):
     assert targets | {ports["replication"]} == set(map(int, listening))
 
 
+@variants
+def test_brokers_have_a_replication_port(settings, values):
+    assert settings(values)["grpc.replication.listen"] == "0.0.0.0:7292"
+
+
+def test_settings_can_choose_another_replication_port(settings):
+    chosen = {"grpc.replication.listen": "0.0.0.0:7392"}
+
+    assert chosen.items() <= settings({"settings": chosen}).items()
+
+
 def test_service_monitor_scrapes_each_broker_once_even_if_it_is_not_ready(render):
     objects = render(EVERYTHING, release="events")
     monitor = objects["ServiceMonitor", "events-ottla"]["spec"]

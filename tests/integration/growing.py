@@ -58,7 +58,8 @@ class GrowingCluster(ExitStack):
         return held.port
 
     def _configure(self, broker_id, *more):
-        settings = (f"node.id={broker_id}", *SETTINGS, *more)
+        replication = f"grpc.replication.listen=127.0.0.1:{self._held_port()}"
+        settings = (f"node.id={broker_id}", replication, *SETTINGS, *more)
         self.brokers[broker_id].arguments = [word for each in settings for word in ("--set", each)]
 
     def join(self, *broker_ids, through):

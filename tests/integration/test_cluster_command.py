@@ -388,7 +388,7 @@ def test_signal_during_the_imports_starts_nothing_and_leaves_nothing(
 
 
 def test_broker_that_cannot_be_forked_takes_the_earlier_ones_along(tmp_path: Path) -> None:
-    # Enough to choose 27 ports, and too few for the pipes of nine brokers.
+    # Enough to choose the ports, and too few for the pipes of nine brokers.
     done = subprocess.run(
         ["prlimit", "--nofile=32", *OTTLA, "up", "--ephemeral", "--brokers=9", *ANY_PORTS],
         env={**os.environ, "TMPDIR": str(tmp_path)},

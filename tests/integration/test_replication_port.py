@@ -32,7 +32,7 @@ def secured(directory, replication):
     return ClusterProcesses(
         certificates=directory,
         settings={"ssl.client.auth": "unless-login", "min.insync.replicas": "3"},
-        settings_of={i: {"grpc.replication.listen": at} for i, at in replication.items()},
+        settings_of={i: {"grpc.replication.listen": replication.get(i, "")} for i in range(3)},
     )
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 
@@ -40,9 +41,9 @@ heard: list[bytes] = []
 
 @asynccontextmanager
 async def connection(
-    proxy: LinkProxy,
+    proxy: LinkProxy, host: str = "127.0.0.1"
 ) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
-    reader, writer = await asyncio.open_connection("127.0.0.1", proxy.port)
+    reader, writer = await asyncio.open_connection(host, proxy.port)
     try:
         yield reader, writer
     finally:
@@ -57,6 +58,18 @@ async def test_what_is_sent_comes_back() -> None:
         writer.write(b"hello")
 
         assert await asyncio.wait_for(reader.readexactly(5), LONG_S) == b"hello"
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs a second loopback address")
+async def test_proxy_on_another_host_has_the_port_of_its_target():
+    async with (
+        echo() as port,
+        LinkProxy(port, host="127.0.0.2", port=port) as proxy,
+        connection(proxy, "127.0.0.2") as (reader, writer),
+    ):
+        writer.write(b"ping")
+
+        assert (proxy.port, await reader.readexactly(4)) == (port, b"ping")
 
 
 @pytest.mark.asyncio

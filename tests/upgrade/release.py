@@ -23,11 +23,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Final
 
+from ottla.config.listeners import REPLICATION_LISTEN
 from ottla.testing.broker_process import Child
 
 REPOSITORY: Final = Path(__file__).parents[2]
 INSTALLED: Final = REPOSITORY / ".releases"
 FILES: Final = ("ottla", "pyproject.toml", "constraints.txt")
+
+_REPLICATION_PORT_LEVEL: Final = 4
+"""Releases before 0.4.0 reject the setting of the replication port as unknown."""
 
 
 class InstallationError(Exception):
@@ -82,6 +86,8 @@ class Release:
         """Start its command ``ottla``; see :class:`~ottla.testing.broker_process.Launcher`."""
         if self.version == "0.2.0":  # gRPC's fork handlers can crash its compaction, which stops it
             environment = {**environment, "GRPC_ENABLE_FORK_SUPPORT": "0"}
+        if self.metadata_level < _REPLICATION_PORT_LEVEL:
+            arguments = _without_setting(arguments, REPLICATION_LISTEN)
         return subprocess.Popen(
             [self.python, "-m", "ottla", *arguments],
             cwd=self.directory,
@@ -146,6 +152,12 @@ class Release:
 def _pins(directory: Path) -> set[str]:
     lines = (directory / "constraints.txt").read_text().splitlines()
     return {line for line in lines if not line.startswith("#")}
+
+
+def _without_setting(arguments: Sequence[str], key: str) -> list[str]:
+    """Leave out each ``--set`` of a key."""
+    values = {place for place, word in enumerate(arguments) if word.startswith(f"{key}=")}
+    return [word for place, word in enumerate(arguments) if not {place, place + 1} & values]
 
 
 def _without_path(environment: Mapping[str, str]) -> dict[str, str]:

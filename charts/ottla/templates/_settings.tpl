@@ -53,7 +53,6 @@ ssl.key.location: /etc/ottla/tls/broker-${BROKER_ID}-key.pem
 {{- end }}
 {{- if .Values.access.enabled }}
 authorizer.enable: "true"
-grpc.replication.listen: 0.0.0.0:7292
 {{- end }}
 schema.registry.listen: {{ .Values.schemaRegistry.enabled | ternary "0.0.0.0:8081" "off" | quote }}
 {{- end }}
@@ -63,6 +62,7 @@ schema.registry.listen: {{ .Values.schemaRegistry.enabled | ternary "0.0.0.0:808
 {{- $name := include "ottla.name" . }}
 {{- $hosts := list $name (printf "%s.%s" $name .Release.Namespace) (printf "%s.%s.svc" $name .Release.Namespace) }}
 http.api.hosts: {{ append $hosts (include "ottla.host" .) | join "," }}
+grpc.replication.listen: 0.0.0.0:7292
 {{- if ge (int .Values.voters) 3 }}
 default.replication.factor: "3"
 min.insync.replicas: "2"

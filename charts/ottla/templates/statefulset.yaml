@@ -81,9 +81,7 @@ spec:
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: grpc, containerPort: 7092}
-            {{- if .Values.access.enabled }}
             - {name: replication, containerPort: 7292}
-            {{- end }}
             - {name: http, containerPort: 8092}
             {{- if .Values.schemaRegistry.enabled }}
             - {name: schemas, containerPort: 8081}

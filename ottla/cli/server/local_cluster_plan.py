@@ -1,6 +1,7 @@
 """Computes the configuration of each broker of ``ottla up`` before any of them starts.
 
 Broker *i* gets the *i*-th of consecutive ports (or any free port for port 0) and its own directory.
+Replication ports are any free ones unless configured, so that clusters can run side by side.
 All get the same voters: the first three brokers, or the first five of five or more. Of two brokers
 only the first votes, because two voters tolerate no more failures than one. An existing cluster
 keeps its voters when the number of brokers changes.
@@ -13,7 +14,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from itertools import islice
 from pathlib import Path
 from typing import Final
 
@@ -21,7 +21,7 @@ from ottla.cli.failure import CommandError
 from ottla.cli.server.archive import TOPIC_DEFAULTS
 from ottla.cli.server.local_voters import broker_directories, local_voters
 from ottla.cli.server.options import Sources, load
-from ottla.cli.server.ports import Endpoint, check_port, free_ports, port_flag
+from ottla.cli.server.ports import Endpoint, check_port, free_ports
 from ottla.config.addresses import Address
 from ottla.config.archive_settings import ARCHIVE_EMBEDDED, ARCHIVE_LOCATION
 from ottla.config.broker_config import BrokerConfig
@@ -37,6 +37,9 @@ SECRET_FILE: Final = "broker-secret"  # noqa: S105 -- the name of a file
 """Beside the data directories, if the brokers need a secret and the user has set none."""
 
 _DEFAULTS: Final = "the default of ottla up"
+
+_PORT_ATTEMPTS_MAX: Final = 10
+"""The system seldom offers a port that is already planned for another row."""
 
 UP_DEFAULTS: Final[tuple[Found, ...]] = (
     Found("group.initial.rebalance.delay.ms", "0", _DEFAULTS),
@@ -142,7 +145,8 @@ def plan_cluster(wanted: Wanted) -> ClusterPlan:
     http = rows.row(Endpoint("HTTP", first, count))
     registry = chosen_registry(common, host=host, port=wanted.registry_port)
     registries = [] if registry is None else rows.row(Endpoint("schema registry", registry, count))
-    replication = _replication_row(rows, common, grpc[0].host)
+    first = common.listeners.replication or Address(grpc[0].host, 0)
+    replication = rows.row(Endpoint("gRPC replication", first, count, by_flags=False))
     # Where broker 0 keeps its data, the others do beside it.
     directories = broker_directories(common.storage.log_dir.parent, count)
     voters = local_voters(directories, is_count_specified=wanted.is_count_specified)
@@ -168,7 +172,7 @@ def plan_cluster(wanted: Wanted) -> ClusterPlan:
                     "node.id": str(node_id),
                     "log.dir": str(directories[node_id]),
                     "grpc.listen": str(grpc[node_id]),
-                    **({REPLICATION_LISTEN: str(replication[node_id])} if replication else {}),
+                    REPLICATION_LISTEN: str(replication[node_id]),
                     "http.listen": str(http[node_id]),
                     **({REGISTRY_LISTEN: str(registries[node_id])} if registries else {}),
                     "listeners": write_listeners(
@@ -272,41 +276,39 @@ class _Rows:
 
     def __init__(self, count: int) -> None:
         self.count = count
-        self._taken: dict[int, str] = {}
+        self._taken: dict[int, Endpoint] = {}
 
     def row(self, endpoint: Endpoint) -> list[Address]:
         """Return an address for each broker."""
         first = endpoint.address
-        row = self._any(first) if not first.port else self._from(first, endpoint.what)
-        self._taken.update((address.port, endpoint.what) for address in row)
+        row = self._any(first) if not first.port else self._from(endpoint)
+        self._taken.update((address.port, endpoint) for address in row)
         if first.port:
             check_port(endpoint)
         return row
 
     def _any(self, first: Address) -> list[Address]:
-        free = free_ports(first.host, self.count + len(self._taken))
-        unused = (port for port in free if port not in self._taken)
-        return [first._replace(port=port) for port in islice(unused, self.count)]
+        for _ in range(_PORT_ATTEMPTS_MAX):
+            free = free_ports(first.host, self.count)
+            if self._taken.keys().isdisjoint(free):
+                return [first._replace(port=port) for port in free]
+        raise CommandError(
+            f"{first.host} has too few free ports for {self.count} brokers; specify fewer with "
+            "--brokers"
+        )
 
-    def _from(self, first: Address, what: str) -> list[Address]:
+    def _from(self, endpoint: Endpoint) -> list[Address]:
+        first = endpoint.address
         row = [first._replace(port=first.port + index) for index in range(self.count)]
         for address in row:
             if address.port in self._taken:
                 other = self._taken[address.port]
                 raise CommandError(
-                    f"port {address.port} would be used for both {other} and {what}, because "
-                    f"each needs {self.count} consecutive ports; choose {port_flag(other)} "
-                    f"and {port_flag(what)} further apart"
+                    f"port {address.port} would be used for both {other.what} and {endpoint.what}, "
+                    f"because each needs {self.count} consecutive ports; choose {other.option} "
+                    f"and {endpoint.option} further apart"
                 )
         return row
-
-
-def _replication_row(rows: _Rows, common: BrokerConfig, host: str) -> list[Address]:
-    """Return where followers bypass the TLS relay: at free ports, unless one is configured."""
-    if not common.relays_between_brokers:
-        return []
-    first = common.listeners.replication or Address(host, 0)
-    return rows.row(Endpoint("gRPC replication", first, rows.count, by_flags=False))
 
 
 def _shared(common: BrokerConfig) -> dict[str, str]:

@@ -29,7 +29,7 @@ class Endpoint(NamedTuple):
     """A service that listens, and the option that lets it listen elsewhere."""
 
     what: str
-    """``gRPC``, ``Kafka``, ``HTTP`` or ``schema registry``."""
+    """``gRPC``, ``gRPC replication``, ``Kafka``, ``HTTP`` or ``schema registry``."""
     address: Address
     """Of the first broker; port 0 is any."""
     brokers: int = 1
@@ -39,20 +39,21 @@ class Endpoint(NamedTuple):
     listener: str = ""
     """The name of a listener, if it has one."""
 
+    @property
+    def option(self) -> str:
+        """The flag or the setting that chooses its port."""
+        name = self.what.lower()
+        if self.by_flags:
+            return f"--{name.replace(' ', '-')}-port"
+        return "listeners" if self.what == "Kafka" else f"{name.replace(' ', '.')}.listen"
+
     def choice(self, address: Address) -> str:
         """Return the option that chooses ``address`` instead."""
-        name = self.what.lower()
         if not self.by_flags:
-            key = "listeners" if self.what == "Kafka" else f"{name.replace(' ', '.')}.listen"
-            return f"--set {key}={self.listener and f'{self.listener}://'}{address}"
+            return f"--set {self.option}={self.listener and f'{self.listener}://'}{address}"
         if address.host != self.address.host:
             return f"--host {address.host}"
-        return f"{port_flag(self.what)} {address.port}"
-
-
-def port_flag(what: str) -> str:
-    """Return the option of ``ottla up`` for an endpoint's port."""
-    return f"--{what.lower().replace(' ', '-')}-port"
+        return f"{self.option} {address.port}"
 
 
 def check_port(endpoint: Endpoint) -> None:

@@ -1,0 +1,20 @@
+"""The settings in ``docker-compose.yml`` are valid, and give each broker a replication port."""
+
+import pytest
+import yaml
+
+from ottla.config.addresses import Address
+from ottla.config.sources import load_broker_config
+from tests.containers.compose import ROOT
+
+SERVICES = yaml.safe_load((ROOT / "docker-compose.yml").read_text())["services"]
+
+
+@pytest.mark.parametrize("service", SERVICES)
+def test_broker_has_a_replication_port(service):
+    variables = SERVICES[service]["environment"].items()
+    environment = {name: text for name, text in variables if "${" not in text}
+
+    config = load_broker_config(file=None, environment=environment, flags=[])
+
+    assert config.listeners.replication == Address("0.0.0.0", 7292)
