@@ -41,15 +41,13 @@ log below its offset. It has only the last of the five batches; the others are i
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import groupby, islice
+from itertools import groupby, starmap
 from operator import attrgetter
 from struct import Struct
 from typing import Final, NamedTuple
 
 import msgspec
-from msgspec import field
 from sortedcontainers import SortedDict
 
 from ottla.model.errors import (
@@ -67,7 +65,7 @@ from ottla.record.checksum import crc32c
 from ottla.storage.log.earlier_batches import EarlierBatch, decode_earlier, encode_earlier
 
 PRODUCERS_PER_PARTITION_MAX: Final = 100_000
-"""Producers whose state a partition keeps: about 100 MB if all are active. Beyond that, the one
+"""Producers whose state a partition keeps: about 40 MB if all are active. Beyond that, the one
 that has been idle longest is dropped, and its duplicates could go undetected.
 """
 
@@ -82,6 +80,10 @@ NO_COORDINATOR_EPOCH: Final = -1
 _PREFIX: Final = Struct(">hI")
 _COUNT: Final = Struct(">i")
 _ENTRY: Final = Struct(">qhiqiqiq")
+
+_BATCH: Final = Struct("=iqiq")
+"""The fields of a :class:`_Batch`, as they are kept in memory."""
+_KEPT_BYTES: Final = (BATCHES_REMEMBERED_PER_PRODUCER - 1) * _BATCH.size
 
 
 class Duplicate(NamedTuple):
@@ -133,20 +135,40 @@ class _Batch(msgspec.Struct, gc=False):
         return cls(entry.last_sequence, entry.last_offset, entry.offset_delta, entry.timestamp_ms)
 
 
-class _Producer(msgspec.Struct):
+class _Producer(msgspec.Struct, gc=False):
     epoch: ProducerEpoch
     coordinator_epoch: int = NO_COORDINATOR_EPOCH
     timestamp_ms: int = NO_TIMESTAMP_MS
     transaction_first_offset: Offset = NO_OFFSET
-    batches: deque[_Batch] = field(
-        default_factory=lambda: deque(maxlen=BATCHES_REMEMBERED_PER_PRODUCER)
-    )
+    packed_batches: bytes = b""
+    """As objects, they would take four times the memory, and each append would miss the caches."""
+    last_sequence: int = NO_SEQUENCE
     silent_since_ms: int | None = None
     """By the broker's clock; ``None`` until the first look if it is known from the log alone."""
 
     @property
-    def last_sequence(self) -> int:
-        return self.batches[-1].last_sequence if self.batches else NO_SEQUENCE
+    def batches(self) -> list[_Batch]:
+        """Its latest batches, the oldest first."""
+        return list(starmap(_Batch, _BATCH.iter_unpack(self.packed_batches)))
+
+    @property
+    def last_batch(self) -> _Batch | None:
+        packed = self.packed_batches
+        return _Batch(*_BATCH.unpack_from(packed, -_BATCH.size)) if packed else None
+
+    def add_batch(
+        self, last_sequence: int, last_offset: int, offset_delta: int, timestamp_ms: int
+    ) -> None:
+        """Remember a batch, and forget the oldest if there are too many."""
+        newest = _BATCH.pack(last_sequence, last_offset, offset_delta, timestamp_ms)
+        self.packed_batches = self.packed_batches[-_KEPT_BYTES:] + newest
+        self.last_sequence = last_sequence
+
+    def set_batches(self, batches: Iterable[_Batch]) -> None:
+        """Replace the remembered batches by the latest of these."""
+        self.packed_batches, self.last_sequence = b"", NO_SEQUENCE
+        for batch in batches:
+            self.add_batch(*msgspec.structs.astuple(batch))
 
 
 class ProducerStates:
@@ -192,10 +214,7 @@ class ProducerStates:
         """
         if header.producer_id < 0 or header.attributes & CONTROL_BIT:
             return None
-        try:
-            known: _Producer | None = self._producers[header.producer_id]
-        except KeyError:
-            known = None
+        known = self._producers.get(header.producer_id)
         if header.base_sequence == NO_SEQUENCE:
             # A coordinator's own, on a producer's behalf: it numbers nothing.
             self.check_epoch(header.producer_id, header.producer_epoch)
@@ -205,9 +224,9 @@ class ProducerStates:
         if known is not None and known.epoch == header.producer_epoch:
             if (
                 previous is None
-                and known.batches
-                and header.base_sequence == known.batches[-1].last_sequence + 1
-                and known.transaction_first_offset == NO_OFFSET
+                and known.packed_batches
+                and header.base_sequence == known.last_sequence + 1
+                and (known.transaction_first_offset == NO_OFFSET or header.is_transactional)
             ):
                 return None  # the next one, as nearly always
             duplicate = _find_duplicate(header, known.batches)
@@ -239,7 +258,9 @@ class ProducerStates:
     def last_sequence(self, producer_id: int, epoch: int) -> int | None:
         """Return the sequence number of a producer's last record here, if it has that epoch."""
         known = self._producers.get(producer_id)
-        return known.last_sequence if known and known.epoch == epoch and known.batches else None
+        if known is None or known.epoch != epoch or not known.packed_batches:
+            return None
+        return known.last_sequence
 
     def check_epoch(self, producer_id: int, epoch: int) -> None:
         """Raise :exc:`InvalidProducerEpochError` if the producer's successor has written here."""
@@ -315,12 +336,12 @@ class ProducerStates:
         producer.silent_since_ms = now_ms
         if producer.epoch != header.producer_epoch:
             if producer_id < PUBLISHER_ID_MIN:  # a publisher's is only the high bits of a number
-                producer.batches.clear()
+                producer.set_batches(())
             producer.epoch = ProducerEpoch(header.producer_epoch)
         producer.timestamp_ms = timestamp_ms = header.max_timestamp
         first, delta = header.base_sequence, header.last_offset_delta
         last = NO_SEQUENCE if first < 0 else (first + delta) & SEQUENCE_MAX
-        producer.batches.append(_Batch(last, base_offset + delta, delta, timestamp_ms))
+        producer.add_batch(last, base_offset + delta, delta, timestamp_ms)
         if header.attributes & TRANSACTIONAL_BIT and producer.transaction_first_offset == NO_OFFSET:
             producer.transaction_first_offset = Offset(base_offset)
             self._open[producer.transaction_first_offset] = ProducerId(header.producer_id)
@@ -345,7 +366,7 @@ class ProducerStates:
         producer.silent_since_ms = now_ms
         first_offset = producer.transaction_first_offset
         if producer.epoch != header.producer_epoch:
-            producer.batches.clear()
+            producer.set_batches(())
             producer.epoch = ProducerEpoch(header.producer_epoch)
         producer.coordinator_epoch = coordinator_epoch
         producer.timestamp_ms = header.max_timestamp
@@ -465,7 +486,7 @@ class ProducerStates:
         for entry in entries:
             producer = _Producer(entry.epoch, entry.coordinator_epoch, entry.timestamp_ms)
             if entry.last_offset >= 0:
-                producer.batches.append(_Batch.of(entry))
+                producer.set_batches([_Batch.of(entry)])
             if entry.transaction_first_offset >= 0:
                 producer.transaction_first_offset = entry.transaction_first_offset
                 self._open[entry.transaction_first_offset] = entry.producer_id
@@ -474,7 +495,7 @@ class ProducerStates:
     def earlier_batches(self) -> Iterator[EarlierBatch]:
         """Yield the batches that a snapshot leaves out, by producer and oldest first."""
         for producer_id, producer in self._producers.items():
-            for batch in islice(producer.batches, max(0, len(producer.batches) - 1)):
+            for batch in producer.batches[:-1]:
                 yield EarlierBatch(producer_id, *msgspec.structs.astuple(batch))
 
     def load_earlier(self, batches: Iterable[EarlierBatch]) -> None:
@@ -482,10 +503,7 @@ class ProducerStates:
         for producer_id, of_producer in groupby(batches, key=lambda batch: batch.producer_id):
             producer = self._producers.get(producer_id)
             if producer is not None:
-                last = list(producer.batches)
-                producer.batches.clear()
-                producer.batches.extend(map(_Batch.of, of_producer))
-                producer.batches.extend(last)
+                producer.set_batches([*map(_Batch.of, of_producer), *producer.batches])
 
     def before(self, offset: int, *, high_watermark: int) -> EncodedProducers:
         """Return the remembered batches below ``offset``, for a replica whose log starts there.
@@ -500,7 +518,7 @@ class ProducerStates:
             if producer_id >= PUBLISHER_ID_MIN and batches[-1].last_offset >= high_watermark:
                 continue  # Its epoch is that of a batch which the replica may never get.
             earlier = _Producer(producer.epoch)
-            earlier.batches.extend(each for each in batches if each.last_offset < offset)
+            earlier.set_batches(each for each in batches if each.last_offset < offset)
             earlier.timestamp_ms = earlier.batches[-1].timestamp_ms
             found.append((producer_id, earlier))
             if len(found) == PRODUCERS_HANDED_OVER_MAX:
@@ -576,10 +594,10 @@ def _check_transaction(header: BatchHeader, known: _Producer) -> None:
 
 def _check_publisher(header: BatchHeader, known: _Producer) -> Duplicate | None:
     """A duplicate is only a candidate: the caller compares it with the batch in the log."""
-    if not known.batches:
+    if (last := known.last_batch) is None:
         return None
     number = number_of(header.producer_epoch, header.base_sequence)
-    latest = number_of(known.epoch, known.batches[-1].first_sequence)
+    latest = number_of(known.epoch, last.first_sequence)
     if number > latest:
         return None
     for batch in reversed(known.batches):
@@ -622,15 +640,7 @@ def _check_epoch_and_sequence(header: BatchHeader, known: _Producer) -> None:
 
 def _after(known: _Producer | None, previous: BatchHeader) -> _Producer:
     """Return as much of the state after ``previous`` as is needed to check the next batch."""
-    after = _Producer(ProducerEpoch(previous.producer_epoch))
-    after.batches.append(
-        _Batch(
-            previous.last_sequence,
-            previous.last_offset,
-            previous.last_offset_delta,
-            previous.max_timestamp,
-        )
-    )
+    after = _Producer(ProducerEpoch(previous.producer_epoch), last_sequence=previous.last_sequence)
     if known is not None:
         after.transaction_first_offset = known.transaction_first_offset
     if previous.is_transactional and after.transaction_first_offset == NO_OFFSET:
@@ -639,7 +649,7 @@ def _after(known: _Producer | None, previous: BatchHeader) -> _Producer:
 
 
 def _as_entry(producer_id: int, producer: _Producer) -> ProducerEntry:
-    last = producer.batches[-1] if producer.batches else None
+    last = producer.last_batch
     return ProducerEntry(
         ProducerId(producer_id),
         producer.epoch,
