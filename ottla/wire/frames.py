@@ -25,7 +25,7 @@ from ottla.wire.malformed import MalformedError, bad_length
 from ottla.wire.messages.catalogue import APIS
 from ottla.wire.schema import Buffer, Message
 from ottla.wire.varint import skip_tags
-from ottla.wire.writer import Writer
+from ottla.wire.writer import BY_REFERENCE_BYTES_MIN, Writer
 
 _REQUEST: Final = Struct(">hhih")  # kind, version, correlation id, bytes of the client's name
 _SIZE: Final = Struct(">i")
@@ -55,7 +55,7 @@ class EncodedResponse(msgspec.Struct, gc=False):
     """A response whose fields are encoded already, except for its throttle time."""
 
     parts: list[Buffer]
-    """The fields after the throttle time."""
+    """The fields after the throttle time, in at least one buffer."""
     throttle_time_ms: int = 0
     head: bytes = b""
     """The fields before it."""
@@ -159,9 +159,11 @@ class RequestCodec:
         header = self._response_header
         if not isinstance(response, EncodedResponse):
             return _response_frame(self._writer, header.size, correlation_id, response)
-        start = response.head + _SIZE.pack(response.throttle_time_ms)
-        size = header.size - _SIZE.size + len(start) + sum(map(len, response.parts))
-        return [header.pack(size, correlation_id) + start, *response.parts]
+        start, parts = response.head + _SIZE.pack(response.throttle_time_ms), response.parts
+        if len(parts[0]) < BY_REFERENCE_BYTES_MIN:  # With TLS, each buffer is encrypted alone.
+            start, parts = start + parts[0], parts[1:]
+        size = header.size - _SIZE.size + len(start) + sum(map(len, parts))
+        return [header.pack(size, correlation_id) + start, *parts]
 
 
 def write_request_frame(

@@ -8,10 +8,17 @@ from ottla.model.errors import OttlaError, UnsupportedVersionError
 from ottla.wire import frames
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.codec import read_request, read_response, response_class
-from ottla.wire.frames import RequestHeader, UnsupportedRequestError
+from ottla.wire.frames import (
+    EncodedResponse,
+    RequestCodec,
+    RequestHeader,
+    UnsupportedRequestError,
+    write_request_frame,
+)
 from ottla.wire.malformed import MalformedError
 from ottla.wire.messages import api_versions, fetch, heartbeat
 from ottla.wire.messages.catalogue import APIS
+from ottla.wire.messages.produce import ProduceRequest
 
 
 def frame(*parts: bytes) -> memoryview:
@@ -144,3 +151,25 @@ def test_every_request_has_a_name() -> None:
     assert {key.value: key.name.lower() for key in ApiKey} == {
         key: api.module for key, api in APIS.items()
     }
+
+
+@pytest.mark.parametrize(("size_bytes", "buffers"), [(100, 1), (100_000, 2)])
+def test_encoded_response_is_sent_as_one_buffer_unless_it_is_large(size_bytes, buffers):
+    request = b"".join(write_request_frame(0, 9, 7, "test", ProduceRequest()))
+    codec = RequestCodec(memoryview(request)[4:])
+
+    parts = codec.write(7, EncodedResponse([bytes(size_bytes)], throttle_time_ms=5, head=b"head"))
+
+    frame = (7).to_bytes(4) + b"\0head" + (5).to_bytes(4) + bytes(size_bytes)
+    assert (b"".join(parts), len(parts)) == (len(frame).to_bytes(4) + frame, buffers)
+
+
+def test_codec_finds_the_correlation_id_only_in_a_header_like_its_first():
+    def frame(version=9, client_id="test"):
+        parts = write_request_frame(0, version, 8, client_id, ProduceRequest())
+        return memoryview(b"".join(parts))[4:]
+
+    codec = RequestCodec(frame())
+
+    frames = [frame(), frame(version=10), frame(client_id="rest"), frame()[:9]]
+    assert list(map(codec.correlation_id, frames)) == [8, None, None, None]
