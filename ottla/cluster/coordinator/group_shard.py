@@ -48,15 +48,18 @@ _NEEDS_NO_RECORDS: Final = (
 )
 """Answered whether or not the log takes records."""
 
+_NEEDS_NO_LEASE: Final = (CommitOffsets, WriteShareState, LeaveGroup)
+_HEARTBEATS: Final = (ConsumerHeartbeat, ShareHeartbeat)
+
 _NO_GROUP: Final = ""
 """No member can join the group with this id."""
 
 
 def needs_lease(request: GroupRequest[Any]) -> bool:
     """Return false for commits and leaves: they succeed only once their records are committed."""
-    if isinstance(request, ConsumerHeartbeat | ShareHeartbeat):
+    if isinstance(request, _HEARTBEATS):
         return request.member_epoch >= ConsumerJoin.JOIN
-    return not isinstance(request, CommitOffsets | WriteShareState | LeaveGroup)
+    return not isinstance(request, _NEEDS_NO_LEASE)
 
 
 class HostedGroups(HostedShard[GroupMachine]):
@@ -101,7 +104,7 @@ class HostedGroups(HostedShard[GroupMachine]):
         return cast("T", answer)
 
     def _submit(self, machine: GroupMachine, request: GroupRequest[Any], token: Token) -> Effects:
-        if isinstance(request, ConsumerHeartbeat | ShareHeartbeat):
+        if isinstance(request, _HEARTBEATS):
             self._waiting.end_updates(request.group_id, request.member_id)
         return machine.request(token, request, self._now_ms())
 

@@ -298,10 +298,10 @@ def _batches(records: Sequence[GroupRecord], *, timestamp_ms: int) -> list[Recor
         for record in written:
             key, value = record.key, record.value
             if builder.try_append(key=key, value=value, timestamp_ms=timestamp_ms) is None:
-                built += split_batches(builder.build())
+                built.append(RecordBatch.at(builder.build()))
                 builder = _builder(producer)
                 builder.append(key=key, value=value, timestamp_ms=timestamp_ms)
-        built += split_batches(builder.build())
+        built.append(RecordBatch.at(builder.build()))
     return built
 
 

@@ -19,7 +19,7 @@ from ottla.cluster.coordinator.coordinator_topic import CoordinatorTopic
 from ottla.cluster.coordinator.diverged_offsets import rewound, with_log_epochs
 from ottla.cluster.coordinator.find_coordinator import find_coordinator
 from ottla.cluster.coordinator.group_partitions import group_partition
-from ottla.cluster.coordinator.group_shard import needs_lease
+from ottla.cluster.coordinator.group_shard import HostedGroups, needs_lease
 from ottla.cluster.coordinator.lags import Measure
 from ottla.cluster.coordinator.loss_watch import LossWatch
 from ottla.cluster.coordinator.pending import request_bytes
@@ -96,26 +96,28 @@ class BrokerGroupsService:
         )
 
     async def submit(self, request: GroupRequest[T]) -> T:
-        await self._shard(request.group_id).wait_ready(
-            needs_lease=needs_lease(request), size_bytes=request_bytes(request)
-        )
+        shard = self._shard(request.group_id)
+        if not shard.is_ready:
+            size_bytes = request_bytes(request)
+            await shard.wait_ready(needs_lease=needs_lease(request), size_bytes=size_bytes)
+            shard = self._shard(request.group_id)
         match request:
             case CommitOffsets():
-                return cast("T", await self._commit(request))
+                return cast("T", await self._commit(request, shard))
             case DeleteOffsets():
                 return cast("T", await self._delete_offsets(request))
             case Heartbeat():
                 # A heartbeat needs no error while the group is still being loaded.
                 with suppress(CoordinatorLoadInProgressError):
-                    await self._shard(request.group_id).submit(request)
+                    await shard.submit(request)
                 return cast("T", None)
             case FetchOffsets():
                 return cast("T", await self._fetch_offsets(request))
             case DescribeShareOffsets() if self._measure is not None:
-                offsets = await self._shard(request.group_id).submit(request)
+                offsets = await shard.submit(request)
                 return cast("T", await with_lags(offsets, self._metadata.image, self._measure))
             case _:
-                return await self._shard(request.group_id).submit(request)
+                return await shard.submit(request)
 
     async def wait_for_updates(self, group_id: str, member_id: str, *, timeout_ms: int) -> bool:
         return await self._shard(group_id).wait_for_updates(
@@ -145,9 +147,8 @@ class BrokerGroupsService:
             for each in committed
         ]
 
-    async def _commit(self, request: CommitOffsets) -> Outcomes:
-        shard, transaction = self._shard(request.group_id), request.transaction
-        verification = None
+    async def _commit(self, request: CommitOffsets, shard: HostedGroups) -> Outcomes:
+        transaction, verification = request.transaction, None
         if transaction is not None:
             verification = await self._transactions.verified(shard.log, transaction)
 
@@ -155,7 +156,7 @@ class BrokerGroupsService:
             if transaction is not None:
                 self._transactions.check(shard.log, transaction, verification)
             # From the check to the append nothing else gets a turn.
-            existing = replace(request, offsets=offsets)
+            existing = request if offsets is request.offsets else replace(request, offsets=offsets)
             if self._losses is None:
                 return await shard.submit(existing)
             return await self._losses.commit(existing, shard)
@@ -182,9 +183,10 @@ class BrokerGroupsService:
     ) -> Outcomes:
         """Submit what is about partitions that exist; return the outcomes of all."""
         errors = list(map(why_unknown, parts))
+        if not any(errors):  # A request about nothing at all is the coordinator's to judge, too.
+            return await submit(parts)
         existing = [part for part, error in zip(parts, errors, strict=True) if error is None]
-        # A request about nothing at all is the coordinator's to judge, too.
-        outcomes = iter(await submit(existing) if existing or not parts else ())
+        outcomes = iter(await submit(existing) if existing else ())
         return [next(outcomes) if error is None else error for error in errors]
 
     def _why_unknown(

@@ -158,6 +158,11 @@ class HostedShard(Generic[Machine]):
         """Whether the log has been read."""
         return self._machine is not None
 
+    @property
+    def is_ready(self) -> bool:
+        """Whether :meth:`wait_ready` has nothing to wait for."""
+        return self._machine is not None and not self._context.lease.is_interrupted
+
     # --- Start and end ---
 
     async def run(self) -> None:
