@@ -35,7 +35,7 @@ from ottla.grpc_api.admission import Reception
 from ottla.grpc_api.calls import StreamCall
 from ottla.grpc_common.streams import next_request
 from ottla.model.errors import RequestTimedOutError, Result, ThrottlingQuotaExceededError
-from ottla.model.ids import TopicPartition
+from ottla.model.ids import NO_TIMESTAMP_MS, TopicPartition
 from ottla.model.limits import (
     BATCHES_PER_REQUEST_MAX,
     KAFKA_FRAME_BYTES_PER_S_MIN,
@@ -92,7 +92,7 @@ async def begin_produce(
         translate = partial(_to_append, request, clock.wall_ms())
         parts, size_bytes = await decode_off_loop(structured_bytes, translate)
     else:
-        parts, size_bytes = _to_append(request, clock.wall_ms())
+        parts, size_bytes = _to_append(request, NO_TIMESTAMP_MS)  # Batches have theirs.
     acks, timeout_ms = request.acks, request.timeout_ms
     pending = service.begin_produce(parts, acks=acks, timeout_ms=timeout_ms)
     if pending is None:

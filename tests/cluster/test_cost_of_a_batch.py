@@ -33,11 +33,11 @@ SERIES_MAX = 20
 """A busy machine can split the requests of every round in a series, which then cost more."""
 
 CALLS_PER_PARTITION_MAX = 75
-"""For a batch to one more partition, in the same request: 69."""
-CALLS_PER_CLIENT_MAX = 125 if sys.version_info < (3, 12) else 140
-"""For the request of one more client, to the same partition: 116, with those of the test.
+"""For a batch to one more partition, in the same request: 73."""
+CALLS_PER_CLIENT_MAX = 119 if sys.version_info < (3, 12) else 134
+"""For the request of one more client, to the same partition: 110, with those of the test.
 
-Those of asyncio count too, so Python 3.13 has 130.
+Those of asyncio count too, so Python 3.13 has about 14 more.
 """
 
 

@@ -184,13 +184,13 @@ class BrokerForwarder:
     def _prune(self, queue: _Queue) -> _Leadership | None:
         """Remove finished batches at the front; return where to send the rest, if any are left."""
         queue.attempt = None
-        leadership = _leadership(self._metadata.image, queue.name)
         while queue.batches:
             first = queue.batches[0]
-            if leadership is None or leadership.topic_id != first.topic_id:
-                _settle(first, _unknown(queue.name))
             if not first.committed.done():
-                return leadership
+                leadership = _leadership(self._metadata.image, queue.name)
+                if leadership is not None and leadership.topic_id == first.topic_id:
+                    return leadership
+                _settle(first, _unknown(queue.name))
             queue.batches.popleft().timer.cancel()
             size_bytes = len(first.batch) + BATCH_OVERHEAD_BYTES
             queue.size_bytes -= size_bytes

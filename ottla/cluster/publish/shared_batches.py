@@ -81,7 +81,7 @@ class SharedBatches:
         """Send the next batch, or forget an empty queue."""
         sent = self._take(queue)
         if not sent:
-            del self._queues[queue.topic_id, queue.name.partition]
+            self._forget(queue)
             return
         number, queue.rejected_number = queue.rejected_number or next(self._numbers), None
         builder = builder_for(self._producer_id, number)
@@ -131,7 +131,13 @@ class SharedBatches:
             each.request.committed(each.chunk, offset)
             offset += len(each.chunk.records)
             self._released(queue.name.topic, each.chunk)
-        self._send_soon(queue)
+        if queue.chunks:
+            self._send_soon(queue)
+        else:
+            self._forget(queue)
+
+    def _forget(self, queue: _Queue) -> None:
+        del self._queues[queue.topic_id, queue.name.partition]
 
     def _failed(self, queue: _Queue, sent: list[_Queued], number: int, error: OttlaError) -> None:
         if isinstance(error, OutOfOrderSequenceError):
