@@ -23,7 +23,7 @@ FREQUENT_CHECKS: Final = {
 
 
 async def let_checks_run() -> None:
-    """Give every broker several chances to delete something."""
+    """Wait for a fixed time. Prefer :func:`tests.integration.log_checks.wait_for_checks`."""
     await asyncio.sleep(4 * CHECK_INTERVAL_MS / 1000)
 
 

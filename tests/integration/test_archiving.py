@@ -1,6 +1,5 @@
 """Real brokers move old records to a directory, and delete from it only what they may."""
 
-import asyncio
 import re
 import shutil
 from functools import partial
@@ -8,6 +7,7 @@ from functools import partial
 import pytest
 
 from ottla.client import EARLIEST, Admin, NewTopic, Producer, TopicPartition
+from ottla.cluster.archive.collector import ROUNDS_PER_DELAY
 from ottla.config.settings import canonical_pair
 from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import MIB
@@ -71,6 +71,12 @@ async def fill(cluster):
         await producer.flush()
 
 
+async def wait_for_renewal(store):
+    """Wait until there is a new claim, which a collector writes once per round."""
+    before = set(store.glob("*/claims/*"))
+    await until(lambda: set(store.glob("*/claims/*")) - before)
+
+
 async def test_records_move_to_the_store_and_leave_it_when_they_are_deleted(tmp_path):
     store = tmp_path / "store"
     with cluster_in(tmp_path / "data", store, size=3) as cluster:
@@ -131,9 +137,12 @@ async def test_running_cluster_and_its_copy_both_stop_deleting(tmp_path):
         with cluster_in(tmp_path / "copy", store) as copy:
             both = (*source.brokers, *copy.brokers)
             await until(lambda: all("another cluster uses" in each.stderr() for each in both))
-            async with Admin(source.bootstrap) as admin:
-                await admin.delete_records({EVENTS: RECORDS})
-            await asyncio.sleep(4)  # several delays, for nothing to happen
+
+        # The copy's claim remains, and each new one is now the source's.
+        async with Admin(source.bootstrap) as admin:
+            await admin.delete_records({EVENTS: RECORDS})
+        for _ in range(4 * ROUNDS_PER_DELAY):
+            await wait_for_renewal(store)
 
     assert archived_numbers(store) == list(range(RECORDS))
 

@@ -14,7 +14,8 @@ import pytest
 from ottla.client import Admin, Job, Producer, TopicPartition, Worker
 from tests.chaos.applications import is_drained
 from tests.chaos.power import powered_cluster
-from tests.integration.kept_records import FREQUENT_CHECKS, KeptRecords, let_checks_run
+from tests.integration.kept_records import FREQUENT_CHECKS, KeptRecords
+from tests.integration.log_checks import wait_for_checks
 from tests.integration.loop_disk import FILE_SYSTEMS, MIB
 from tests.integration.wall_clocks import YEAR_S
 from tests.polling import until
@@ -125,7 +126,7 @@ async def test_wrong_clocks_full_disks_and_a_power_cut_lose_nothing_and_need_no_
 
     for broker_id in cluster.broker_ids:
         await clocks.jump(cluster.processes, broker_id, ahead_s=YEAR_S)
-        await let_checks_run()
+        await wait_for_checks(cluster.processes)
         await records.write()
         await clocks.jump(cluster.processes, broker_id, ahead_s=0)
     await records.check_every_replica()

@@ -8,7 +8,6 @@ import re
 import select
 import signal
 import subprocess
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing, suppress
 from pathlib import Path
@@ -303,11 +302,7 @@ def test_broker_that_dies_is_said_and_comes_back(
 ) -> None:
     os.kill(ready["brokers"][1]["pid"], signal.SIGKILL)
 
-    deadline = time.monotonic() + 20
-    while time.monotonic() < deadline:
-        if len(re.findall(r"broker-1 \| .* broker\.started", up.said)) == 2:
-            break
-        time.sleep(0.05)
+    wait_until(lambda: len(re.findall(r"broker-1 \| .* broker\.started", up.said)) == 2)
     assert "ottla: broker-1 was killed by SIGKILL; restarting it" in up.said
     assert [broker["state"] for broker in status(ready, certificates)["brokers"]] == ["serving"] * 3
 

@@ -1,7 +1,9 @@
 """Real brokers on hosts of their own demote a degraded machine, and no other; nothing is lost."""
 
 import asyncio
+import re
 import time
+import urllib.request
 from contextlib import ExitStack, contextmanager
 
 import grpc
@@ -12,6 +14,7 @@ from benchmarks.systems.ottla_brokers import Ottla
 from compat.verdict import NotAvailableError
 from ottla.client import Admin
 from ottla.cluster.degradation.demoter import DEMOTED
+from ottla.controller.degradation import REPORTS_KEPT, SUSPECT_MAX_MS
 from ottla.testing.workload import Workload
 from ottla.v1.cluster_pb2 import GetMetadataRequest
 from ottla.v1.cluster_pb2_grpc import ClusterStub
@@ -23,7 +26,8 @@ pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(1
 TOPIC = "orders"
 SLOW_SYNC_MS = 500
 FAR_ROUND_TRIP_MS = 120
-LONGER_THAN_A_DECISION_S = 8
+HEARTBEAT_S = 0.5
+HEARTBEATS_PER_DECISION = max(REPORTS_KEPT, round(SUSPECT_MAX_MS / 1000 / HEARTBEAT_S)) + 2
 UNTIL_LINKS_ARE_KNOWN_S = 4
 """A link that is slow before its first probes counts as long, not as degraded."""
 CALLERS = 500
@@ -39,6 +43,12 @@ class Brokers(Ottla):
     @property
     def bootstrap(self):
         return self.addresses(self.peer_ports)
+
+    def reported_disk_delay_ms(self, broker):
+        url = f"http://{self.hosts[broker]}:{self.http_ports[broker]}/metrics"
+        with urllib.request.urlopen(url, timeout=20) as response:
+            page = response.read().decode()
+        return 1000 * float(re.search(r"^ottla_disk_delay_seconds (.*)", page, re.MULTILINE)[1])
 
 
 @pytest.fixture
@@ -94,6 +104,16 @@ async def left_out(admin, brokers, broker_id):
         return all(broker_id not in each.in_sync_replicas for each in await partitions_of(admin))
 
     await until(is_left_out, lambda: brokers.logged("WARN"), timeout_s=20, interval_s=0.1)
+
+
+async def worked_through_a_decision(workload):
+    """Wait for enough intervals of heartbeats in each of which every leader has done its work.
+
+    A stall of the whole machine, in which no broker reports or judges, counts as only one of them.
+    """
+    for _ in range(HEARTBEATS_PER_DECISION):
+        after_s = time.monotonic() + HEARTBEAT_S
+        await workload.wait_acknowledged_everywhere(after_s=after_s, timeout_s=60)
 
 
 async def test_slow_disk_is_demoted_with_that_cause_and_returns_by_itself(hosts, brokers):
@@ -154,13 +174,17 @@ async def test_distant_broker_and_slow_cluster_as_a_whole_demote_nobody(hosts, t
     hosts.set_links(2, hosts.brokers, round_trip_ms=FAR_ROUND_TRIP_MS)
     with started(hosts, tmp_path) as brokers:
         async with load(brokers) as workload:
-            await acknowledging(workload)
-            await asyncio.sleep(LONGER_THAN_A_DECISION_S)
+            await worked_through_a_decision(workload)
             assert brokers.logged(DEMOTED.name) == []
 
             for host in hosts.brokers:
                 hosts.set_disk(host, sync_ms=SLOW_SYNC_MS / 4)
-            await asyncio.sleep(LONGER_THAN_A_DECISION_S)
+
+            def are_all_reported():
+                return min(map(brokers.reported_disk_delay_ms, range(3))) >= SLOW_SYNC_MS / 5
+
+            await until(are_all_reported, "a broker does not report its slow disk", interval_s=0.2)
+            await worked_through_a_decision(workload)
 
             assert brokers.logged(DEMOTED.name) == []
             await account_is_clean(workload)
@@ -170,13 +194,17 @@ async def test_broker_with_a_queue_of_new_calls_is_not_demoted(brokers):
     address = brokers.bootstrap.split(",")[0]
     async with load(brokers) as workload, grpc.aio.insecure_channel(address) as channel:
         await acknowledging(workload)
-        loop, stub = asyncio.get_running_loop(), ClusterStub(channel)
-        until_s = loop.time() + 2 * LONGER_THAN_A_DECISION_S
+        stub, is_over = ClusterStub(channel), asyncio.Event()
 
         async def keep_calling():
-            while loop.time() < until_s:
+            while not is_over.is_set():
                 await stub.GetMetadata(GetMetadataRequest())
 
-        await asyncio.gather(*(keep_calling() for _ in range(CALLERS)))
+        async with asyncio.TaskGroup() as callers:
+            for _ in range(CALLERS):
+                callers.create_task(keep_calling())
+            for _ in range(2):
+                await worked_through_a_decision(workload)
+            is_over.set()
 
         assert brokers.logged(DEMOTED.name) == []

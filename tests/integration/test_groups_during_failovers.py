@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from itertools import count
 from urllib.request import urlopen
 
@@ -14,9 +15,11 @@ from confluent_kafka.admin import AdminClient
 from ottla.client.blocking import Admin
 from ottla.config.addresses import parse_address
 from ottla.model.ids import TopicPartition
+from ottla.model.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.testing.cluster_queries import ClusterQueries
 from tests.commands import run_ottla
+from tests.polling import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(180)]
 
@@ -158,13 +161,18 @@ def test_lists_are_complete_or_fail_while_coordinators_move(site):
             return names
         return names if result.errors else {each.group_id for each in result.valid}
 
+    def have_moved_from(broker):
+        topics = site.admin.describe_topics([CONSUMER_OFFSETS, TRANSACTION_STATE])
+        leaders = {each.leader for topic in topics for each in topic.partitions}
+        return leaders <= {0, 1, 2} - {broker}
+
     def disturb():
         for broker in range(3):
             site.admin.set_demoted(broker, demoted=True)
-            time.sleep(1)
+            wait_until(partial(have_moved_from, broker), f"broker {broker} still coordinates")
             site.admin.set_demoted(broker, demoted=False)
         site.cluster.brokers[0].kill()
-        time.sleep(3)
+        wait_until(partial(have_moved_from, 0), "the killed broker has no successor")
 
     def missing(listed):
         found = set()

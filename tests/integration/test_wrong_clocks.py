@@ -14,8 +14,9 @@ from ottla.testing.workload import Workload
 from tests.chaos.cluster import wait_healed
 from tests.integration.cluster_load import account_is_clean, acknowledging
 from tests.integration.cluster_requests import have_lead
-from tests.integration.kept_records import FREQUENT_CHECKS, KeptRecords, let_checks_run
-from tests.integration.wall_clocks import DAY_S, HOUR_S, MINUTE_S, YEAR_S
+from tests.integration.kept_records import FREQUENT_CHECKS, KeptRecords
+from tests.integration.log_checks import wait_for_checks
+from tests.integration.wall_clocks import CACHE_S, DAY_S, HOUR_S, MINUTE_S, YEAR_S
 from tests.polling import until
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(120)]
@@ -79,7 +80,7 @@ async def test_broker_that_starts_with_a_wrong_clock_serves_and_deletes_nothing(
             await wait_healed(cluster.bootstrap, "orders")
             await have_lead(admin, "orders", 1)
             await records.write()
-            await let_checks_run()
+            await wait_for_checks(cluster)
 
     await records.check_every_replica()
 
@@ -95,7 +96,7 @@ async def test_broker_that_its_clock_locks_out_deletes_nothing_and_rejoins(clust
     await until(lambda: "synchronize the brokers' clocks" in broker.stderr(), interval_s=0.1)
 
     await records.write()
-    await let_checks_run()
+    await wait_for_checks(cluster, without=[1])  # It has not registered, so it runs no checks.
     clocks.set(1, ahead_s=0)
     await asyncio.to_thread(broker.wait_ready)
 
@@ -113,11 +114,11 @@ async def test_broker_whose_static_settings_differ_deletes_nothing(tmp_path, set
         launcher=launch,
     ) as cluster:
         records = KeptRecords(cluster)
-        await records.create({"segment.ms": "1000"})
+        await records.create({"segment.index.bytes": "12"})  # one batch per segment
         for _ in range(2):
-            await let_checks_run()
+            await wait_for_checks(cluster)
             await records.write()  # into a new segment
-        await let_checks_run()
+        await wait_for_checks(cluster)
 
         await records.check_every_replica()
 
@@ -130,7 +131,7 @@ async def test_lone_broker_whose_clock_jumps_by_a_month_warns_and_keeps_working(
         await records.create()
 
         await clocks.jump(cluster, 0, ahead_s=30 * DAY_S)
-        await let_checks_run()
+        await wait_for_checks(cluster)
 
         await records.write()
         await records.write(timestamp_ms=timestamp_ms(ahead_s=30 * DAY_S))  # a client beside it
@@ -155,8 +156,13 @@ async def test_cluster_that_wakes_up_ten_hours_later_needs_no_command(cluster, c
         for broker in cluster.brokers:
             broker.pause()
         clocks.set(0, 1, 2, ahead_s=10 * HOUR_S)
+        await asyncio.sleep(
+            2 * CACHE_S
+        )  # The pause outlasts the cache, which counts whole seconds.
         for broker in cluster.brokers:
             broker.resume()
+        for broker_id in range(cluster.size):
+            await clocks.wait_shown(cluster, broker_id, ahead_s=10 * HOUR_S)
 
         await records.write(timestamp_ms=timestamp_ms(ahead_s=10 * HOUR_S))
         await wait_for_offset(admin, MAIL, LATEST, 1)

@@ -24,7 +24,7 @@ DAY_S: Final = 24 * HOUR_S
 YEAR_S: Final = 365 * DAY_S
 
 _SHARED_MEMORY: Final = Path("/dev/shm")
-_CACHE_S: Final = 1
+CACHE_S: Final = 1
 """How long libfaketime keeps an offset before it reads the file again."""
 
 
@@ -54,7 +54,7 @@ class WallClocks:
         faked = {
             "LD_PRELOAD": str(self._library),
             "FAKETIME_TIMESTAMP_FILE": str(self._file_of(broker_id)),
-            "FAKETIME_CACHE_DURATION": str(_CACHE_S),
+            "FAKETIME_CACHE_DURATION": str(CACHE_S),
             "FAKETIME_DONT_FAKE_MONOTONIC": "1",
             "FAKETIME_FORCE_MONOTONIC_FIX": "0",
             "NO_FAKE_STAT": "1",
@@ -64,14 +64,21 @@ class WallClocks:
         return child
 
     def set(self, *broker_ids: int, ahead_s: int) -> None:
-        """Put brokers' clocks ahead of the true time, or behind it; return when they show it."""
+        """Put brokers' clocks ahead of the true time, or behind it.
+
+        A broker that starts later has that time at once. One that is running gets it a moment
+        later, so wait for its reaction, or use :meth:`jump`.
+        """
         for broker_id in broker_ids:
             self._write(broker_id, ahead_s)
-        time.sleep(2 * _CACHE_S)  # the cache counts whole seconds
 
     async def jump(self, cluster: ClusterProcesses, broker_id: int, *, ahead_s: int) -> None:
         """Change the clock of a running broker, and wait until the broker reports that time."""
         self._write(broker_id, ahead_s)
+        await self.wait_shown(cluster, broker_id, ahead_s=ahead_s)
+
+    async def wait_shown(self, cluster: ClusterProcesses, broker_id: int, *, ahead_s: int) -> None:
+        """Wait until a broker reports a time that is so far ahead."""
         async with Admin(cluster.bootstrap) as admin:
 
             async def is_shown() -> bool:

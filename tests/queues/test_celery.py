@@ -75,6 +75,7 @@ def test_warm_shutdown_keeps_the_lock_acknowledges_and_returns_prefetched_tasks(
         site.send("echo", ["prefetched"])
         worker.wait_for("received", 2)
         worker.process.terminate()
+        worker.wait_for("Warm shutdown")
         time.sleep(2)  # longer than the lock
         (site.directory / "finish").touch()
         assert worker.process.wait(30) == 0

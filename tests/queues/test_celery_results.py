@@ -403,7 +403,8 @@ def test_outage_longer_than_every_timeout_fails_no_task_and_breaks_no_chain(tmp_
         wait_until(lambda: worker.output.read_text().count("holding") == 2, timeout_s=60)
         cluster.brokers[0].kill()
         (tmp_path / "finish").touch()
-        time.sleep(12)
+        worker.wait_for("a task waits until", 2)
+        time.sleep(9)  # longer than the time limit
         cluster.start()
 
         assert (limited.get(60), chained.get(60)) == (None, 2)
