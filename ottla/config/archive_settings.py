@@ -5,8 +5,14 @@ from __future__ import annotations
 from typing import Final
 
 from ottla.config.broker_setting import BrokerSetting, Section
+from ottla.config.topic_settings import TOPIC_SETTINGS
 from ottla.config.values import Flag, Location, Number
 from ottla.model.limits import MIB
+
+ARCHIVE_KEYS: Final = frozenset(
+    key for key in TOPIC_SETTINGS if key.startswith(("local.", "remote."))
+)
+"""The topic settings of the archive."""
 
 ARCHIVE_LOCATION: Final = "archive.location"
 ARCHIVE_EMBEDDED: Final = "archive.embedded"

@@ -9,17 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from ottla.config.archive_settings import ARCHIVE_KEYS
 from ottla.config.demotion_settings import DEMOTION_ENABLE
-from ottla.config.mirroring import MIRROR_KEYS
 from ottla.config.resume_settings import RESUME_AT_LOG_START, RESUME_ROW
 from ottla.config.topic_settings import (
-    ARCHIVE_KEYS,
-    DELETION_PROTECTION,
-    KEY_INDEX,
-    KEY_TTL,
-    MAX_TOPIC_BYTES,
-    RESTORE_REPLACES,
     TOPIC_SETTINGS,
+    settings_above_level,
 )
 from ottla.controller.recent_responses import RecentResponses
 from ottla.controller.records import level_needed
@@ -33,15 +28,10 @@ from ottla.model.metadata_levels import (
     ARCHIVE,
     DEAD_LETTER_AUTHORS,
     DEMOTIONS,
+    FIRST_LEVEL,
     KEPT_JOBS,
-    KEY_EXPIRY,
-    KEY_INDEXES,
     METADATA_FEATURE,
-    MIRRORED_TOPICS,
     MISSED_RECORDS,
-    PROTECTED_TOPICS,
-    REPLACED_TOPICS,
-    SIZE_LIMITS,
     VERSIONS,
 )
 from ottla.model.queues import KEEP_UNFINISHED
@@ -91,19 +81,10 @@ def _features_of(image: ClusterImage) -> Iterator[tuple[int, str]]:
         TOPIC_SETTINGS[key].synonym in defaults for key in ARCHIVE_KEYS
     ):
         yield ARCHIVE, "the archive"
-    for key, level in (
-        (KEY_INDEX.key, KEY_INDEXES),
-        (KEY_TTL.key, KEY_EXPIRY),
-        (DELETION_PROTECTION.key, PROTECTED_TOPICS),
-        (RESTORE_REPLACES.key, REPLACED_TOPICS),
-        *((key, MIRRORED_TOPICS) for key in MIRROR_KEYS),
-    ):
-        if any(key in topic.configs for topic in image.topics.values()):
-            yield level, f"the topic setting {key}"
-    if TOPIC_SETTINGS[MAX_TOPIC_BYTES].synonym in defaults or any(
-        MAX_TOPIC_BYTES in topic.configs for topic in image.topics.values()
-    ):
-        yield SIZE_LIMITS, f"the topic setting {MAX_TOPIC_BYTES}"
+    topic_keys = {key for topic in image.topics.values() for key in topic.configs}
+    for row in settings_above_level(FIRST_LEVEL):
+        if row.key in topic_keys or row.synonym in defaults:
+            yield row.metadata_level, f"the topic setting {row.key}"
     if DEMOTION_ENABLE in defaults:
         yield DEMOTIONS, f"the setting {DEMOTION_ENABLE}"
     group_keys = {key for configs in image.group_configs.values() for key in configs}

@@ -8,8 +8,8 @@ from typing import Final
 
 from msgspec import Struct
 
+from ottla.config.archive_settings import ARCHIVE_KEYS
 from ottla.config.topic_settings import (
-    ARCHIVE_KEYS,
     DELETION_PROTECTION,
     canonical_value,
     foreign_setting,
