@@ -98,7 +98,7 @@ test: $(READY)       ## the test suite, real processes included; four to six min
 	@$(PY) -m pytest $(PLUGINS) -q -rfEs -n 4 --shards $(if $(NO_SKIPS),--no-skips) $(IN_TESTS) \
 	  --slowest 20 -m "not (slow or smoke or faults or upgrade)"
 
-smoke: $(READY)      ## one test with real processes and faults per guarantee
+smoke: $(READY)      ## one test with real processes and faults per guarantee, and quick tests of the integrations
 	@$(PYTEST) $(PLUGINS) -n 2 --dist worksteal --slowest 5 -m smoke $$(grep -rl --include='test_*.py' mark.smoke tests | sort)
 
 slow: $(FRAMEWORKS)  ## tests that take long, or need more than Python packages
@@ -200,6 +200,12 @@ integration: $(READY) ## only the tests that start broker processes
 streams: $(STREAMS)  ## ottla.streams, in an environment of its own
 	@$(PY) -m compat.system_packages $(JAVA) || [ $$? = 77 ]
 	@.venv-streams/bin/python -m pytest -q --no-skips tests/streams
+
+.PHONY: setup-streams smoke-streams
+setup-streams: $(STREAMS) ## make .venv-streams with Quix Streams
+
+smoke-streams: $(STREAMS) ## the quick tests of ottla.streams
+	@.venv-streams/bin/python -m pytest -q --no-skips $(patsubst %,tests/streams/test_%.py,connection digits windows)
 
 .PHONY: django
 django: $(DJANGO)    ## ottla.django with Django 6; `make slow` tests it with 5.2 and django-tasks

@@ -41,7 +41,9 @@ def test_gate_passes_if_all_steps_do(script):
     assert "The gate passed" in done.stdout
 
 
-@pytest.mark.parametrize("target", ["setup", "check", "test", "smoke", "compat", "simulate"])
+@pytest.mark.parametrize(
+    "target", ["setup", "check", "test", "smoke", "smoke-streams", "compat", "simulate"]
+)
 @pytest.mark.parametrize("recipe", ["false", CANNOT_RUN], ids=["failed", "not run"])
 def test_gate_fails_at_a_step_that_does_not_pass_and_does_not_retry_it(
     script, tmp_path, target, recipe

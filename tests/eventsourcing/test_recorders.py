@@ -76,6 +76,7 @@ def test_long_history_is_selected_whole(factory):
     assert recorder.select_events("a") == events
 
 
+@pytest.mark.smoke
 def test_one_of_several_concurrent_writers_inserts_each_version(factory):
     recorders = [factory.application_recorder() for _ in range(4)]
 
@@ -129,6 +130,7 @@ class Second(First):
     pass
 
 
+@pytest.mark.smoke
 def test_pipeline_of_applications_processes_each_event_once(environment):
     with MultiThreadedRunner(System([[Application, First, Second]]), env=environment) as runner:
         runner.get(Application).save(*(Aggregate() for _ in range(25)))

@@ -79,6 +79,7 @@ def signals_of(output, name):
     return re.findall(rf"^signal {name} (.*)$", output, re.MULTILINE)
 
 
+@pytest.mark.smoke
 def test_manual_works_in_a_new_project(ottla_broker, tmp_path):
     text = PAGE.read_text().replace("127.0.0.1:7092", ottla_broker.grpc)
     text = text.replace("django.tasks", framework())
