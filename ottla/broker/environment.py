@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import ssl
 import time
 from collections.abc import Callable
 from concurrent.futures import Executor, ThreadPoolExecutor
@@ -24,6 +25,7 @@ from ottla.cluster.partitions.log_syncs import SYNC_THREADS
 from ottla.cluster.partitions.maintenance import PRODUCER_EXPIRY_INTERVAL_MS
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.rpc.channels import BrokerChannels
+from ottla.cluster.rpc.follow.dialing import LeaderDialer
 from ottla.cluster.rpc.signing import Sign
 from ottla.controller.degradation import Degradation
 from ottla.controller.raft.engine import RaftEngine
@@ -86,6 +88,8 @@ class BrokerEnvironment(Struct, frozen=True, kw_only=True):
         BrokerChannels
     )
     """Makes connections to other brokers."""
+    dialer: Callable[[Current[ssl.SSLContext] | None, Sign | None], LeaderDialer] = LeaderDialer
+    """Makes the connections of followers to their leaders."""
     worker: Callable[[str], Worker[Any]] = _worker
     """Starts a thread that works in rounds."""
     threads: Callable[[str, int], Executor] = _threads

@@ -6,11 +6,12 @@ import socket
 
 from ottla.broker.wiring import BrokerParts, between_brokers
 from ottla.cluster.api.services import Services
+from ottla.cluster.rpc.follow.port import ReplicationPort
 from ottla.config.broker_config import BrokerConfig
-from ottla.config.listeners import REPLICATION, GrpcListener
+from ottla.config.listeners import REPLICATION_NAMES, GrpcListener
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.certified_calls import CertifiedCalls
-from ottla.grpc_api.listeners import GrpcListeners
+from ottla.grpc_api.listeners import GrpcListeners, Server
 from ottla.grpc_api.server import GrpcServer
 from ottla.grpc_api.tls_relay import TlsRelay
 
@@ -22,10 +23,12 @@ def grpc_servers(
     files, clock = parts.control.surroundings.certificates, parts.control.surroundings.clock
     relayed = files.with_optional_client("h2") if files.tls.login_suffices else None
 
-    def server(listener: GrpcListener) -> GrpcServer:
-        is_replication = listener.name == REPLICATION
-        serves_brokers = is_replication or listener in config.broker_listeners
-        tls = relayed if listener.is_encrypted and not is_replication else None
+    def server(listener: GrpcListener) -> Server:
+        if listener.name in REPLICATION_NAMES:
+            context = files.of_port(protocols=["h2"]) if listener.is_encrypted else None
+            return ReplicationPort(parts.streams, parts.control.guard, context)
+        serves_brokers = listener in config.broker_listeners
+        tls = relayed if listener.is_encrypted else None
         is_native = listener.is_encrypted and not tls
         vouched = files.connections if is_native and files.tls.client_certificate_required else None
         return GrpcServer(

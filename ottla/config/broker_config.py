@@ -35,6 +35,7 @@ from ottla.config.listeners import (
     REPLICATION_LISTEN,
     SECURITY_PROTOCOLS,
     SSL,
+    UNCERTIFIED_REPLICATION,
     GrpcListener,
     KafkaListener,
     ListenerConfig,
@@ -259,11 +260,17 @@ class BrokerConfig(Struct, frozen=True, kw_only=True):
 
     @property
     def served_grpc_listeners(self) -> tuple[GrpcListener, ...]:
-        """The configured gRPC listeners, then that for replication if it bypasses a relay."""
-        configured, listen = self.listeners.grpc_listeners, self.listeners.replication
-        if listen is None or not self.relays_between_brokers:
-            return configured
-        return (*configured, GrpcListener(name=REPLICATION, listen=listen, is_encrypted=True))
+        """The configured gRPC listeners, then that for replication, with the brokers' TLS."""
+        listeners = self.listeners
+        if listeners.replication is None:
+            return listeners.grpc_listeners
+        is_certified = self.checks_certificates(listeners.to_brokers)
+        replication = GrpcListener(
+            name=REPLICATION if is_certified else UNCERTIFIED_REPLICATION,
+            listen=listeners.replication,
+            is_encrypted=listeners.is_encrypted_between_brokers,
+        )
+        return (*listeners.grpc_listeners, replication)
 
     def checks_certificates(self, listener: GrpcListener) -> bool:
         """Return whether ``listener`` serves calls between brokers only with a certificate."""

@@ -33,8 +33,12 @@ AUTO: Final = "AUTO"
 
 REPLICATION_LISTEN: Final = "grpc.replication.listen"
 REPLICATION: Final = "replication"
-"""The name under which a broker registers ``grpc.replication.listen``. Configured listeners have
-names in upper case, and brokers before 0.4.0 ignore this one."""
+"""The name under which a broker registers ``grpc.replication.listen`` if it requires certificates.
+Configured listeners have names in upper case, and brokers before 0.4.0 ignore this one."""
+UNCERTIFIED_REPLICATION: Final = "replication-uncertified"
+"""Its name otherwise. Brokers before 0.7.0 must ignore such a port, because they would sign their
+calls to it for no broker."""
+REPLICATION_NAMES: Final = (REPLICATION, UNCERTIFIED_REPLICATION)
 
 EVERY_ADDRESS: Final = "0.0.0.0"  # noqa: S104 -- what no host means, as in Kafka
 

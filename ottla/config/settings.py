@@ -218,9 +218,9 @@ _OWN_ROWS: Final = (
         section=Section.LISTENERS,
         kind=HostPort(optional=True),
         default="",
-        documentation="With `ssl.client.auth=unless-login`: a further address, which requires a "
-        "certificate and [makes replication cheaper](networking.md#the-replication-port). "
-        "Followers connect to this port on the broker's usual host. Otherwise it is not opened.",
+        documentation="A further address, which only followers use, and which [makes writes "
+        "faster](networking.md#the-replication-port). They connect to this port on the broker's "
+        "usual host. Port 0 picks a free port. If it is not set, followers use the gRPC port.",
     ),
     BrokerSetting(
         key="http.listen",

@@ -9,20 +9,33 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
+from typing import Protocol
 
 from ottla.config.addresses import Address
 from ottla.config.listeners import GrpcListener
-from ottla.grpc_api.server import GrpcServer
 from ottla.model.image import GrpcEndpoint
 
 
+class Server(Protocol):
+    """Serves one listener: a ``GrpcServer``, or the replication port."""
+
+    async def start(self, host: str, port: int) -> int:
+        """Listen, and return the port: a free one for 0. Raises :exc:`OSError`."""
+
+    async def announce(self, *, serving: bool) -> None:
+        """Set in the health service whether requests are accepted."""
+
+    async def stop(self, *, grace_s: float) -> None:
+        """Reject new calls, wait up to ``grace_s`` for those under way, and close the port."""
+
+
 class GrpcListeners:
-    """One for a broker."""
+    """The servers of all gRPC listeners of one broker."""
 
     def __init__(
         self,
         listeners: Sequence[GrpcListener],
-        make: Callable[[GrpcListener], GrpcServer],
+        make: Callable[[GrpcListener], Server],
         *,
         machine: str,
     ) -> None:

@@ -36,8 +36,7 @@ from ottla.model.limits import KAFKA_TLS_HANDSHAKE_TIME_MAX_S, KAFKA_TLS_SHUTDOW
 from ottla.runtime.accepting import Acceptor, first_byte
 from ottla.runtime.posix import open_files_limit
 from ottla.security.handshake import accept_tls
-from ottla.security.identity import authentication_of
-from ottla.security.peer import common_name_of
+from ottla.security.peer import authentication_on
 
 if TYPE_CHECKING:
     Handler = grpc.RpcMethodHandler[Any, Any]
@@ -118,7 +117,7 @@ class TlsRelay:
         local = socket.socket(socket.AF_UNIX)
         try:
             transport = await accept_tls(accepted, outer, self._tls(), port="gRPC")
-            client = RelayedClient(peer, _authentication(transport))
+            client = RelayedClient(peer, authentication_on(transport))
             self._connect(local, name)
             self._clients[name] = client
             await asyncio.get_running_loop().create_unix_connection(lambda: inner, sock=local)
@@ -141,14 +140,6 @@ class TlsRelay:
         if self._directory is not None:
             (self._directory / name).unlink()  # the socket keeps its name
         local.connect(self._path(self._name))
-
-
-def _authentication(transport: asyncio.Transport) -> Mapping[str, list[bytes]]:
-    tls = transport.get_extra_info("ssl_object")
-    certificate = None if tls is None else tls.getpeercert(binary_form=True)
-    if certificate is None:
-        return {}
-    return authentication_of(ssl.DER_cert_to_PEM_cert(certificate), common_name_of(certificate))
 
 
 class _End(asyncio.Protocol):

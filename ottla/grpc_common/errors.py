@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import logging
 import uuid
-from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, TypeAlias, cast
 
 from ottla.model.errors import OttlaError
 from ottla.v1 import types_pb2
@@ -33,6 +33,14 @@ Context: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
 _LOGGER = logging.getLogger(__name__)
 
 
+class Status(NamedTuple):
+    """How a call has ended."""
+
+    code: grpc.StatusCode
+    message: str
+    trailers: tuple[tuple[str, str | bytes], ...] = ()
+
+
 def to_message(error: OttlaError) -> types_pb2.Error:
     """Describe a failed part of a request."""
     return types_pb2.Error(
@@ -42,10 +50,8 @@ def to_message(error: OttlaError) -> types_pb2.Error:
     )
 
 
-async def abort(
-    context: Context, error: OttlaError, *, trailers: tuple[tuple[str, str], ...] = ()
-) -> NoReturn:
-    """End the call with the status of ``error`` and its details."""
+def status_of(error: OttlaError) -> Status:
+    """Describe a failed request."""
     # Imported late: importing the client must not load gRPC, and most brokers never get here.
     import grpc  # noqa: PLC0415
     from google.protobuf import any_pb2  # noqa: PLC0415
@@ -56,20 +62,30 @@ async def abort(
     detail = any_pb2.Any()
     detail.Pack(message)
     status = status_pb2.Status(code=code.value[0], message=message.message, details=[detail])
-    own = ((DETAILS_TRAILER, status.SerializeToString()), (NAME_TRAILER, error.name))
-    await context.abort(code, message.message, trailing_metadata=(*own, *trailers))
+    trailers = ((DETAILS_TRAILER, status.SerializeToString()), (NAME_TRAILER, error.name))
+    return Status(code, message.message, trailers)
+
+
+async def abort(
+    context: Context, error: OttlaError, *, trailers: tuple[tuple[str, str], ...] = ()
+) -> NoReturn:
+    """End the call with the status of ``error`` and its details."""
+    code, message, own = status_of(error)
+    await context.abort(code, message, trailing_metadata=(*own, *trailers))
+
+
+def incident(method: str, error: Exception) -> OttlaError:
+    """Log a bug, and return the error that the caller gets instead."""
+    number = uuid.uuid4().hex[:12]
+    _LOGGER.error("request_failed method=%s incident=%s", method, number, exc_info=error)
+    return OttlaError(
+        f"internal error in the broker; for details, search its log for incident {number}"
+    )
 
 
 async def abort_incident(context: Context, method: str, error: Exception) -> NoReturn:
     """End the call because of a bug, and log what it was."""
-    incident = uuid.uuid4().hex[:12]
-    _LOGGER.error("request_failed method=%s incident=%s", method, incident, exc_info=error)
-    await abort(
-        context,
-        OttlaError(
-            f"internal error in the broker; for details, search its log for incident {incident}"
-        ),
-    )
+    await abort(context, incident(method, error))
 
 
 def _shortened(message: str) -> str:

@@ -99,6 +99,11 @@ GRPC_KEEPALIVE_INTERVAL_MS: Final = 10_000
 its locks until a ping times out, which should take no longer than the default lock duration.
 """
 
+GRPC_KEEPALIVE_TIMEOUT_MS: Final = 10_000
+"""How long a keepalive ping may go unacknowledged. A peer that vanished is detected after this
+time, plus one or two ``GRPC_KEEPALIVE_INTERVAL_MS``: gRPC skips a ping if it has received data.
+"""
+
 WAITERS_MAX: Final = 100_000
 """Requests that wait in one broker for an offset or a deadline: about 100 MB with their futures."""
 

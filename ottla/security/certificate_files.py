@@ -16,7 +16,13 @@ from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 import grpc
 
 from ottla.config.broker_config import TlsConfig
-from ottla.security.tls import peer_credentials, server_configuration, server_context, stamps_of
+from ottla.security.tls import (
+    peer_context,
+    peer_credentials,
+    server_configuration,
+    server_context,
+    stamps_of,
+)
 
 if TYPE_CHECKING:
     from ottla.security.chains import Authorities
@@ -112,6 +118,13 @@ class CertificateFiles:
             return None
         certificate, key = tls.certificate, tls.key
         return self.use(lambda: peer_credentials(certificate=certificate, key=key, ca=tls.ca))
+
+    def to_leaders(self) -> Current[ssl.SSLContext] | None:
+        """Return the same for the calls of followers, which use OpenSSL."""
+        tls = self.tls
+        if tls.certificate is None or tls.key is None:
+            return None
+        return self.use(partial(peer_context, certificate=tls.certificate, key=tls.key, ca=tls.ca))
 
     def of_grpc_server(self) -> Callable[[], grpc.ServerCredentials] | None:
         """Return what makes credentials for one gRPC port at one address; ``None``: no TLS.

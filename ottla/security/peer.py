@@ -18,10 +18,14 @@ import re
 import ssl
 from collections.abc import Callable
 from functools import lru_cache
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from ottla.model.errors import AuthenticationError
 from ottla.runtime.private_names import require_private_names
+from ottla.security.identity import authentication_of
+
+if TYPE_CHECKING:
+    import asyncio
 
 _KEYWORDS: Final = {
     "2.5.4.3": "CN",
@@ -94,6 +98,15 @@ def common_name_of(certificate: bytes) -> str | None:
                 if _KEYWORDS.get(oid) == "CN":
                     return _text(value)
     return None
+
+
+def authentication_on(transport: asyncio.BaseTransport) -> dict[str, list[bytes]]:
+    """Return the ``auth_context()`` that grpcio would report for the peer of a connection."""
+    tls = transport.get_extra_info("ssl_object")
+    certificate = None if tls is None else tls.getpeercert(binary_form=True)
+    if certificate is None:
+        return {}
+    return authentication_of(ssl.DER_cert_to_PEM_cert(certificate), common_name_of(certificate))
 
 
 @lru_cache(maxsize=_REMEMBERED_MAX)

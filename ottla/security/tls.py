@@ -12,8 +12,10 @@ Whether others would accept a broker's certificate is decided in
 from __future__ import annotations
 
 import codecs
+import os
 import ssl
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -26,6 +28,8 @@ if TYPE_CHECKING:
 
 PEM_BYTES_MAX: Final = 4 << 20
 """All authorities that browsers trust are a twentieth of this."""
+
+_GRPC_ROOTS_VARIABLE: Final = "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH"
 
 
 def server_configuration(
@@ -137,6 +141,19 @@ def peer_credentials(*, certificate: Path, key: Path, ca: Path | None) -> grpc.C
 
     authorities = None if ca is None else _checked_authorities(ca)
     return grpc.ssl_channel_credentials(authorities, *_checked_pair(certificate, key))
+
+
+def peer_context(*, certificate: Path, key: Path, ca: Path | None) -> ssl.SSLContext:
+    """Return :func:`peer_credentials` for OpenSSL, which then trusts what gRPC trusts."""
+    import grpc  # noqa: PLC0415 -- not every client loads it
+
+    context = client_context(certificate=certificate, key=key, ca=ca)
+    if ca is None:
+        bundled = Path(grpc.__file__).parent / "_cython" / "_credentials" / "roots.pem"
+        with suppress(OSError):  # Debian's grpcio uses the system's authorities instead.
+            context.load_verify_locations(os.environ.get(_GRPC_ROOTS_VARIABLE) or bundled)
+    context.set_alpn_protocols(["h2"])
+    return context
 
 
 def stamps_of(files: Iterable[Path | None]) -> list[tuple[int, int, int] | None]:

@@ -10,7 +10,7 @@ import grpc
 import pytest
 from google.rpc import status_pb2
 
-from ottla.cluster.rpc.replication import ReplicationServicer
+from ottla.cluster.rpc.follow.servicer import ReplicationServicer
 from ottla.grpc_common.errors import DETAILS_TRAILER
 from ottla.v1 import replication_pb2_grpc, types_pb2
 from ottla.v1.replication_pb2 import (

@@ -14,7 +14,7 @@ from kombu.exceptions import OperationalError
 
 from ottla.celery.publisher import close_publishers
 from ottla.client.blocking import Admin
-from ottla.grpc_api.server import GRPC_KEEPALIVE_INTERVAL_MS, GRPC_KEEPALIVE_TIMEOUT_MS
+from ottla.model.limits import GRPC_KEEPALIVE_INTERVAL_MS, GRPC_KEEPALIVE_TIMEOUT_MS
 from tests.queues.programs import running
 from tests.queues.test_celery_channel import get_all, send
 

@@ -11,12 +11,14 @@ import grpc
 import pytest
 
 from ottla.cluster.rpc.channels import LEFT_CHANNELS_MAX, BrokerChannels
+from ottla.config.addresses import Address
 from ottla.config.broker_config import broker_config
 from ottla.runtime.dropping import Ends
 from ottla.security.certificate_files import CertificateFiles
 from ottla.security.chains import is_vouched_for
 from ottla.security.tls import channel_credentials, client_context
 from ottla.security.vouched_connections import FORGETTING_MIN, VouchedConnections
+from ottla.testing.broker_process import free_port
 from ottla.v1 import cluster_pb2, cluster_pb2_grpc
 from tests.grpc_api.running_broker import RunningBroker
 from tests.polling import until
@@ -102,10 +104,13 @@ async def secured(tmp_path):
 
 
 async def test_idle_connections_of_the_withdrawn_ca_end_on_each_port_and_no_others(secured):
-    await secured.start(ssl__client__auth="unless-login")
+    replication = Address("127.0.0.1", free_port())
+    await secured.start(
+        ssl__client__auth="unless-login", grpc__replication__listen=str(replication)
+    )
     broker = secured.broker
     ports = [*broker.addresses.kafka.values(), broker.http_address, broker.registry_address]
-    ports.append(broker.grpc_address)
+    ports += [broker.grpc_address, replication]
     new = [await secured.idle(port, NEW) for port in ports]
     old = [await secured.idle(port, OLD) for port in ports]
     await until(lambda: len(broker._certificate_files.connections) == 2 * len(ports))

@@ -11,7 +11,7 @@ second stream has abandoned the first, including anything still in flight on it.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import Callable
 from concurrent.futures import Executor
 from functools import partial
 from typing import Final
@@ -21,7 +21,9 @@ from ottla.cluster.partitions.full_followers import FullFollowers
 from ottla.cluster.partitions.outgoing_rounds import OutgoingRounds
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.replication.confirmations import Confirmations
-from ottla.cluster.replication.follower_stream import FollowerStream, Write
+from ottla.cluster.replication.follow_call import FollowCall
+from ottla.cluster.replication.follow_messages import decode_request
+from ottla.cluster.replication.follower_stream import FollowerStream
 from ottla.cluster.replication.throttle import ByteRate
 from ottla.model.errors import (
     BrokerNotAvailableError,
@@ -37,7 +39,7 @@ from ottla.model.ids import BrokerEpoch, BrokerId, LeaderEpoch, TopicId, TopicPa
 from ottla.model.image import ClusterImage
 from ottla.replication.leader import IsrMember
 from ottla.runtime.clock import Clock
-from ottla.v1.replication_pb2 import FollowerIdentity, FollowRequest
+from ottla.v1.replication_pb2 import FollowerIdentity
 
 IDENTITY_WAIT_MS: Final = 1_000
 """How long to wait for the metadata of a broker that has just registered. After that, the broker
@@ -111,9 +113,7 @@ class FollowerStreams:
 
     # --- Serving ---
 
-    async def serve(
-        self, requests: AsyncIterator[FollowRequest], write: Write, *, check_caller: CheckCaller
-    ) -> None:
+    async def serve(self, call: FollowCall, *, check_caller: CheckCaller) -> None:
         """Serve one follower until it ends its side.
 
         ``check_caller`` raises :exc:`ClusterAuthorizationError` unless the caller may speak for a
@@ -127,9 +127,9 @@ class FollowerStreams:
             BrokerNotAvailableError: this broker does not know the caller yet, or stops, or the
                 caller has opened another stream.
         """
-        first = await anext(requests, None)
-        if first is None:
+        if (message := await call.receive()) is None:
             return
+        first = decode_request(message)
         if not first.HasField("identity"):
             raise InvalidRequestError(
                 "the first message does not identify the follower; set its identity"
@@ -144,6 +144,7 @@ class FollowerStreams:
             )
         stream = FollowerStream(
             follower,
+            call,
             find=self._hosted,
             is_ahead=self._is_ahead,
             clock=self._clock,
@@ -156,7 +157,7 @@ class FollowerStreams:
         self._full_followers.report(follower.broker_id, 0)
         self._streams[follower.broker_id] = stream
         try:
-            await stream.run(first, requests, write)
+            await stream.run(first)
         finally:
             if self._streams.get(follower.broker_id) is stream:
                 del self._streams[follower.broker_id]

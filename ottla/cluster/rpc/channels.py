@@ -50,8 +50,8 @@ LEFT_CHANNELS_MAX: Final = 16
 """Those whose names stand for another machine by now, or that were made with an older certificate:
 those beyond this number are closed, once their calls have ended."""
 
-_CHECK_THE_CLUSTER: Final = ("/ottla.v1.Quorum/Link", "/ottla.v1.Replication/Follow")
-"""Their first messages name the cluster, and their errors have a remedy for the broker."""
+_CHECKS_THE_CLUSTER: Final = "/ottla.v1.Quorum/Link"
+"""Its first message names the cluster, and its error has a remedy for the broker."""
 
 _OPTIONS: Final = [
     ("grpc.max_receive_message_length", REQUEST_BYTES_MAX),
@@ -119,8 +119,6 @@ class BrokerChannels:
         self._machines: dict[Address, frozenset[str]] = {}
         """What each name stood for when it was last looked up."""
         self._left: list[grpc.aio.Channel] = []
-        self.replication_port: Callable[[Address], int | None] | None = None
-        """With TLS: returns the port that the broker at an address has for its followers."""
         self.cluster_id: Callable[[], str] = str
         """Returns the cluster that calls are meant for; empty while that is not known."""
 
@@ -146,7 +144,7 @@ class BrokerChannels:
     def _headers(self, address: Address, method: str) -> Headers:
         proofs = () if self._sign is None else self._sign(address, method)
         headers = tuple((PROOF_HEADER, proof) for proof in proofs)
-        if method not in _CHECK_THE_CLUSTER and (cluster_id := self.cluster_id()):
+        if method != _CHECKS_THE_CLUSTER and (cluster_id := self.cluster_id()):
             headers += ((CLUSTER_ID_HEADER, cluster_id),)
         return headers
 

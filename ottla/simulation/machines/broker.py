@@ -40,6 +40,7 @@ from ottla.security.session import Sasl
 from ottla.simulation.faults.wrong_journal import check_loss_is_reported
 from ottla.simulation.machines.compactions import SimulatedCompactions
 from ottla.simulation.machines.disk import SimulatedCrash
+from ottla.simulation.machines.follow import SimulatedDialer, SimulatedPort
 from ottla.simulation.machines.key_indexes import open_database, small_limits
 from ottla.simulation.machines.machine import Machine
 from ottla.simulation.machines.process import Process
@@ -113,6 +114,7 @@ class SimulatedBroker(Broker):
             certificates=self._certificate_files,
             random=machine.world.random,
             channels=lambda *_: SimulatedChannels(machine.network, process),
+            dialer=lambda *_: SimulatedDialer(machine.network, process),
             worker=self._worker,
             threads=lambda name, _: self._thread(name),
             compactions=lambda: SimulatedCompactions(machine.disk, self._thread("compaction")),
@@ -232,7 +234,8 @@ class SimulatedBroker(Broker):
         parts.archive.collector.delays_per_sweep = DELAYS_PER_SWEEP
         if self.machine.machinery.plant is not None:
             self.machine.machinery.plant(parts)
-        server = SimulatedServer(self._tasks)
+        port = SimulatedPort(parts.streams, parts.control.guard)
+        server = SimulatedServer(self._tasks, port.accept)
         for_admins = for_admin_clients(served, self._process.clock, self._calls)
         for add_to in (*between_brokers(parts), *for_admins):
             add_to(cast("Any", server))

@@ -251,9 +251,9 @@ class BrokerProcess(Process):
 
     def accept(self, service: str, end: LinkEnd, hello: object) -> bool:
         """Take a connection of another broker."""
-        del service, hello
+        del hello
         assert self._server is not None
-        self._server.accept(end)
+        self._server.accept(service, end)
         return True
 
     def answer(self, request: object, respond: Callable[[object], None]) -> None:

@@ -16,7 +16,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 from collections import deque
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Coroutine
 from itertools import count
 from typing import Any, Final, NamedTuple, NoReturn, cast
 
@@ -30,6 +30,9 @@ from ottla.simulation.machines.process import Process
 
 RPC: Final = "rpc"
 """The service that links of channels ask for."""
+
+FOLLOW: Final = "follow"
+"""The service that links of followers ask for; see :mod:`ottla.simulation.machines.follow`."""
 
 PORT: Final = 7_000
 """Of broker 0; the others have the next ones."""
@@ -467,13 +470,24 @@ class SimulatedContext:
         """Return that there is no TLS."""
         return {}
 
+    def invocation_metadata(self) -> Trailers:
+        """Return that the call has no proof."""
+        return ()
+
+    def peer(self) -> str:
+        """Return the caller's address."""
+        return f"{self._end.peer.process.name}:0"
+
 
 class SimulatedServer:
     """Serves calls of one broker: what is used of ``grpc.aio.Server``."""
 
-    def __init__(self, tasks: TaskSupervisor) -> None:
-        """Serve nothing yet; each call is one of ``tasks``."""
+    def __init__(
+        self, tasks: TaskSupervisor, follow: Callable[[LinkEnd], Coroutine[object, object, None]]
+    ) -> None:
+        """Serve only the links of followers yet, by ``follow``; each call is one of ``tasks``."""
         self._tasks = tasks
+        self._follow = follow
         self._ends: list[LinkEnd] = []
         self._is_closed = False
         self._methods: dict[str, grpc.RpcMethodHandler[Any, Any]] = {}
@@ -487,10 +501,13 @@ class SimulatedServer:
         """Serve a service."""
         self._methods |= {f"/{service}/{name}": handler for name, handler in handlers.items()}
 
-    def accept(self, end: LinkEnd) -> None:
+    def accept(self, service: str, end: LinkEnd) -> None:
         """Serve the calls of one more connection, unless the server has stopped."""
         if self._is_closed:
             end.close()
+            return
+        if service == FOLLOW:
+            self._tasks.run(service, self._follow(end))
             return
         calls: dict[int, tuple[SimulatedContext, asyncio.Task[None]]] = {}
         self._ends.append(end)

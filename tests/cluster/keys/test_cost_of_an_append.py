@@ -18,7 +18,7 @@ APPENDS = 4 * MEMBERS_MAX
 WAVES = 5
 
 PER_APPEND_MAX = {
-    "Pipe.write": 0.1,  # messages from the follower
+    "Pipe.send": 0.1,  # messages from the follower
     "Pipe._hear": 0.1,  # messages to the follower
     "ThreadPoolExecutor.submit": 0.15,
     "IndexStore.latest": 0.15,

@@ -7,12 +7,10 @@ is no network but a pair of queues, which the test can cut.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
 from uuid import UUID
 
 from ottla.cluster.partitions.follower import PartitionFetcher
 from ottla.cluster.replication.follower_streams import FollowerStreams
-from ottla.cluster.replication.leader_link import FollowCall
 from ottla.cluster.replication.replica_fetcher import ReplicaFetcher
 from ottla.config.addresses import Address
 from ottla.model.errors import BrokerNotAvailableError, OttlaError
@@ -20,56 +18,47 @@ from ottla.model.ids import BrokerId, LeaderEpoch, MetadataOffset, Offset, Parti
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
 from ottla.model.replacing import replace
 from ottla.v1.replication_pb2 import FollowRequest
+from tests.cluster.replication.calls import End
 from tests.cluster.world import ME, OTHER, SlowDisk, World, broker, partition, until
 
 ORDERS = TopicId(UUID(int=77))
 
 
-class Pipe:
-    """A call from one broker to another; see :class:`FollowCall`."""
+class Pipe(End):
+    """A follower's end of a call, whose other end the streams of a leader serve."""
 
     def __init__(self, streams: FollowerStreams) -> None:
+        self._far_end = End(self._hear)
+        super().__init__(self._far_end.arrive)
         self.requests: list[FollowRequest] = []
         """What was asked, in order."""
-        self._requested: asyncio.Queue[FollowRequest | None] = asyncio.Queue()
-        self.delivers = asyncio.Event()
+        self.delivers = self.sent
         """Requests reach the leader only while it is set."""
-        self.delivers.set()
-        self._answered: asyncio.Queue[bytes | None] = asyncio.Queue()
-        self._reason: OttlaError = BrokerNotAvailableError("the far end closed the call")
         self.serving = asyncio.create_task(self._serve(streams))
 
     async def _serve(self, streams: FollowerStreams) -> None:
+        reason: OttlaError = BrokerNotAvailableError("the far end closed the call")
         try:
-            await streams.serve(self._said(), self._hear, check_caller=lambda _: None)
+            await streams.serve(self._far_end, check_caller=lambda _: None)
         except OttlaError as error:
-            self._reason = error
+            reason = error
         finally:
-            self._answered.put_nowait(None)
+            self._far_end.send(reason)
 
-    async def _said(self) -> AsyncIterator[FollowRequest]:
-        while (request := await self._requested.get()) is not None:
-            await self.delivers.wait()
-            yield request
+    def _hear(self, response: bytes) -> None:
+        self.arrive(response)
 
-    async def _hear(self, response: bytes) -> None:
-        self._answered.put_nowait(response)
+    def send(self, message: bytes) -> None:
+        if not self.serving.done():
+            self.requests.append(FollowRequest.FromString(message))
+            super().send(message)
 
-    async def write(self, request: FollowRequest) -> bool:
-        if self.serving.done():
-            return False
-        self.requests.append(request)
-        self._requested.put_nowait(request)
-        return True
-
-    async def responses(self) -> AsyncIterator[bytes]:
-        while (response := await self._answered.get()) is not None:
-            yield response
-        raise self._reason
+    async def writable(self) -> None:
+        """Requests that are held back are on their way."""
 
     def cancel(self) -> None:
         self.serving.cancel()
-        self._answered.put_nowait(None)
+        self.arrive(BrokerNotAvailableError("the call was cut"))
 
 
 class CopyingWorld(World):
@@ -112,8 +101,8 @@ class CopyingWorld(World):
         )
         return self.fetcher
 
-    async def _dial(self, address: Address) -> FollowCall:
-        del address  # there is only one
+    async def _dial(self, address: Address, replication_port: int | None) -> Pipe:
+        del address, replication_port  # there is only one
         await self.connected.wait()
         assert self.remote is not None
         pipe = Pipe(self.remote.streams)

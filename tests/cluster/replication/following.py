@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import Callable
 from typing import NamedTuple
 from uuid import UUID
 
@@ -23,6 +23,7 @@ from ottla.v1.replication_pb2 import (
     FollowResponse,
 )
 from tests.batches import batch
+from tests.cluster.replication.calls import End
 from tests.cluster.world import ME, OTHER, World, broker, partition, until
 
 THIRD = BrokerId(3)
@@ -98,28 +99,20 @@ class Follower:
         self.messages: list[FollowResponse] = []
         self.rounds: list[Round] = []
         self.refused_as: Callable[[BrokerId], None] = lambda _: None
-        self.reads = asyncio.Event()
-        self.reads.set()
-        self._requests: asyncio.Queue[FollowRequest | None] = asyncio.Queue()
+        self._leader = End(self._hear)
+        self.reads = self._leader.sent
         described = {"cluster_id": CLUSTER_ID, "broker_id": broker_id, "broker_epoch": 1} | identity
         self.say(
             identity=FollowerIdentity(**described),  # type: ignore[arg-type]
             credit_bytes=CREDIT_BYTES,
             reads_rounds=reads_rounds,
         )
-        self.call = asyncio.create_task(
-            streams.serve(self._said(), self._hear, check_caller=self._check)
-        )
+        self.call = asyncio.create_task(streams.serve(self._leader, check_caller=self._check))
 
     def _check(self, claimed: BrokerId) -> None:
         self.refused_as(claimed)
 
-    async def _said(self) -> AsyncIterator[FollowRequest]:
-        while (request := await self._requests.get()) is not None:
-            yield request
-
-    async def _hear(self, response: bytes) -> None:
-        await self.reads.wait()
+    def _hear(self, response: bytes) -> None:
         if is_round(response):
             self.rounds.append(Round(bytes(decode_round(response)[2])))
         else:
@@ -128,7 +121,7 @@ class Follower:
     # --- What it says ---
 
     def say(self, **fields: object) -> None:
-        self._requests.put_nowait(FollowRequest(**fields))  # type: ignore[arg-type]
+        self._leader.arrive(FollowRequest(**fields).SerializeToString())
 
     def begin(self, *numbers: int, **fields: object) -> None:
         """Begin to copy these partitions of ``orders``, whose handles are their numbers."""
@@ -160,7 +153,7 @@ class Follower:
 
     async def leave(self) -> None:
         """End the call, whatever came of it."""
-        self._requests.put_nowait(None)
+        self._leader.arrive(None)
         await asyncio.wait([self.call])
 
     # --- What it receives

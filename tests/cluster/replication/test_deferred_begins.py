@@ -1,5 +1,7 @@
 """A leader that lags behind the metadata defers a follower's requests, for a bounded time."""
 
+import asyncio
+
 import pytest
 
 from ottla.cluster.partitions.outgoing_rounds import OutgoingRounds
@@ -8,13 +10,13 @@ from ottla.cluster.replication.follower_stream import (
     FollowerStream,
 )
 from ottla.cluster.replication.throttle import ByteRate
-from ottla.grpc_common.streams import WRITE_ENDS_MS
 from ottla.model.errors import InvalidRequestError, UnknownTopicIdError
 from ottla.model.limits import LOGS_PER_DIRECTORY_MAX
 from ottla.replication.leader import IsrMember
 from ottla.runtime.system_clock import SystemClock
 from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
 from ottla.v1.replication_pb2 import FollowPartition, FollowRequest, FollowResponse
+from tests.cluster.replication.calls import End
 from tests.cluster.replication.following import turns
 from tests.cluster.world import OTHER
 
@@ -23,27 +25,28 @@ def begin(*handles):
     return FollowRequest(begin=[FollowPartition(handle=n, topic_id=bytes(16)) for n in handles])
 
 
-def rejections(*steps, write_ms=0):
+def rejections(*steps):
     """Sends each request after its pause; returns when each handle was rejected."""
     rejected_ms = {}
 
     def find(topic_id, number):
         raise UnknownTopicIdError("the metadata has not arrived")
 
-    async def requests():
-        for pause_ms, request in steps:
-            await let_pass(pause_ms)
-            yield request
-        await let_pass(10 * DEFERRED_MS)
-
-    async def write(response):
-        await let_pass(write_ms)
+    def hear(response):
         for entry in FollowResponse.FromString(response).partitions:
             rejected_ms[entry.handle] = now_ms()
+
+    async def say(call):
+        for pause_ms, request in steps:
+            await let_pass(pause_ms)
+            call.arrive(request.SerializeToString())
+        await let_pass(10 * DEFERRED_MS)
+        call.arrive(None)
 
     async def serve():
         stream = FollowerStream(
             IsrMember(OTHER, 1),
+            call := End(hear),
             find=find,
             is_ahead=lambda *_: True,
             clock=SystemClock(),
@@ -51,7 +54,7 @@ def rejections(*steps, write_ms=0):
             catch_up_rate=ByteRate(),
             rounds=OutgoingRounds(begin=None, request=None),
         )
-        await stream.run(FollowRequest(), requests(), write)
+        await asyncio.gather(stream.run(FollowRequest()), say(call))
 
     run_in_virtual_time(serve())
     return rejected_ms
@@ -85,10 +88,3 @@ async def test_heartbeat_for_many_partitions_does_not_delay_the_next_message(lea
 
     assert follower.call.done()
     assert isinstance(follower.call.exception(), InvalidRequestError)
-
-
-@pytest.mark.parametrize(("extra_ms", "handles"), [(-1, [1]), (1, [])])
-def test_ending_stream_waits_a_bounded_time_for_its_last_write(extra_ms, handles):
-    write_ms = 9 * DEFERRED_MS + WRITE_ENDS_MS + extra_ms
-
-    assert list(rejections((0, begin(1)), write_ms=write_ms)) == handles

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-
 import pytest
 
 from ottla.model.errors import (
@@ -21,6 +19,7 @@ from ottla.model.ids import BrokerEpoch, BrokerId, Offset
 from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
 from ottla.v1.replication_pb2 import FollowRequest
+from tests.cluster.replication.calls import End
 from tests.cluster.replication.following import THIRD, Leading, append, turns
 from tests.cluster.world import ME, OTHER, broker
 
@@ -72,26 +71,24 @@ async def test_caller_without_the_brokers_certificate_is_refused(leading: Leadin
     assert isinstance(await follower.ended(), ClusterAuthorizationError)
 
 
+async def served(leading, message):
+    call = End(pytest.fail)
+    call.arrive(message)
+    await leading.streams.serve(call, check_caller=lambda _: None)
+
+
 async def test_first_message_says_who_follows(leading: Leading) -> None:
-    async def said() -> AsyncIterator[FollowRequest]:
-        yield FollowRequest(alive=True)
-
-    with pytest.raises(
-        InvalidRequestError, match="does not identify the follower; set its identity"
-    ):
-        await leading.streams.serve(said(), write=_nobody, check_caller=lambda _: None)
+    with pytest.raises(InvalidRequestError, match="does not identify the follower; set its"):
+        await served(leading, FollowRequest(alive=True).SerializeToString())
 
 
-async def _nobody(response: object) -> None:
-    raise AssertionError(response)
+async def test_message_that_is_not_protobuf_ends_the_call(leading: Leading) -> None:
+    with pytest.raises(InvalidRequestError, match="cannot be parsed"):
+        await served(leading, b"\xff")
 
 
 async def test_call_without_a_message_ends_by_itself(leading: Leading) -> None:
-    async def said() -> AsyncIterator[FollowRequest]:
-        return
-        yield
-
-    await leading.streams.serve(said(), write=_nobody, check_caller=lambda _: None)
+    await served(leading, None)
 
 
 async def test_second_stream_of_a_broker_ends_its_first(leading: Leading) -> None:

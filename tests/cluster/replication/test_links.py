@@ -14,15 +14,18 @@ from ottla.cluster.replication.follow_messages import ROUND_ROW, Sent, encode, e
 from ottla.cluster.replication.leader_link import FOLLOW_REDIAL_MAX_MS, FOLLOW_REDIAL_MIN_MS
 from ottla.cluster.replication.replica_fetcher import LINK_IDLE_MS, ReplicaFetcher
 from ottla.config.addresses import Address
+from ottla.config.listeners import REPLICATION_NAMES
 from ottla.model.errors import BrokerNotAvailableError, StorageError
 from ottla.model.ids import TopicPartition
-from ottla.model.image import ClusterImage
+from ottla.model.image import ClusterImage, GrpcEndpoint
 from ottla.model.limits import FOLLOW_CREDIT_BYTES, PARTITIONS_PER_REQUEST_MAX
 from ottla.model.replacing import replace
 from ottla.replication.follower import Acknowledge, Begin, LinkClosed, LinkOpened
 from ottla.runtime.system_clock import SystemClock
 from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
 from ottla.storage.journal.entries import Part
+from ottla.v1.replication_pb2 import FollowRequest
+from tests.cluster.replication.calls import End
 from tests.cluster.replication.following import THIRD
 from tests.cluster.world import DIRECTORY, ME, OTHER, broker
 
@@ -37,37 +40,24 @@ BEGIN = Begin(
 ACKNOWLEDGE = Acknowledge(generation=1, end_offset=7, log_start_offset=0)
 
 
-class Call:
-    def __init__(self, address):
-        self.port = address.port
-        self.began_ms = now_ms()
+class Call(End):
+    def __init__(self, address, replication_port):
         self.requests = []
-        self.is_cancelled, self.is_writable = False, True
-        self._responses = asyncio.Queue()
+        super().__init__(lambda message: self.requests.append(FollowRequest.FromString(message)))
+        self.port, self.replication_port = address.port, replication_port
+        self.began_ms = now_ms()
 
-    async def write(self, request):
-        self.requests.append(request)
-        return self.is_writable
-
-    async def responses(self):
-        while (response := await self._responses.get()) is not None:
-            yield response
-        raise BrokerNotAvailableError("the call broke")
-
-    def cancel(self):
-        self.is_cancelled = True
-
-    def send(self, size_bytes=0):
-        self._responses.put_nowait(encode([Sent(999, 1, records=bytes(size_bytes))], packed=False))
+    def send_records(self, size_bytes=0):
+        self.arrive(encode([Sent(999, 1, records=bytes(size_bytes))], packed=False))
 
     def send_round(self, number, *, handle):
         body = Part(bytes(20), 0, 0, 0, 1, memoryview(b"batch")).encode()
-        self._responses.put_nowait(encode_round(number, [ROUND_ROW.pack(handle, 1, 0)], body))
+        self.arrive(encode_round(number, [ROUND_ROW.pack(handle, 1, 0)], body))
 
     def fail(self):
-        self._responses.put_nowait(None)
+        self.arrive(BrokerNotAvailableError("the call broke"))
 
-    def sent(self, field):
+    def all_of(self, field):
         return [each for request in self.requests for each in getattr(request, field)]
 
 
@@ -115,8 +105,8 @@ class Follower:
             catch_up_rate=lambda: self.rate,
         )
 
-    async def _dial(self, address):
-        self.calls.append(Call(address))
+    async def _dial(self, address, replication_port):
+        self.calls.append(Call(address, replication_port))
         return self.calls[-1]
 
     async def follow(self, leader=OTHER, *, is_in_sync=True):
@@ -157,7 +147,7 @@ async def test_partitions_of_one_leader_share_a_call_that_identifies_itself_once
         await follower.follow(leader)
 
     first, second = follower.calls
-    assert [len(call.sent("begin")) for call in (first, second)] == [2, 1]
+    assert [len(call.all_of("begin")) for call in (first, second)] == [2, 1]
     assert [request.HasField("identity") for request in first.requests] == [True, False]
     assert [request.credit_bytes for request in first.requests] == [FOLLOW_CREDIT_BYTES, 0]
 
@@ -166,7 +156,7 @@ async def test_partitions_of_one_leader_share_a_call_that_identifies_itself_once
 async def test_begin_states_the_log_and_whether_the_replica_catches_up(follower):
     await follower.follow(is_in_sync=False)
 
-    (begin,) = follower.calls[0].sent("begin")
+    (begin,) = follower.calls[0].all_of("begin")
     assert (begin.last_fetched_epoch, begin.durable_end_offset, begin.catching_up) == (-1, 5, True)
 
 
@@ -191,8 +181,8 @@ async def test_released_partition_is_ended_once_and_its_pending_messages_are_dro
     follower.fetcher.release(replica)
     await let_pass(400)
 
-    assert call.sent("end") == [begin.handle for begin in call.sent("begin")]
-    assert (call.sent("acknowledgements"), replica.call) == ([], None)
+    assert call.all_of("end") == [begin.handle for begin in call.all_of("begin")]
+    assert (call.all_of("acknowledgements"), replica.call) == ([], None)
 
 
 @with_follower
@@ -200,7 +190,7 @@ async def test_end_of_a_partition_is_sent_at_once(follower):
     follower.fetcher.release(await follower.follow())
     await let_pass(1)
 
-    assert len(follower.calls[0].sent("end")) == 1
+    assert len(follower.calls[0].all_of("end")) == 1
 
 
 @with_follower
@@ -210,7 +200,7 @@ async def test_new_begin_voids_an_unsent_acknowledgement(follower):
     replica.call.begin(replica, BEGIN)
     await let_pass(1)
 
-    assert follower.calls[0].sent("acknowledgements") == []
+    assert follower.calls[0].all_of("acknowledgements") == []
 
 
 @with_follower
@@ -218,7 +208,7 @@ async def test_credit_is_returned_a_quarter_at_a_time_even_for_dropped_batches(f
     await follower.follow()
     (call,), quarter = follower.calls, FOLLOW_CREDIT_BYTES // 4
     for size_bytes in (quarter - 1, 1, quarter - 1):
-        call.send(size_bytes)
+        call.send_records(size_bytes)
         await let_pass(1)
 
     assert [request.credit_bytes for request in call.requests] == [FOLLOW_CREDIT_BYTES, quarter]
@@ -231,7 +221,7 @@ async def test_rejected_calls_back_off_until_one_is_served(follower):
     for is_served in [False] * 7 + [True, False]:
         call, failed_ms = follower.calls[-1], now_ms()
         if is_served:
-            call.send()
+            call.send_records()
         call.fail()
         await let_pass(FOLLOW_REDIAL_MAX_MS + 1)
         pauses_ms.append(follower.calls[-1].began_ms - failed_ms)
@@ -250,7 +240,7 @@ async def test_new_call_carries_nothing_of_the_broken_one(follower):
 
     _, call = follower.calls
     assert kept.events == [LinkOpened, LinkClosed, LinkOpened]
-    assert (len(call.sent("begin")), call.sent("end")) == (1, [])
+    assert (len(call.all_of("begin")), call.all_of("end")) == (1, [])
 
 
 @with_follower
@@ -258,7 +248,7 @@ async def test_leader_counts_as_lost_from_the_end_of_a_served_call_until_the_nex
     await follower.follow(OTHER)
     await follower.follow(THIRD)
     served, rejected = follower.calls
-    served.send()
+    served.send_records()
     served.fail()
     rejected.fail()
     failed_s = now_ms() / 1000
@@ -348,7 +338,7 @@ async def test_partition_added_between_calls_begins_only_with_the_next_call(foll
 async def test_new_call_returns_no_credit_for_batches_of_the_broken_one(follower):
     await follower.follow()
     for _ in range(2):
-        follower.calls[-1].send(FOLLOW_CREDIT_BYTES // 4 - 1)
+        follower.calls[-1].send_records(FOLLOW_CREDIT_BYTES // 4 - 1)
         await let_pass(1)
         follower.calls[-1].fail()
         await let_pass(FOLLOW_REDIAL_MIN_MS + 1)
@@ -403,7 +393,7 @@ def acknowledged_rounds(call):
 
 
 @with_follower
-async def test_acknowledgement_of_several_rounds_has_the_exclusions_of_each_once(follower):
+async def test_acknowledgement_of_a_round_has_its_own_exclusions(follower):
     await follower.follow()
     (call,) = follower.calls
     call.send_round(1, handle=7)
@@ -412,15 +402,15 @@ async def test_acknowledgement_of_several_rounds_has_the_exclusions_of_each_once
     call.send_round(3, handle=9)
     await follower.journal_rounds()
 
-    assert acknowledged_rounds(call) == [(2, [(1, 7), (2, 8)]), (3, [(3, 9)])]
+    assert acknowledged_rounds(call) == [(1, [(1, 7)]), (2, [(2, 8)]), (3, [(3, 9)])]
 
 
 @with_follower
 async def test_rounds_of_a_broken_call_are_not_acknowledged_on_the_next(follower):
     await follower.follow()
     (broken,) = follower.calls
-    broken.is_writable = False
-    for number in (1, 2):  # the acknowledgement of the second is never written
+    broken.sent.clear()
+    for number in (1, 2):
         broken.send_round(number, handle=7)
         await follower.journal_rounds()
     broken.send_round(3, handle=7)
@@ -430,3 +420,16 @@ async def test_rounds_of_a_broken_call_are_not_acknowledged_on_the_next(follower
     await follower.journal_rounds()
 
     assert acknowledged_rounds(follower.calls[1]) == []
+
+
+@pytest.mark.parametrize("name", REPLICATION_NAMES)
+def test_leader_is_called_again_when_it_registers_another_replication_port(name):
+    @with_follower
+    async def scenario(follower):
+        await follower.follow()
+        await follower.register(OTHER, grpc_listeners=(GrpcEndpoint(name, "ignored", 7292),))
+        await let_pass(2 * FOLLOW_REDIAL_MIN_MS)
+
+        assert [call.replication_port for call in follower.calls] == [None, 7292]
+
+    scenario()

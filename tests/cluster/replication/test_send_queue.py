@@ -44,7 +44,9 @@ class Progress:
 async def sent(*steps):
     """Take steps of (after milliseconds, what is new); return messages with their times."""
     queue, progress = (
-        SendQueue(readers=None, failed=None, catch_up_rate=ByteRate(), slices=CatchUpSlices()),
+        SendQueue(
+            send=None, readers=None, failed=None, catch_up_rate=ByteRate(), slices=CatchUpSlices()
+        ),
         Progress(),
     )
     queue.grant(1_000)
@@ -90,7 +92,7 @@ def test_high_watermark_of_a_round_waits_longer_for_records():
 def test_high_watermark_goes_with_the_records_of_another_partition():
     async def scenario():
         queue = SendQueue(
-            readers=None, failed=None, catch_up_rate=ByteRate(), slices=CatchUpSlices()
+            send=None, readers=None, failed=None, catch_up_rate=ByteRate(), slices=CatchUpSlices()
         )
         queue.grant(1_000)
         committed, appended = Progress(), Progress()
@@ -109,7 +111,7 @@ def test_mistake_while_catching_up_ends_the_stream():
 
     async def scenario():
         queue = SendQueue(
-            readers=None, failed=None, catch_up_rate=ByteRate(), slices=CatchUpSlices()
+            send=None, readers=None, failed=None, catch_up_rate=ByteRate(), slices=CatchUpSlices()
         )
         queue.grant(1_000)
         behind = Unreadable()
@@ -119,3 +121,28 @@ def test_mistake_while_catching_up_ends_the_stream():
 
     with pytest.raises(AssertionError, match="a mistake"):
         run_in_virtual_time(scenario())
+
+
+def test_round_is_sent_at_once_but_never_overtakes_records():
+    async def scenario():
+        sent = []
+        queue = SendQueue(
+            send=sent.append,
+            readers=None,
+            failed=None,
+            catch_up_rate=ByteRate(),
+            slices=SimpleNamespace(bytes_max=lambda: 1_000, sent=lambda _: None),
+        )
+        queue.grant(1_000)
+        queue.add_round(b"first", size_bytes=1)
+        behind = Progress()
+        behind.log.log_end_offset, behind.is_catching_up = 1, True
+        queue.changes.add(behind)
+        waiting = asyncio.create_task(queue.next_response())
+        await asyncio.sleep(0)  # It asks for a turn, whose message then waits for a writer.
+        waiting.cancel()
+        await let_pass(1)
+        queue.add_round(b"second", size_bytes=1)
+        return [*sent, await queue.next_response(), await queue.next_response()]
+
+    assert run_in_virtual_time(scenario()) == [b"first", ["records"], b"second"]

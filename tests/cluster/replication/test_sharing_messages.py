@@ -72,7 +72,9 @@ def messages(*replicas, credit_bytes=3 * FOLLOW_MESSAGE_BYTES_MAX, rate=None, sl
             sent.append(await queue.next_response())
 
     async def scenario():
-        queue = SendQueue(readers=None, failed=None, catch_up_rate=ByteRate(), slices=slices)
+        queue = SendQueue(
+            send=None, readers=None, failed=None, catch_up_rate=ByteRate(), slices=slices
+        )
         queue.limit_catch_up(rate)
         queue.grant(credit_bytes)
         for replica in replicas:
@@ -136,7 +138,9 @@ def test_any_positive_credit_begins_a_message():
 
 def test_empty_queue_keeps_its_writer_waiting():
     async def scenario():
-        queue = SendQueue(readers=None, failed=None, catch_up_rate=ByteRate(), slices=WHOLE)
+        queue = SendQueue(
+            send=None, readers=None, failed=None, catch_up_rate=ByteRate(), slices=WHOLE
+        )
         waiting = asyncio.create_task(queue.next_response())
         await let_pass(1_000)
         return not waiting.done()
