@@ -254,11 +254,6 @@ class BrokerConfig(Struct, frozen=True, kw_only=True):
         return tuple(one for one in listeners.grpc_listeners if one.name in names)
 
     @property
-    def relays_between_brokers(self) -> bool:
-        """Whether calls from other brokers would pass through the TLS relay."""
-        return self.tls.login_suffices and self.listeners.is_encrypted_between_brokers
-
-    @property
     def served_grpc_listeners(self) -> tuple[GrpcListener, ...]:
         """The configured gRPC listeners, then that for replication, with the brokers' TLS."""
         listeners = self.listeners

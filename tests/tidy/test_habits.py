@@ -34,6 +34,7 @@ UNFINISHED = re.compile(r"\b(" + "TO" + "DO|FIX" + "ME|XX" + r"X)\b")
 MAY_CATCH_EVERYTHING = {
     PACKAGE / "simulation" / "machines" / "threads.py",
     PACKAGE / "kafka" / "network" / "pipeline.py",  # a handler's bug is logged as an incident
+    PACKAGE / "cluster" / "rpc" / "follow" / "port.py",  # the same, for a follower's call
     PACKAGE / "client" / "worker" / "handler.py",  # a job's exception fails only that job
     PACKAGE / "client" / "keys" / "keys.py",  # raises it as the cause of a DeserializationError
     PACKAGE / "client" / "sockets" / "caller_loop.py",  # passes on the exception of a thread
