@@ -51,6 +51,10 @@ IDLE_ITERATION_S: Final = 50e-6
 FORGIVEN_DEBT_S: Final = 0.001
 """A lane without waiting turns does not keep the loop awake to repay less than this."""
 
+RENEWAL_SHARE: Final = 0.75
+"""A free lane with less than this share of its fixed time left gets all of it again in the next
+iteration. Otherwise the turns of many light iterations would add up, and make later ones wait."""
+
 CHARGE_MAX_S: Final = 0.05
 """No turn costs its lane and its client more, because the process may have been paused in it."""
 
@@ -144,6 +148,9 @@ class Lane:
         """Whether a turn can begin at once: none is waiting, and time is left."""
         self._scheduler = scheduler
         self._left_s = allowance.fixed_s
+        self._renew_below_s = 0.0 if allowance.pauses else allowance.fixed_s * RENEWAL_SHARE
+        """Only waiting turns can be paused, so a lane that pauses is left to run out."""
+        self._will_renew = False
         self._queue: FairQueue[Client, tuple[Callable[[], None], Client, float]] = FairQueue()
 
     @property
@@ -207,7 +214,15 @@ class Lane:
         self._left_s -= charge_s
         if self._left_s <= 0:
             self._close()
+        elif self._left_s < self._renew_below_s and not self._will_renew:
+            self._will_renew = True
+            self._scheduler.call_soon(self._renew)
         return charge_s
+
+    def _renew(self) -> None:
+        self._will_renew = False
+        if self.is_free:
+            self._left_s = max(self._left_s, self.allowance.fixed_s)
 
 
 class Scheduler:
@@ -278,6 +293,10 @@ class Scheduler:
             # From its start until the next one may begin, this pause took the permitted share.
             self._may_pause_at_s = self._paused_at_s + paused_s / PAUSED_SHARE_MAX
             self._serve_soon(self._paused_at_s)
+
+    def call_soon(self, callback: Callable[[], None]) -> None:
+        """Call back in the next iteration of the loop, outside the context of any client."""
+        self._loop.call_soon(callback, context=self._context)
 
     def serve_until_free(self, lane: Lane) -> None:
         """Serve ``lane`` in each iteration of the loop, from the next one on."""

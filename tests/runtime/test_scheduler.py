@@ -346,3 +346,29 @@ def test_lane_saves_up_no_time_for_a_later_burst(machine, seed):
         assert machine.now_s - before_s <= granted_s * 1.25
         assert not (lane.is_free and lane.waiting)
         assert not lane.waiting or machine.now_s - before_s >= granted_s * 0.75
+
+
+def writes_that_wait(machine, writes_per_iteration):
+    """Return how many writes of a tenth of the allowance find their lane closed."""
+    lane, write_s = machine.scheduler.lanes[Work.WRITE], ALLOWANCES[Work.WRITE].fixed_s / 10.5
+
+    async def write():
+        waiting = 0
+        for count in writes_per_iteration:
+            for _ in range(count):
+                if lane.is_free:
+                    lane.run(lambda: machine.work(write_s))
+                else:
+                    waiting += 1
+            await asyncio.sleep(0)
+        return waiting
+
+    return machine.run(write())
+
+
+def test_writes_of_light_iterations_never_wait(machine):
+    assert writes_that_wait(machine, [1, 7, 2, 4] * 20) == 0
+
+
+def test_light_iterations_do_not_raise_the_allowance_of_a_heavy_one(machine):
+    assert writes_that_wait(machine, [4] * 20 + [30]) == 30 - 11
