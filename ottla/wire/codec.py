@@ -5,9 +5,10 @@ cached (:mod:`ottla.wire.reader`, :mod:`ottla.wire.writer`).
 :data:`ottla.wire.messages.catalogue.APIS` lists the versions. Requesting any other is a bug in the
 caller, because headers are checked first (:mod:`ottla.wire.frames`).
 
-No codec is handwritten, not even for Produce and Fetch: the generated code is what one would write
-by hand, and one tested path serves all messages (docs/design-decisions.md).
+No request has a handwritten decoder, not even Produce and Fetch: the generated code is what one
+would write by hand, and one tested path serves all messages (docs/design-decisions.md).
 :mod:`ottla.wire.fetch_layout` applies the same compilers to the parts of a Fetch.
+:mod:`ottla.wire.produce_layout` recognises a repeated Produce, and fills in its response.
 """
 
 from __future__ import annotations
