@@ -1,8 +1,10 @@
 """Sending survives greenlets, interruptions, forks without hooks, silence and outages."""
 
+import sys
 import threading
 import time
 from importlib.util import find_spec
+from pathlib import Path
 from uuid import uuid4
 
 import pytest
@@ -14,7 +16,7 @@ from kombu.exceptions import OperationalError
 
 from ottla.celery.publisher import close_publishers
 from ottla.client.blocking import Admin
-from ottla.model.limits import GRPC_KEEPALIVE_INTERVAL_MS, GRPC_KEEPALIVE_TIMEOUT_MS
+from tests.polling import wait_until
 from tests.queues.programs import running
 from tests.queues.test_celery_channel import get_all, send
 
@@ -334,8 +336,15 @@ def test_retries_of_kombu_do_not_multiply_the_wait_for_a_leader(ottla_cluster, d
     assert time.monotonic() - began_s < 11
 
 
-def test_message_is_sent_after_the_broker_has_given_up_on_its_pings(connection):
-    time.sleep((GRPC_KEEPALIVE_INTERVAL_MS + GRPC_KEEPALIVE_TIMEOUT_MS) / 1000 + 2)
+def has_closed_a_connection(broker):
+    """Whether a socket to the broker is in the state CLOSE_WAIT, which /proc shows as 08."""
+    port = int(broker.grpc.rpartition(":")[2])
+    return f":{port:04X} 08 " in Path("/proc/net/tcp").read_text()
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")
+def test_message_is_sent_after_the_broker_has_given_up_on_its_pings(connection, ottla_broker):
+    wait_until(lambda: has_closed_a_connection(ottla_broker), timeout_s=90, interval_s=0.2)
 
     send(connection, "jobs", "second")
 

@@ -6,13 +6,14 @@ A mishap counts only if the cluster reacts as documented, and the applications c
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final
 
 from ottla.model.demotion import DemotionCause
 from ottla.testing.cluster_processes import ClusterProcesses
-from tests.integration.wall_clocks import DAY_S, WallClocks
+from tests.integration.wall_clocks import DAY_S, MINUTE_S, WallClocks
 from tests.polling import until
 from tests.soak.deployment import ATTEMPT_TIMEOUT_S, Site
 from tests.soak.ledger import SoakError
@@ -97,9 +98,11 @@ class Mishaps:
         await self._site.retry(self._wait_reinstated, broker_id)
 
     async def _set_clock(self, broker_id: int) -> None:
-        await asyncio.to_thread(self._clocks.set, broker_id, ahead_s=AHEAD_S)
+        self._clocks.set(broker_id, ahead_s=AHEAD_S)
         await self._work_beside(WHILE_CLOCK_WRONG, self._is_demoted_for_its_clock, broker_id)
-        await asyncio.to_thread(self._clocks.set, broker_id, ahead_s=0)
+        self._clocks.set(broker_id, ahead_s=0)
+        is_corrected = partial(self._site.retry, self._has_the_true_time, broker_id)
+        await _until(is_corrected, f"the clock of broker {broker_id} is still wrong")
         await self._site.retry(self._wait_reinstated, broker_id)
 
     async def _work_beside(
@@ -120,6 +123,10 @@ class Mishaps:
     async def _is_demoted_for_its_clock(self, broker_id: int) -> bool:
         demotion = (await self._describe(broker_id)).demotion
         return demotion is not None and demotion.cause is DemotionCause.CLOCK
+
+    async def _has_the_true_time(self, broker_id: int) -> bool:
+        shown_ms = (await self._site.admin.describe_broker(broker_id)).machine.now_ms
+        return abs(shown_ms / 1000 - time.time()) < MINUTE_S
 
     async def _wait_reinstated(self, broker_id: int) -> None:
         while (demotion := (await self._describe(broker_id)).demotion) is not None:
