@@ -8,8 +8,8 @@ from ottla.broker.control_wiring import ControlParts
 from ottla.broker.wiring import address_of
 from ottla.cluster.degradation.demoter import Demoter
 from ottla.cluster.degradation.prober import Prober
-from ottla.cluster.partitions.commit_waiters import CommitWaiters
 from ottla.cluster.partitions.data_directory import DataDirectory
+from ottla.cluster.rounds.commit_waiters import CommitWaiters
 from ottla.cluster.rpc.probes import LinkProbes
 from ottla.config.broker_config import BrokerConfig
 from ottla.config.demotion_settings import demotes_automatically

@@ -21,9 +21,9 @@ from ottla.cluster.compaction.process import CompactionProcess, CompactionRunner
 from ottla.cluster.controller.catch_up import MetadataCatchUp
 from ottla.cluster.controller.log_reporter import DueReports
 from ottla.cluster.keys.sizes import KeyIndexSizes
-from ottla.cluster.partitions.log_syncs import SYNC_THREADS
 from ottla.cluster.partitions.maintenance import PRODUCER_EXPIRY_INTERVAL_MS
 from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.rounds.log_syncs import SYNC_THREADS
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.follow.dialing import LeaderDialer
 from ottla.cluster.rpc.signing import Sign

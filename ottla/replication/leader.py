@@ -71,7 +71,7 @@ Rules for the driver
 6. ``LocalAppended`` and ``LocalDurable`` may be stepped with the time of the previous step. Step
    ``LocalAppended`` before the records are sent to a follower or reported as durable.
 7. The fetches that acknowledge one round may wait for each other, and be stepped together as
-   :class:`RoundAcknowledged`.
+   :class:`RoundAcknowledged`. Before that step, the round's append and its sync need only be noted.
 """
 
 from __future__ import annotations
@@ -445,16 +445,13 @@ class PartitionLeader:
             OffsetOutOfRangeError: it has more than we do, so its log is not a part of ours.
         """
         match event:
-            case LocalAppended():
-                assert event.log_end_offset >= self.log_end_offset, "a leader never truncates"
-                self.log_end_offset = event.log_end_offset
-            case LocalDurable():
-                end = event.durable_end_offset
-                assert self._durable_end_offset <= end <= self.log_end_offset, (event, self)
-                self._durable_end_offset = end
             case RoundAcknowledged():
                 for fetch in event.fetches:
                     self._on_follower_fetched(fetch, now_ms)
+            case LocalAppended():
+                self.note_appended(event.log_end_offset)
+            case LocalDurable():
+                self.note_durable(event.durable_end_offset)
             case FollowerFetched():
                 if rejection := self._on_follower_fetched(event, now_ms):
                     raise rejection
@@ -468,6 +465,16 @@ class PartitionLeader:
         # Below the minimum nothing is committed: others are eligible, and may lead with less.
         effects = [] if self.is_under_min_insync else self._advance_watermarks()
         return effects + self._review_isr(now_ms)
+
+    def note_appended(self, log_end_offset: Offset) -> None:
+        """Record :class:`LocalAppended`, and leave its effects to the next step."""
+        assert log_end_offset >= self.log_end_offset, "a leader never truncates"
+        self.log_end_offset = log_end_offset
+
+    def note_durable(self, end_offset: Offset) -> None:
+        """Record :class:`LocalDurable`, and leave its effects to the next step."""
+        assert self._durable_end_offset <= end_offset <= self.log_end_offset, (end_offset, self)
+        self._durable_end_offset = end_offset
 
     def _on_follower_fetched(self, event: FollowerFetched, now_ms: int) -> OttlaError | None:
         """Record a follower's progress, or return why its fetch is rejected."""

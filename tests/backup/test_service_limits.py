@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from ottla.cluster.partitions.commit_waiters import CommitWaiters
 from ottla.cluster.partitions.settings import PartitionSettings
+from ottla.cluster.rounds.commit_waiters import CommitWaiters
 from ottla.cluster.services.backups import UNARCHIVED_SEGMENTS_MAX
 from ottla.controller.state import MetadataState
 from ottla.model.errors import (

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from ottla.cluster.partitions.commit_waiters import CommitWaiters
 from ottla.cluster.replication.send_progress import SendProgress
+from ottla.cluster.rounds.commit_waiters import CommitWaiters
 from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.classic.group import ClassicGroup
 from ottla.coordinator.consumer.group import ConsumerGroup

@@ -14,7 +14,6 @@ from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.services import PartitionAppended, PartitionToAppend
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.data_directory import DataDirectory
-from ottla.cluster.partitions.flusher import Flusher
 from ottla.cluster.partitions.follower import PartitionFetcher
 from ottla.cluster.partitions.log_starts import LogStarts
 from ottla.cluster.partitions.maintenance import Intervals, Maintenance
@@ -22,11 +21,12 @@ from ottla.cluster.partitions.partition import (
     Partition,
     PartitionContext,
 )
-from ottla.cluster.partitions.pending import Pending
 from ottla.cluster.partitions.replica_manager import ReplicaManager
 from ottla.cluster.partitions.sent import Sent
 from ottla.cluster.partitions.settings import PartitionSettings
 from ottla.cluster.partitions.shared import Waiters
+from ottla.cluster.rounds.flusher import Flusher
+from ottla.cluster.rounds.pending import Pending
 from ottla.cluster.services.fetch import BrokerFetchService
 from ottla.cluster.services.offsets import BrokerOffsetsService
 from ottla.cluster.services.produce import BrokerProduceService, PendingAppend
@@ -321,9 +321,11 @@ class World:
         self.flusher.use_journal(
             self.logs.journal,
             self.opening.journaled,
-            metadata_level=lambda: self.image.metadata_level if self.journal_file_bytes else 0,
+            metadata_level=self.image.metadata_level if self.journal_file_bytes else 0,
             grower=self.log_thread,
         )
+        if self.journal_file_bytes:
+            self.metadata.subscribe(lambda new: self.flusher.set_metadata_level(new.metadata_level))
         self.gate.open()
         self._tasks = [
             asyncio.create_task(self.flusher.run()),
@@ -534,4 +536,4 @@ class IdleWatcher:
         self.changes = self.updates = Pending(lambda: None)
 
     def join(self, _part):
-        pass
+        return False

@@ -29,16 +29,8 @@ WRITE_PATH = [
     "ottla/storage/log/durability.py",
     "ottla/storage/journal/*.py",
     "ottla/cluster/partitions/partition.py",
-    "ottla/cluster/partitions/flusher.py",
-    "ottla/cluster/partitions/*_rounds.py",
-    "ottla/cluster/partitions/round_cycle.py",
-    "ottla/cluster/partitions/journal_*.py",
-    "ottla/cluster/partitions/log_flushes.py",
-    "ottla/cluster/partitions/log_syncs.py",
-    "ottla/cluster/partitions/write_behind.py",
-    "ottla/cluster/partitions/commit_waiters.py",
     "ottla/cluster/partitions/readers.py",
-    "ottla/cluster/replication/sent_rounds.py",
+    "ottla/cluster/rounds/*.py",
 ]
 PACKAGES = {
     "transactions": Package(
@@ -69,6 +61,8 @@ PACKAGES = {
             "ottla/replication/*.py",
             "ottla/cluster/replication/*.py",
             "ottla/cluster/partitions/*.py",
+            "ottla/cluster/rounds/*.py",
+            "ottla/cluster/rpc/follow/*.py",
         ],
         ["tests/replication/test_*.py", *CLUSTER],
     ),

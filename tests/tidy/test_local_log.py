@@ -30,7 +30,7 @@ MAY_USE_THE_LOCAL_LOG = (
     "cluster/compaction/",
     "cluster/replication/",
     "cluster/partitions/follower.py",
-    "cluster/partitions/follower_rounds.py",
+    "cluster/rounds/deferral.py",
     "cluster/partitions/image_change.py",
     "cluster/partitions/maintenance.py",
     "cluster/partitions/partition.py",

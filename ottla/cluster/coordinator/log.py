@@ -26,9 +26,9 @@ from ottla.cluster.coordinator.open_transactions import (
     OvertakenRecords,
     values_of,
 )
-from ottla.cluster.partitions.commit_waiters import CommitWaiters
 from ottla.cluster.partitions.data_directory import Use
 from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.rounds.commit_waiters import CommitWaiters
 from ottla.cluster.services.offsets import RemoveLater
 from ottla.cluster.services.transaction_markers import append_marker
 from ottla.coordinator.effects import GroupRecord

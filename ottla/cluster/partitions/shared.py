@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from ottla.cluster.partitions.commit_waiters import CommitWaiters
 from ottla.cluster.partitions.data_directory import DataDirectory
-from ottla.cluster.partitions.flusher import Flusher
 from ottla.cluster.partitions.log_starts import LogStarts
 from ottla.cluster.partitions.readers import Readers
+from ottla.cluster.rounds.commit_waiters import CommitWaiters
+from ottla.cluster.rounds.flusher import Flusher
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.runtime.clock import Clock

@@ -21,8 +21,8 @@ from typing import Final, TypeVar
 
 from msgspec import Struct
 
-from ottla.cluster.partitions.flusher import Flusher
 from ottla.cluster.partitions.spare_space import SpareSpace
+from ottla.cluster.rounds.flusher import Flusher
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
 from ottla.model.producers import EncodedProducers

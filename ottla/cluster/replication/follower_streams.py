@@ -18,13 +18,13 @@ from typing import Final
 
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.full_followers import FullFollowers
-from ottla.cluster.partitions.outgoing_rounds import OutgoingRounds
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.replication.confirmations import Confirmations
 from ottla.cluster.replication.follow_call import FollowCall
 from ottla.cluster.replication.follow_messages import decode_request
 from ottla.cluster.replication.follower_stream import FollowerStream
 from ottla.cluster.replication.throttle import ByteRate
+from ottla.cluster.rounds.flusher import Flusher
 from ottla.model.errors import (
     BrokerNotAvailableError,
     InconsistentClusterIdError,
@@ -58,7 +58,7 @@ class FollowerStreams:
         metadata: MetadataCache,
         clock: Clock,
         readers: Executor,
-        rounds: OutgoingRounds,
+        flusher: Flusher,
         catch_up_rate: Callable[[], int | None] = lambda: None,
         identity_wait_ms: int = IDENTITY_WAIT_MS,
         full_followers: FullFollowers | None = None,
@@ -66,7 +66,7 @@ class FollowerStreams:
         """Serve the partitions that ``find`` returns: the replica manager's `by_topic_id`.
 
         ``readers`` are the threads for reads from the disk. ``catch_up_rate`` returns the bytes per
-        second for all followers that are catching up, or ``None`` for no limit. ``rounds`` begins
+        second for all followers that are catching up, or ``None`` for no limit. ``flusher`` begins
         the rounds that the streams send.
         """
         self._broker_id = broker_id
@@ -75,7 +75,7 @@ class FollowerStreams:
         self._metadata = metadata
         self._clock = clock
         self._readers = readers
-        self._rounds = rounds
+        self._flusher = flusher
         self._identity_wait_ms = identity_wait_ms
         self._wanted_rate = catch_up_rate
         self._catch_up_rate = ByteRate()
@@ -150,7 +150,7 @@ class FollowerStreams:
             clock=self._clock,
             readers=self._readers,
             catch_up_rate=self._catch_up_rate,
-            rounds=self._rounds,
+            flusher=self._flusher,
             confirmed=self.confirmations.review,
             space_reported=partial(self._full_followers.report, follower.broker_id),
         )

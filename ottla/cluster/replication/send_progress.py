@@ -16,12 +16,13 @@ import asyncio
 from typing import Final, TypeAlias, cast
 
 from ottla.cluster.partitions.partition import Partition
-from ottla.cluster.partitions.pending import Pending
 from ottla.cluster.partitions.recent_appends import RecentRead
 from ottla.cluster.partitions.sent import Sent
-from ottla.cluster.partitions.watcher import RoundPart
 from ottla.cluster.replication.divergence import divergence
 from ottla.cluster.replication.follow_messages import Response
+from ottla.cluster.rounds.part import RoundPart
+from ottla.cluster.rounds.pending import Pending
+from ottla.cluster.rounds.sent import SentRounds
 from ottla.model.errors import InvalidRequestError, OffsetOutOfRangeError, OttlaError
 from ottla.model.ids import NO_OFFSET, BrokerId, LeaderEpoch, Offset
 from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, ORDINARY_REQUEST_BYTES
@@ -72,23 +73,13 @@ class PiecesToSend:
         return replace(self._read, records=piece)
 
 
-class RoundSlot:
-    """The partitions of one stream that have joined the round that is being built."""
-
-    __slots__ = ("has_room", "joined")
-
-    def __init__(self) -> None:
-        self.has_room = False
-        self.joined: dict[SendProgress, RoundPart] = {}
-
-
 class SendProgress:
     """How far one partition has been sent to one follower, and acknowledged by it."""
 
     __slots__ = (
         "_large",
         "_retained_from",
-        "_round",
+        "_rounds",
         "_sent_log_start",
         "_sent_replicated_offset",
         "awaited",
@@ -116,7 +107,7 @@ class SendProgress:
         *,
         changes: Pending[SendProgress],
         updates: Pending[SendProgress],
-        slot: RoundSlot,
+        rounds: SentRounds,
     ) -> None:
         """Prepare to send the partition that ``follower`` has requested; see :meth:`begin`."""
         self.partition = partition
@@ -134,7 +125,7 @@ class SendProgress:
         """The leader's awaited followers at the last :meth:`decide_is_catching_up`."""
         self.cold_read: asyncio.Future[LogRead | None] | None = None
         """The running or finished read of the next batches from the disk."""
-        self._round = slot
+        self._rounds = rounds
         self.batch_bytes: int | None = None
         """The size of the first batch in the last read from a segment."""
         self._large: PiecesToSend | None = None
@@ -230,21 +221,20 @@ class SendProgress:
 
     # --- Sending ---
 
-    def join(self, part: RoundPart) -> None:
+    def join(self, part: RoundPart) -> bool:
         """Send ``part`` with its round if that is possible, and its records otherwise."""
         if (
-            self._round.has_room
+            self._rounds.has_room
             and self.next_offset == part.batches.base_offset
             and self.leadership is part.leader
             and self.fetch.replica in part.leader.awaited
             and not self.is_queued
         ):
             self.next_offset = part.batches.next_offset
-            self._round.joined[self] = part
-            part.watchers.append(self)
-            part.missing += 1
-        else:
-            self.changes.add(self)
+            self._rounds.joined[self] = part
+            return True
+        self.changes.add(self)
+        return False
 
     @property
     def end_offset(self) -> Offset:

@@ -30,10 +30,10 @@ from itertools import zip_longest
 from typing import Protocol, TypeAlias
 
 from ottla.cluster.api.transactions import Leadership, Outcome, TransactionMarker
-from ottla.cluster.partitions.commit_waiters import CommitWaiters
 from ottla.cluster.partitions.data_directory import Use
 from ottla.cluster.partitions.partition import Partition
 from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.cluster.rounds.commit_waiters import CommitWaiters
 from ottla.cluster.services.transaction_verification import TransactionVerifier
 from ottla.model.errors import (
     NotLeaderOrFollowerError,

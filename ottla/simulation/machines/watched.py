@@ -237,6 +237,11 @@ class WatchedPartition(Partition):
             machine.watcher.durable(machine.id, self.topic_partition, self.log)
         super().flushed(durable_end_offset)
 
+    def journaled(self, leader: leading.PartitionLeader, durable_end_offset: Offset) -> None:
+        if leader is self.leadership:
+            self.machine.watcher.durable(self.machine.id, self.topic_partition, self.log)
+        super().journaled(leader, durable_end_offset)
+
 
 def watched(machine: Machine) -> type[Partition]:
     """Return the class of the partitions of a machine, with the faults that are planted in it."""

@@ -7,8 +7,8 @@ from functools import wraps
 
 from ottla.cluster.api.services import PartitionFetched
 from ottla.cluster.api.share import AcquireLimits
-from ottla.cluster.partitions.flusher import Flusher
-from ottla.cluster.partitions.log_syncs import LogSyncs
+from ottla.cluster.rounds.flusher import Flusher
+from ottla.cluster.rounds.log_syncs import LogSyncs
 from ottla.cluster.services.reading import ConsumerReader
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace

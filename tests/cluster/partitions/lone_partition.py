@@ -5,17 +5,17 @@ from uuid import UUID
 
 from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.cluster.partitions.partition import Partition, PartitionContext
-from ottla.cluster.partitions.pending import Pending
 from ottla.cluster.partitions.readers import Watch, Watchlist
 from ottla.cluster.partitions.settings import PartitionSettings
 from ottla.cluster.partitions.shared import Waiters
+from ottla.cluster.rounds.pending import Pending
 from ottla.model.errors import NotLeaderOrFollowerError
 from ottla.model.metadata_levels import LATEST_LEVEL
 from ottla.model.replacing import replace
 from ottla.replication.follower import LinkOpened
 from ottla.replication.leader import FollowerFetched, IsrMember, PartitionLeader
 from ottla.simulation.loop import now_ms
-from tests.cluster.partitions.test_flusher_steps import Site
+from tests.cluster.rounds.test_flusher_steps import Follower, Site
 from tests.cluster.world import DIRECTORY, ME, OTHER, UPTIME_MS, Counted, IdleWatcher, partition
 from tests.storage.world import NOW_MS, PARTITION, World, batch
 
@@ -139,9 +139,8 @@ class LonePartition:
 
     def hold_rounds(self):
         """Let small appends wait for a round, because the follower has not acknowledged one."""
-        outgoing = self.site.flusher.outgoing
-        outgoing.add_stream(OTHER, self.site)
-        outgoing.send()
+        self.site.flusher.add_follower(Follower(OTHER))
+        self.site.flusher.outgoing.on_sent(OTHER, 0)
 
     def stream(self):
         """Add a follower's stream; return what is not empty once it has been notified."""

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from ottla.cluster.partitions.journal_writer import GROW_AGAIN_S, JournalWriter
-from ottla.cluster.partitions.log_syncs import REQUESTS_PER_ROUND_MAX, LogSyncs
-from ottla.cluster.partitions.round_cycle import Written
+from ottla.cluster.rounds.cycle import Written
+from ottla.cluster.rounds.journal_writer import GROW_AGAIN_S, JournalWriter
+from ottla.cluster.rounds.log_syncs import REQUESTS_PER_ROUND_MAX, LogSyncs
 from ottla.runtime.disk_waits import DiskWait
 from ottla.simulation.loop import let_pass, now_ms
-from tests.cluster.partitions.test_flusher_steps import Stepped
+from tests.cluster.rounds.test_flusher_steps import Stepped
 from tests.virtual_time import Threads, in_virtual_time
 
 # --- The journal ---

@@ -5,12 +5,12 @@ from concurrent.futures import Executor, Future
 
 import pytest
 
-from ottla.cluster.partitions.flusher import Flusher
-from ottla.cluster.partitions.log_syncs import LogSyncs
+from ottla.cluster.rounds.flusher import Flusher
+from ottla.cluster.rounds.log_syncs import LogSyncs
 from ottla.model.errors import NotLeaderOrFollowerError
 from ottla.model.ids import TopicPartition
 from ottla.simulation.loop import let_pass, now_ms
-from tests.cluster.partitions.test_flusher_steps import Stepped
+from tests.cluster.rounds.test_flusher_steps import Stepped
 from tests.cluster.world import ME, OTHER, World, broker
 from tests.virtual_time import in_virtual_time
 

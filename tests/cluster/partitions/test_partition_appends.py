@@ -4,10 +4,18 @@ import pytest
 
 from ottla.model.errors import DiskFullError, NotEnoughReplicasError
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX
-from ottla.replication.leader import LocalAppended, LocalDurable, Tick
-from ottla.simulation.loop import let_pass
+from ottla.replication.leader import (
+    FollowerFetched,
+    IsrCommitted,
+    LocalAppended,
+    LocalDurable,
+    RoundAcknowledged,
+    Tick,
+)
+from ottla.simulation.loop import let_pass, now_ms
 from tests.cluster.partitions.lone_partition import DEPOSED, LonePartition
-from tests.cluster.world import ME, UPTIME_MS
+from tests.cluster.rounds.test_flusher_steps import Follower
+from tests.cluster.world import ME, OTHER, UPTIME_MS, IdleWatcher
 from tests.storage.test_held_appends import sized
 from tests.storage.world import NOW_MS, batch
 from tests.virtual_time import in_virtual_time
@@ -180,3 +188,59 @@ async def test_appends_and_syncs_are_stepped_with_the_time_of_the_previous_step(
     await let_pass(1)
 
     assert lone.partition.leader.steps[-3:] == [(Tick, 5), (LocalAppended, 5), (LocalDurable, 5)]
+
+
+class JoiningStream(IdleWatcher):
+    """The stream of a follower that takes the parts of rounds."""
+
+    is_removed = False
+
+    def __init__(self, lone):
+        super().__init__()
+        self.parts, self._epoch = [], lone.partition.leader.leader_epoch
+        lone.partition.watchers[self] = None
+        lone.site.flusher.add_follower(Follower(OTHER))
+        self.fetch = FollowerFetched(OTHER, 1, self._epoch, 0)
+
+    def join(self, part):
+        self.parts.append(part)
+        return True
+
+    def acknowledge(self):
+        part = self.parts.pop(0)
+        self.fetch.fetch_offset = part.batches.next_offset
+        part.responded(UPTIME_MS + now_ms())
+
+
+@pytest.mark.parametrize("is_journal_last", [False, True])
+@in_virtual_time
+async def test_partition_is_stepped_once_per_round_by_its_last_response(is_journal_last):
+    lone = leading()
+    stream, leader = JoiningStream(lone), lone.partition.leader
+    await let_pass(1)
+    leader.steps.clear()
+    lone.site.writer.is_held = is_journal_last
+
+    lone.append()
+    await let_pass(5)
+    stream.acknowledge()
+    assert (leader.high_watermark < 4) == is_journal_last
+    lone.site.writer.resume()
+    await let_pass(1)
+
+    assert (leader.steps, leader.high_watermark) == ([(RoundAcknowledged, 6)], 4)
+
+
+@in_virtual_time
+async def test_round_is_committed_without_a_follower_that_has_left_the_in_sync_set():
+    lone = leading()
+    JoiningStream(lone)
+    lone.append()
+    await let_pass(1)
+
+    leader = lone.partition.leader
+    lone.partition.step_leader(
+        IsrCommitted(isr=frozenset({ME}), partition_epoch=leader.partition_epoch + 1)
+    )
+
+    assert leader.high_watermark == 4

@@ -4,9 +4,10 @@ import asyncio
 
 import pytest
 
-from ottla.cluster.partitions.flusher import Flusher
-from ottla.cluster.partitions.journal_writer import JournalWriter
-from ottla.cluster.partitions.round_cycle import JournalFull
+from ottla.cluster.rounds.cycle import JournalFull
+from ottla.cluster.rounds.flusher import Flusher
+from ottla.cluster.rounds.journal_writer import JournalWriter
+from ottla.cluster.rounds.log_syncs import LogSyncs
 from ottla.model.archive import Archive
 from ottla.model.errors import NotLeaderOrFollowerError, StorageError
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX
@@ -117,12 +118,10 @@ async def test_error_of_a_callback_ends_the_flusher():
     def fail():
         raise KeyError
 
-    flusher = Flusher(instruments=Counted())
-    flusher.use_journal(journal_on(new_disk()), [], metadata_level=fail, grower=Threads())
+    flusher = Flusher(instruments=Counted(), syncs=LogSyncs(instruments=Counted()), stopwatch=fail)
     running = asyncio.create_task(flusher.run())
-    flusher.outgoing.add_stream(1, None)
 
-    flusher.outgoing.add(None, frozenset({1}), 1)
+    flusher.receive(None)
 
     with pytest.raises(KeyError):
         await running

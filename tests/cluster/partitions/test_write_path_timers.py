@@ -6,16 +6,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from ottla.cluster.partitions.commit_waiters import CommitWaiters
-from ottla.cluster.partitions.log_flushes import LogFlushes
 from ottla.cluster.partitions.readers import Readers, Watchlist
-from ottla.cluster.partitions.write_behind import WRITE_BEHIND_BYTES
+from ottla.cluster.rounds.commit_waiters import CommitWaiters
+from ottla.cluster.rounds.log_flushes import LogFlushes
+from ottla.cluster.rounds.write_behind import WRITE_BEHIND_BYTES
 from ottla.model.errors import ThrottlingQuotaExceededError
 from ottla.model.limits import WRITE_BEHIND_INTERVAL_MS
 from ottla.runtime.purgatory import Outcome
 from ottla.simulation.loop import let_pass, now_ms
 from ottla.storage.log_config import INT64_MAX
-from tests.cluster.partitions.test_round_timing import CLOCK, Log, watching, writing_behind
+from tests.cluster.rounds.test_round_timing import CLOCK, Log, watching, writing_behind
 from tests.virtual_time import in_virtual_time
 
 # --- Writing behind ---

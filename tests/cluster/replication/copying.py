@@ -69,7 +69,7 @@ class CopyingWorld(World):
         self.streams = FollowerStreams(
             broker_id=broker_id,
             find=self.replicas.by_topic_id,
-            rounds=self.flusher.outgoing,
+            flusher=self.flusher,
             metadata=self.metadata,
             clock=self.clock,
             readers=self.readers,

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from typing import NamedTuple
 from uuid import UUID
 
-from ottla.cluster.replication.follow_messages import decode_round, is_round
 from ottla.cluster.replication.follower_streams import FollowerStreams
+from ottla.cluster.rounds.messages import decode_round, is_round
 from ottla.model.errors import OttlaError, error_for
 from ottla.model.ids import BrokerId, TopicId
 from ottla.model.image import TopicImage
@@ -42,7 +42,7 @@ class Leading(World):
         self.streams = FollowerStreams(
             broker_id=ME,
             find=self.replicas.by_topic_id,
-            rounds=self.flusher.outgoing,
+            flusher=self.flusher,
             metadata=self.metadata,
             clock=self.clock,
             readers=self.readers,

@@ -4,12 +4,12 @@ import asyncio
 
 import pytest
 
-from ottla.cluster.partitions.outgoing_rounds import OutgoingRounds
 from ottla.cluster.replication.follower_stream import (
     DEFERRED_MS,
     FollowerStream,
 )
 from ottla.cluster.replication.throttle import ByteRate
+from ottla.cluster.rounds.flusher import Flusher
 from ottla.model.errors import InvalidRequestError, UnknownTopicIdError
 from ottla.model.limits import LOGS_PER_DIRECTORY_MAX
 from ottla.replication.leader import IsrMember
@@ -52,7 +52,7 @@ def rejections(*steps):
             clock=SystemClock(),
             readers=None,
             catch_up_rate=ByteRate(),
-            rounds=OutgoingRounds(begin=None, request=None),
+            flusher=Flusher(instruments=None),
         )
         await asyncio.gather(stream.run(FollowRequest()), say(call))
 

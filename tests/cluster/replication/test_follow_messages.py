@@ -70,7 +70,7 @@ def test_message_that_is_cut_anywhere_is_rejected(packed):
 def test_unread_rows_of_a_round_can_be_garbage_collected():
     program = """
 import gc
-from ottla.cluster.replication.follow_messages import ROUND_ROW, decode_round, encode_round
+from ottla.cluster.rounds.messages import ROUND_ROW, decode_round, encode_round
 
 gc.collect()
 cycle = [decode_round(encode_round(1, [ROUND_ROW.pack(1, 2, 3)], b""))]

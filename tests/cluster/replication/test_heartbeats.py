@@ -52,7 +52,7 @@ async def test_heartbeat_skips_the_step_only_while_nothing_is_new(leading):
         IsrMember(OTHER, 1),
         changes=None,
         updates=None,
-        slot=None,
+        rounds=None,
     )
     progress.begin(None)
     progress.put([], None)

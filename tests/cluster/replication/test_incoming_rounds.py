@@ -5,8 +5,8 @@ import errno
 import pytest
 
 from ottla.cluster.api.services import FetchLimits, PartitionToFetch
-from ottla.cluster.partitions.incoming_rounds import UNAPPLIED_BYTES_MAX, IncomingRounds
-from ottla.cluster.partitions.write_behind import WriteBehind
+from ottla.cluster.rounds.incoming import UNAPPLIED_BYTES_MAX, IncomingRounds
+from ottla.cluster.rounds.write_behind import WriteBehind
 from ottla.model.errors import StorageError
 from ottla.model.ids import NO_BROKER, LeaderEpoch, TopicPartition
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX
@@ -257,7 +257,7 @@ async def test_follower_without_a_journal_syncs_the_parts_of_rounds(pair):
 
 async def test_no_more_parts_are_accepted_while_too_many_bytes_wait(pair):
     behind = WriteBehind(apply=None, failed=None)
-    incoming = IncomingRounds(begin=None, behind=behind)
+    incoming = IncomingRounds(behind)
     log = pair.two.partition("orders").log
 
     behind.add(log, UNAPPLIED_BYTES_MAX - 1)

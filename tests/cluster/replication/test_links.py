@@ -8,11 +8,12 @@ import pytest
 
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.data_directory import DataDirectory
-from ottla.cluster.partitions.incoming_rounds import IncomingRounds
-from ottla.cluster.partitions.write_behind import WriteBehind
-from ottla.cluster.replication.follow_messages import ROUND_ROW, Sent, encode, encode_round
+from ottla.cluster.replication.follow_messages import Sent, encode
 from ottla.cluster.replication.leader_link import FOLLOW_REDIAL_MAX_MS, FOLLOW_REDIAL_MIN_MS
 from ottla.cluster.replication.replica_fetcher import LINK_IDLE_MS, ReplicaFetcher
+from ottla.cluster.rounds.incoming import IncomingRounds
+from ottla.cluster.rounds.messages import ROUND_ROW, encode_round
+from ottla.cluster.rounds.write_behind import WriteBehind
 from ottla.config.addresses import Address
 from ottla.config.listeners import REPLICATION_NAMES
 from ottla.model.errors import BrokerNotAvailableError, StorageError
@@ -87,9 +88,7 @@ class Follower:
         self.directory = DataDirectory(DIRECTORY)
         self.calls = []
         self.rate = None
-        self.rounds = IncomingRounds(
-            begin=lambda: None, behind=WriteBehind(apply=None, failed=None)
-        )
+        self.rounds = IncomingRounds(WriteBehind(apply=None, failed=None))
         self.fetcher = ReplicaFetcher(
             broker_id=ME,
             incarnation_id=bytes(16),
@@ -98,7 +97,7 @@ class Follower:
             address_of=lambda image: Address(image.host, image.grpc_port),
             logs=None,
             directory=self.directory,
-            flusher=SimpleNamespace(incoming=self.rounds),
+            flusher=SimpleNamespace(incoming=self.rounds, receive=self.rounds.add),
             clock=SystemClock(),
             log_thread=None,
             lag_time_max_ms=900,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.cluster.replication.sent_rounds import ROUNDS_IN_FLIGHT_MAX
+from ottla.cluster.rounds.sent import ROUNDS_IN_FLIGHT_MAX
 from ottla.model.errors import InvalidRequestError
 from ottla.v1.replication_pb2 import ExcludedPart
 from tests.batches import batch
@@ -155,14 +155,12 @@ async def test_rounds_that_precede_a_slow_journal_are_committed_only_once_it_has
 ):
     leading.disk.hold(journal_only=True)
     await send_without_journal(leading, followers, 0)
-    partition = leading.partition("orders", 0)
-    for _ in range(2):
+    leading.flusher.outgoing.overlap.is_worthwhile = True
+    for count in (2, 3):
         leading.begin(("orders", 0, batch()), acks=1)
-        leading.flusher.outgoing.take(even_if_not_due=True)
-        partition.replicate_ahead()
-        leading.flusher.outgoing.send()
+        await until(lambda count=count: all(len(each.rounds) == count for each in followers))
+    leading.flusher.outgoing.overlap.is_worthwhile = False
     leading.begin(("orders", 0, batch()), acks=1)
-    await until(lambda: all(len(each.rounds) == 3 for each in followers))
     for follower in followers:
         follower.say(acknowledged_round=3)
     await turns()

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from ottla.cluster.api.services import PartitionAppended
-from ottla.cluster.partitions.commit_waiters import CommitWaiters
+from ottla.cluster.rounds.commit_waiters import CommitWaiters
 from ottla.cluster.services.produce import (
     PRODUCE_TIMEOUT_DEFAULT_MS,
     Accepted,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.cluster.partitions.round_overlap import WINDOW_S, WINDOWS_IN_A_ROW, RoundOverlap
+from ottla.cluster.rounds.overlap import WINDOW_S, WINDOWS_IN_A_ROW, RoundOverlap
 
 
 class Leader:

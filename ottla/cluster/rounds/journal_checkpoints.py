@@ -12,10 +12,10 @@ import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from ottla.cluster.partitions.journal_writer import JournalWriter
-from ottla.cluster.partitions.log_flushes import LogFlushes
-from ottla.cluster.partitions.log_syncs import SYNC_THREADS, LogSyncs
-from ottla.cluster.partitions.round_cycle import JournalFull, WriteOutcome, Written
+from ottla.cluster.rounds.cycle import JournalFull, WriteOutcome, Written
+from ottla.cluster.rounds.journal_writer import JournalWriter
+from ottla.cluster.rounds.log_flushes import LogFlushes
+from ottla.cluster.rounds.log_syncs import SYNC_THREADS, LogSyncs
 from ottla.model.errors import StorageError, TransientStorageError
 from ottla.model.ids import Offset
 from ottla.storage.log.log import PartitionLog

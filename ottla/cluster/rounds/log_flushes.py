@@ -5,14 +5,14 @@ from __future__ import annotations
 import asyncio
 from typing import Final, Protocol
 
+from ottla.cluster.rounds.part import LedPartition, RoundPart
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log_config import INT64_MAX
-from ottla.storage.segment.tail import HeldBatches
 
 
-class FlushListener(Protocol):
+class FlushListener(LedPartition, Protocol):
     """The partition of a log."""
 
     def flushed(self, durable_end_offset: Offset) -> None:
@@ -21,18 +21,12 @@ class FlushListener(Protocol):
     def flush_failed(self, error: StorageError) -> None:
         """Record that the disk failed, or is full."""
 
-    def replicate(self, journaled: tuple[bytes, HeldBatches] | None = None) -> None:
-        """Offer all appended records to the followers; as a part of a round, if it is given."""
-
-    def replicate_ahead(self) -> None:
-        """Offer the new records as a part of a round, which the journal gets later."""
-
     def apply_journaled(self) -> None:
         """Append what only the journal has of the log."""
 
 
 class FlushRequests(Protocol):
-    """The methods of :class:`~ottla.cluster.partitions.flusher.Flusher` that a log needs."""
+    """The methods of :class:`~ottla.cluster.rounds.flusher.Flusher` that a log needs."""
 
     def request(self, flushes: LogFlushes) -> None:
         """Have a log made durable in the next round."""
@@ -103,6 +97,16 @@ class LogFlushes:
     def sync_in_background(self) -> None:
         """Have the log itself synced, after the syncs that commits wait for."""
         self._flusher.sync(self, in_background=True)
+
+    def journaled(self, end_offset: Offset, part: RoundPart | None) -> None:
+        """Record that the journal has the log up to an offset; ``part`` steps its leader later."""
+        durability = self.log.durability
+        durability.journaled_end = end_offset
+        durable_end = Offset(max(durability.era.durable_end, end_offset))
+        if part is not None and durable_end == end_offset:  # no checkpoint has overtaken the round
+            part.partition.journaled(part.leader, end_offset)
+        elif self.listener is not None:
+            self.listener.flushed(durable_end)
 
     def apply_journaled(self) -> None:
         """See :meth:`FlushListener.apply_journaled`."""

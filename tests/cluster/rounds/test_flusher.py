@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from ottla.cluster.partitions.journal_checkpoints import CHECKPOINT_LOGS_AT_ONCE
+from ottla.cluster.rounds.journal_checkpoints import CHECKPOINT_LOGS_AT_ONCE
 from ottla.model.errors import StorageError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX

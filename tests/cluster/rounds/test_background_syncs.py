@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from ottla.cluster.partitions.log_syncs import BACKGROUND_LOGS_MIN, CONTENDED_WRITE_S, SYNC_THREADS
+from ottla.cluster.rounds.log_syncs import BACKGROUND_LOGS_MIN, CONTENDED_WRITE_S, SYNC_THREADS
 from ottla.simulation.loop import let_pass
-from tests.cluster.partitions.test_flusher_steps import LARGE, Site
+from tests.cluster.rounds.test_flusher_steps import LARGE, Site
 from tests.storage.world import batch
 from tests.virtual_time import in_virtual_time
 

@@ -6,7 +6,7 @@
     SETTLED ◄──────────── settle ─────────────────┘
        └── close ──► CLOSED
 
-An accepted part waits in its round (:mod:`ottla.cluster.partitions.incoming_rounds`). If the round
+An accepted part waits in its round (:mod:`ottla.cluster.rounds.incoming`). If the round
 becomes durable, the part waits here to be applied. If the round is diverted or fails, the follower
 settles, which withdraws the part.
 """

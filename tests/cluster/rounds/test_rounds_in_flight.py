@@ -1,17 +1,15 @@
-"""A follower's rounds are numbered, bounded, and hold back the next round until acknowledged."""
+"""A follower's rounds are numbered and bounded, and report their parts when acknowledged."""
 
 from types import SimpleNamespace
 
 import pytest
 
-from ottla.cluster.partitions.outgoing_rounds import OutgoingRounds
-from ottla.cluster.partitions.watcher import RoundPart
-from ottla.cluster.replication.follow_messages import decode_round
-from ottla.cluster.replication.sent_rounds import ROUNDS_IN_FLIGHT_MAX, SentRounds
+from ottla.cluster.rounds.messages import decode_round
+from ottla.cluster.rounds.part import RoundPart
+from ottla.cluster.rounds.sent import ROUNDS_IN_FLIGHT_MAX, SentRounds
 from ottla.model.errors import InvalidRequestError
 from ottla.storage.segment.tail import HeldBatches
 from ottla.v1.replication_pb2 import ExcludedPart
-from tests.virtual_time import in_virtual_time
 
 FOLLOWER = 2
 PART = b"header records"
@@ -27,7 +25,7 @@ class Progress:
         self.leadership = SimpleNamespace(high_watermark=high_watermark)
         self.fetch = SimpleNamespace(fetch_offset=0)
 
-    def step(self, _leader, _acknowledged, now_ms):
+    def commit(self, _leader, _acknowledged, now_ms):
         self.reported.append((self.fetch.fetch_offset, now_ms))
 
 
@@ -38,9 +36,8 @@ class Stream:
 
     def __init__(self, credit_bytes=1_000):
         self.credit_bytes, self.messages, self.updated = credit_bytes, [], []
-        self.outgoing = OutgoingRounds(begin=lambda: None, request=None)
-        self.rounds = SentRounds(FOLLOWER, queue=self, outgoing=self.outgoing)
-        self.rounds.open()
+        self.rounds = SentRounds(FOLLOWER, self)
+        self.rounds.is_open = True
         self.rounds.measure_room()
 
     @property
@@ -61,17 +58,11 @@ class Stream:
         for each in partitions:
             each.next_offset += 1
             held = HeldBatches(b"records", each.next_offset - 1, each.next_offset, 0, 7)
-            part = RoundPart(each.leadership, each.step, b"header ", held, [each], missing=1)
-            self.rounds.slot.joined[each] = part
-        self.outgoing.send()
-
-    def append(self):
-        """Return whether the append waits for a round."""
-        return self.outgoing.add("log", frozenset({FOLLOWER}), 1)
+            self.rounds.joined[each] = RoundPart(each, each.leadership, b"header ", held, 1, [each])
+        self.rounds.send()
 
 
-@in_virtual_time
-async def test_round_has_the_next_number_its_own_parts_and_all_new_high_watermarks():
+def test_round_has_the_next_number_its_own_parts_and_all_new_high_watermarks():
     stream, web, mail, idle = Stream(), Progress(1, 10), Progress(2, 20), Progress(3, 30)
     stream.send(web, mail)
     stream.updated.append(idle)
@@ -87,55 +78,28 @@ async def test_round_has_the_next_number_its_own_parts_and_all_new_high_watermar
     assert [each.sent_high_watermark for each in (web, mail, idle)] == [10, 20, 30]
 
 
-@in_virtual_time
-async def test_follower_without_parts_is_sent_nothing_and_does_not_delay_the_next_round():
-    stream = Stream()
-
-    stream.send()
-    stream.append()
-
-    assert (stream.messages, stream.outgoing.due_count) == ([], 1)
-
-
-@in_virtual_time
-async def test_next_round_is_due_when_the_last_round_in_flight_is_acknowledged():
-    stream, web, due = Stream(), Progress(1), []
-    stream.send(web)
-    stream.send(web)
-    stream.append()
-
-    for number in (1, 2):
-        stream.rounds.acknowledge(number, [], 0)
-        due.append(stream.outgoing.due_count)
-
-    assert due == [0, 1]
-
-
-@in_virtual_time
-async def test_partitions_join_no_round_while_the_most_rounds_are_in_flight():
+def test_partitions_join_no_round_while_the_most_rounds_are_in_flight():
     stream, web, may_join = Stream(), Progress(1), []
     for _ in range(ROUNDS_IN_FLIGHT_MAX):
         stream.send(web)
-        may_join.append(stream.rounds.slot.has_room)
+        may_join.append(stream.rounds.has_room)
     assert may_join == [True] * (ROUNDS_IN_FLIGHT_MAX - 1) + [False]
 
     stream.rounds.acknowledge(1, [], 0)
 
-    assert stream.rounds.slot.has_room
+    assert stream.rounds.has_room
 
 
 @pytest.mark.parametrize("spare_bytes", [0, 1])
-@in_virtual_time
-async def test_partitions_join_no_round_after_the_credit_is_used_up(spare_bytes):
+def test_partitions_join_no_round_after_the_credit_is_used_up(spare_bytes):
     stream = Stream(credit_bytes=len(PART) + spare_bytes)
 
     stream.send(Progress(1))
 
-    assert stream.rounds.slot.has_room == bool(spare_bytes)
+    assert stream.rounds.has_room == bool(spare_bytes)
 
 
-@in_virtual_time
-async def test_acknowledgement_advances_the_partitions_that_it_does_not_exclude():
+def test_acknowledgement_advances_the_partitions_that_it_does_not_exclude():
     stream, web, mail = Stream(), Progress(1), Progress(2)
     stream.send(web, mail)
 
@@ -149,8 +113,7 @@ async def test_acknowledgement_advances_the_partitions_that_it_does_not_exclude(
     ("excluded", "durable_ends"),
     [([1], [0, 2, 3]), ([2], [1, 1, 3]), ([3], [1, 2, 2]), ([1, 2, 3], [0, 0, 0])],
 )
-@in_virtual_time
-async def test_acknowledgement_of_several_rounds_excludes_each_part_from_its_own_round(
+def test_acknowledgement_of_several_rounds_excludes_each_part_from_its_own_round(
     excluded, durable_ends
 ):
     stream, web, mail = Stream(), Progress(1), Progress(2)
@@ -164,8 +127,7 @@ async def test_acknowledgement_of_several_rounds_excludes_each_part_from_its_own
 
 
 @pytest.mark.parametrize("number", [0, 1, 4])
-@in_virtual_time
-async def test_acknowledgement_of_a_round_that_is_not_in_flight_is_rejected(number):
+def test_acknowledgement_of_a_round_that_is_not_in_flight_is_rejected(number):
     stream, web = Stream(), Progress(1)
     for _ in range(3):
         stream.send(web)
@@ -175,15 +137,11 @@ async def test_acknowledgement_of_a_round_that_is_not_in_flight_is_rejected(numb
         stream.rounds.acknowledge(number, [], 0)
 
 
-@in_virtual_time
-async def test_nothing_waits_for_a_closed_stream_and_nothing_joins_it():
+def test_nothing_waits_for_a_closed_stream_and_nothing_joins_it():
     stream, web = Stream(), Progress(1)
     stream.send(web)
-    assert stream.append()
 
     stream.rounds.close(50)
-
-    assert (web.reported, stream.outgoing.due_count, stream.append()) == ([(0, 50)], 1, False)
-    assert not stream.rounds.slot.has_room
     stream.rounds.measure_room()
-    assert not stream.rounds.slot.has_room
+
+    assert (web.reported, stream.rounds.has_room) == ([(0, 50)], False)

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from ottla.cluster.partitions.follower_rounds import Deferral, FollowerRounds
+from ottla.cluster.rounds.deferral import Deferral, FollowerRounds
 from ottla.replication.follower import LeaderOutOfRange, LinkOpened, PartitionFollower
 from ottla.storage.journal.entries import NO_EPOCH, Part
 

@@ -1,6 +1,6 @@
 """A thread that syncs the segments of logs while the event loop appends to them.
 
-This handles data that bypasses the journal (:mod:`ottla.cluster.partitions.flusher`). While the
+This handles data that bypasses the journal (:mod:`ottla.cluster.rounds.flusher`). While the
 disk works on one round, requests for the next accumulate, and that round covers them all with one
 sync per log.
 

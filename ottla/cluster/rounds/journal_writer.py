@@ -11,7 +11,7 @@ from concurrent.futures import Executor
 from functools import partial
 from typing import Final, TypeAlias
 
-from ottla.cluster.partitions.round_cycle import JournalFull, WriteFailed, WriteOutcome, Written
+from ottla.cluster.rounds.cycle import JournalFull, WriteFailed, WriteOutcome, Written
 from ottla.runtime.disk_waits import DiskWait
 from ottla.runtime.scheduler import running_scheduler
 from ottla.runtime.worker import Nothing, Rounds, Worker

@@ -19,16 +19,19 @@ releases no entry until its records are synced in their logs.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping
 from operator import attrgetter
 from typing import Final, Protocol
 
 from msgspec import Struct, field
 
-from ottla.cluster.partitions.log_flushes import LogFlushes
-from ottla.cluster.partitions.write_behind import WRITE_BEHIND_BYTES, WriteBehind
+from ottla.cluster.rounds.deferral import FollowerRounds
+from ottla.cluster.rounds.log_flushes import LogFlushes
+from ottla.cluster.rounds.messages import RoundRow
+from ottla.cluster.rounds.write_behind import WRITE_BEHIND_BYTES, WriteBehind
+from ottla.model.ids import Offset
 from ottla.runtime.files import Buffer
-from ottla.storage.journal.entries import Part
+from ottla.storage.journal.entries import Part, parts_in
 
 UNAPPLIED_BYTES_MAX: Final = 4 * WRITE_BEHIND_BYTES
 """Bytes that may collect during one pass over the logs. Beyond them, parts are appended at once."""
@@ -48,6 +51,16 @@ class Replica(Protocol):
     def handle(self) -> int:
         """The replica's number in the call to its leader."""
 
+    @property
+    def rounds(self) -> FollowerRounds:
+        """Decides which parts it accepts."""
+
+    def excluded(self, part: Part, generation: int, high_watermark: Offset) -> None:
+        """Handle a part that its round does not acknowledge like any other batches."""
+
+    def committed(self, generation: int, high_watermark: Offset) -> None:
+        """Handle a high watermark that came with a round of other partitions."""
+
     def journaled(self, part: Part) -> None:
         """Keep a part that is durable until it is applied."""
 
@@ -66,13 +79,29 @@ class ReceivedRound(Struct, eq=False):
     excluded: list[int] = field(default_factory=list)
     """The handles of the other parts."""
 
+    def distribute(
+        self, rows: Iterator[RoundRow], replicas: Mapping[int, Replica], *, has_room: bool
+    ) -> None:
+        """Let each replica accept its part, and give the others their high watermarks."""
+        parts = parts_in(self.body)
+        for part, (handle, generation, high_watermark) in zip(parts, rows, strict=False):
+            replica = replicas.get(handle)
+            if replica and has_room and replica.rounds.accepts(part, generation, high_watermark):
+                self.accepted[replica] = part
+                continue
+            self.excluded.append(handle)
+            if replica:
+                replica.excluded(part, generation, high_watermark)
+        for handle, generation, high_watermark in rows:
+            if replica := replicas.get(handle):
+                replica.committed(generation, high_watermark)
+
 
 class IncomingRounds:
     """The rounds of all leaders that one data directory has yet to journal. On the event loop."""
 
-    def __init__(self, *, begin: Callable[[], None], behind: WriteBehind) -> None:
-        """``begin`` has the flusher call :meth:`begin_write`; ``behind`` applies the parts."""
-        self._begin = begin
+    def __init__(self, behind: WriteBehind) -> None:
+        """``behind`` applies the parts."""
         self._behind = behind
         self._rounds: deque[ReceivedRound] = deque()
         self._writing = 0
@@ -84,9 +113,8 @@ class IncomingRounds:
         return self._behind.appended_bytes < UNAPPLIED_BYTES_MAX
 
     def add(self, received: ReceivedRound) -> None:
-        """Journal the parts that are accepted by the end of this callback, then acknowledge."""
+        """Let a round wait for the next entry."""
         self._rounds.append(received)
-        self._begin()
 
     def withdraw(self, replica: Replica) -> list[Part]:
         """Exclude a replica from the unacknowledged rounds, and return its parts, oldest first."""
@@ -121,8 +149,11 @@ class IncomingRounds:
             elif received.accepted:
                 buffers.append(received.body)
 
-    def end_write(self) -> None:
-        """Acknowledge the rounds of the entry: each part is durable, or was withdrawn."""
+    def end_write(self) -> bool:
+        """Acknowledge the entry's rounds, whose parts are durable or were withdrawn.
+
+        Returns whether other rounds wait.
+        """
         count, self._writing = self._writing, 0
         for _ in range(count):
             received = self._rounds.popleft()
@@ -131,5 +162,4 @@ class IncomingRounds:
             if received.accepted:
                 self._behind.add_all(map(_LOG_OF, received.accepted), received.body.nbytes)
             received.acknowledge(received)
-        if self._rounds:
-            self._begin()
+        return bool(self._rounds)

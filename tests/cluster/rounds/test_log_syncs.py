@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from ottla.cluster.partitions.log_syncs import SYNC_THREADS, LogSyncs
+from ottla.cluster.rounds.log_syncs import SYNC_THREADS, LogSyncs
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
 from tests.cluster.world import Counted, until

@@ -5,13 +5,13 @@ import errno
 
 import pytest
 
-from ottla.cluster.partitions.incoming_rounds import ReceivedRound
-from ottla.cluster.partitions.journal_checkpoints import JOURNAL_PARTS_MAX
+from ottla.cluster.rounds.incoming import ReceivedRound
+from ottla.cluster.rounds.journal_checkpoints import JOURNAL_PARTS_MAX
 from ottla.model.errors import StorageError
 from ottla.model.limits import WRITE_BEHIND_INTERVAL_MS
 from ottla.model.metadata_levels import JOURNAL
 from ottla.simulation.loop import let_pass
-from tests.cluster.partitions.test_flusher_steps import LARGE, Hosted, Site
+from tests.cluster.rounds.test_flusher_steps import LARGE, Hosted, Site
 from tests.virtual_time import in_virtual_time
 
 
@@ -99,10 +99,11 @@ async def test_received_round_is_acknowledged_with_its_part_journaled_or_withdra
     level, is_journaled
 ):
     site, acknowledged = await started(), []
-    site.level, replica = level, Replica(site.host())
+    site.flusher.set_metadata_level(level)
+    replica = Replica(site.host())
     received = ReceivedRound(1, memoryview(b"body"), acknowledged.append, {replica: "part"})
 
-    site.flusher.incoming.add(received)
+    site.flusher.receive(received)
     await let_pass(1)
 
     assert acknowledged == [received]
@@ -115,7 +116,8 @@ async def test_received_round_is_acknowledged_with_its_part_journaled_or_withdra
 @in_virtual_time
 async def test_without_the_journal_an_append_during_a_sync_is_written_at_once():
     site = await started()
-    site.level, site.syncer.is_held, hosted = JOURNAL - 1, True, site.host()
+    site.flusher.set_metadata_level(JOURNAL - 1)
+    site.syncer.is_held, hosted = True, site.host()
 
     for _ in range(2):
         hosted.write()
@@ -127,7 +129,7 @@ async def test_without_the_journal_an_append_during_a_sync_is_written_at_once():
 @in_virtual_time
 async def test_tail_of_a_synced_log_is_dropped_from_memory():
     site = await started()
-    site.level = JOURNAL - 1
+    site.flusher.set_metadata_level(JOURNAL - 1)
     hosted = await site.journaled()
 
     await let_pass(WRITE_BEHIND_INTERVAL_MS)
@@ -225,7 +227,7 @@ async def test_checkpoint_begins_at_the_most_parts_and_restarts_the_count():
     for _ in range(2):
         for first in range(2, JOURNAL_PARTS_MAX, len(replicas)):
             accepted = dict.fromkeys(replicas[: JOURNAL_PARTS_MAX - first])
-            site.flusher.incoming.add(ReceivedRound(1, memoryview(b"x"), id, accepted))
+            site.flusher.receive(ReceivedRound(1, memoryview(b"x"), id, accepted))
         for _ in range(2):
             hosted.write()
             await let_pass(1)
@@ -333,7 +335,7 @@ class Following(Hosted):
 @in_virtual_time
 async def test_stop_delivers_the_syncs_of_the_parts_that_it_applies():
     site = await started()
-    following = Following(site.flusher, 1)
+    following = Following(site, 1)
 
     site.flusher.stop()
     await site.running
@@ -367,7 +369,7 @@ def test_bug_in_a_callback_during_the_stop_reaches_the_event_loop():
     async def stop_during_a_round():
         site = await started()
         site.flusher.stop()
-        Buggy(site.flusher, 1).write()
+        Buggy(site, 1).write()
         await let_pass(1)
 
     with pytest.raises(ZeroDivisionError):

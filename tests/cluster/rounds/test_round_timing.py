@@ -1,27 +1,20 @@
-"""When rounds begin, what they carry, and when tails are written, in virtual time."""
+"""What the rounds of a follower carry, and when tails are written, in virtual time."""
 
 import asyncio
 from types import SimpleNamespace
 
 import pytest
 
-from ottla.cluster.partitions.commit_waiters import CommitWaiters
-from ottla.cluster.partitions.incoming_rounds import (
+from ottla.cluster.partitions.readers import Readers, Watch, Watchlist
+from ottla.cluster.rounds.commit_waiters import CommitWaiters
+from ottla.cluster.rounds.incoming import (
     UNAPPLIED_BYTES_MAX,
     IncomingRounds,
     ReceivedRound,
 )
-from ottla.cluster.partitions.journal_writer import JournalWriter
-from ottla.cluster.partitions.log_flushes import LogFlushes
-from ottla.cluster.partitions.outgoing_rounds import (
-    BUSY_WAITS_MAX,
-    WAIT_MAX_S,
-    WAITING_BYTES_MAX,
-    OutgoingRounds,
-)
-from ottla.cluster.partitions.readers import Readers, Watch, Watchlist
-from ottla.cluster.partitions.round_overlap import WINDOW_S, WINDOWS_IN_A_ROW
-from ottla.cluster.partitions.write_behind import WRITE_BEHIND_BYTES, WriteBehind
+from ottla.cluster.rounds.journal_writer import JournalWriter
+from ottla.cluster.rounds.log_flushes import LogFlushes
+from ottla.cluster.rounds.write_behind import WRITE_BEHIND_BYTES, WriteBehind
 from ottla.model.errors import DiskFullError, StorageError, ThrottlingQuotaExceededError
 from ottla.model.limits import WRITE_BEHIND_INTERVAL_MS
 from ottla.runtime.purgatory import Outcome
@@ -32,9 +25,6 @@ from ottla.storage.log_config import LogConfig
 from tests.virtual_time import in_virtual_time
 
 CLOCK = SimpleNamespace(now_ms=now_ms)
-ONE, TWO, BOTH = frozenset({1}), frozenset({2}), frozenset({1, 2})
-ROUND_MS = round(WINDOW_S * 1000) + 1
-DISTANT_MS = WINDOWS_IN_A_ROW * ROUND_MS
 
 
 class Log:
@@ -46,9 +36,6 @@ class Log:
         self.log = self.listener = self.flushes = self
         self.config, self.failure = LogConfig(**settings), failure
         self.calls, self.has_tail, self.unflushed_records = [], True, 0
-
-    def replicate(self):
-        self.calls.append("replicate")
 
     def journaled(self, part):
         self.calls.append(part)
@@ -66,146 +53,6 @@ class Log:
         return high_watermark - 1
 
 
-# --- A leader's rounds ---
-
-
-class Stream:
-    has_parts = True
-
-    def send(self):
-        return self.has_parts
-
-
-def outgoing_with_busy_follower():
-    """Follower 1 has not acknowledged its last round; follower 2 was sent none."""
-    begun, busy, idle = [], Stream(), Stream()
-    rounds = OutgoingRounds(
-        begin=lambda: begun.append(now_ms()), request=lambda log: log.calls.append("flush")
-    )
-    idle.has_parts = False
-    rounds.add_stream(1, busy)
-    rounds.add_stream(2, idle)
-    rounds.send()
-    return rounds, begun, busy
-
-
-async def outgoing_with_distant_follower(*, in_flight=1):
-    """Follower 1 took a whole window for each round, and has just been sent more."""
-    rounds, begun, _ = outgoing_with_busy_follower()
-    for count in [1] * (WINDOWS_IN_A_ROW - 1) + [in_flight]:
-        await let_pass(ROUND_MS)
-        for _ in range(count):
-            rounds.send()
-        rounds.acknowledged(1, count)
-    return rounds, begun
-
-
-@pytest.mark.parametrize(
-    ("in_flight", "after_ms", "due_ms"), [(1, 0, 2), (1, 7, 7), (20, 0, 10), (200, 0, 50)]
-)
-@in_virtual_time
-async def test_rounds_to_a_distant_follower_overlap_the_less_the_more_are_in_flight(
-    in_flight, after_ms, due_ms
-):
-    rounds, begun = await outgoing_with_distant_follower(in_flight=in_flight)
-    await let_pass(after_ms)
-
-    rounds.add(Log(), BOTH, 1)
-    await let_pass(60)
-
-    assert begun == [DISTANT_MS + due_ms]
-
-
-@in_virtual_time
-async def test_round_that_has_begun_leaves_no_timer_for_the_next():
-    rounds, begun = await outgoing_with_distant_follower()
-    rounds.add(Log(), ONE, 1)
-
-    rounds.take(even_if_not_due=True)
-    await let_pass(10)
-
-    assert begun == []
-
-
-@pytest.mark.parametrize(("size_bytes", "may_precede"), [(1, True), (WAITING_BYTES_MAX, False)])
-@in_virtual_time
-async def test_only_a_small_round_precedes_the_journal(size_bytes, may_precede):
-    rounds, _ = await outgoing_with_distant_follower()
-
-    rounds.add(Log(), TWO, size_bytes)
-
-    assert rounds.may_precede_journal == may_precede
-
-
-@in_virtual_time
-async def test_broker_that_is_busy_with_writes_waits_longer_before_it_overlaps_rounds():
-    (rounds, begun, _), scheduler = outgoing_with_busy_follower(), running_scheduler()
-    rounds.add(Log(), ONE, 1)
-
-    for _ in range(100):
-        scheduler.lanes[Work.WRITE].run(lambda: scheduler.charge(0.005))
-        await let_pass(10)
-
-    assert begun == [round((1 + BUSY_WAITS_MAX) * WAIT_MAX_S * 1000)]
-
-
-@pytest.mark.parametrize(
-    "release",
-    [
-        lambda rounds, _: rounds.acknowledged(1),
-        lambda rounds, stream: rounds.remove_stream(1, stream),
-        lambda rounds, _: rounds.add_stream(1, Stream()),
-        lambda rounds, _: rounds.add(Log(), TWO, 0),
-        lambda rounds, _: rounds.add(Log(), ONE, 1),
-    ],
-    ids=["acknowledged", "stream ends", "new stream", "idle follower", "size"],
-)
-@in_virtual_time
-async def test_appends_wait_for_a_busy_follower_until_something_begins_their_round(release):
-    (rounds, begun, stream), log = outgoing_with_busy_follower(), Log()
-    assert rounds.add(log, BOTH, WAITING_BYTES_MAX - 1)
-    rounds.acknowledged(2)
-    rounds.remove_stream(1, Stream())
-    assert (begun, rounds.due_count, rounds.take(even_if_not_due=False)) == ([], 0, {})
-
-    release(rounds, stream)
-
-    assert (begun, rounds.due_count > 0) == ([0], True)
-    assert log in rounds.take(even_if_not_due=False)
-
-
-@in_virtual_time
-async def test_next_round_starts_afresh_and_has_its_own_deadline():
-    rounds, begun, _ = outgoing_with_busy_follower()
-    rounds.add(Log(), TWO, 1)
-    rounds.take(even_if_not_due=False)
-    await let_pass(30)
-
-    rounds.add(Log(), ONE, WAITING_BYTES_MAX - 1)
-    rounds.acknowledged(2)
-    await let_pass(10)
-    rounds.add(Log(), ONE, 0)
-    await let_pass(50)
-
-    assert begun == [0, 80]
-    assert not rounds.add(Log(), frozenset({3}), 0)
-
-
-@pytest.mark.parametrize(("is_closed", "calls"), [(False, ["replicate", "flush"]), (True, [])])
-@in_virtual_time
-async def test_journal_that_hangs_does_not_keep_records_from_the_followers(is_closed, calls):
-    (rounds, _, _), log = outgoing_with_busy_follower(), Log()
-    rounds.add(log, ONE, 1)
-    await let_pass(95)
-    assert log.calls == []
-    if is_closed:
-        rounds.close()
-
-    await let_pass(10)
-
-    assert log.calls == calls
-
-
 # --- A follower's rounds ---
 
 
@@ -218,26 +65,26 @@ def part_of(content):
 async def test_entry_takes_the_rounds_that_fit_but_at_least_one_and_the_rest_follow(
     room_bytes, count
 ):
-    begun, acknowledged, buffers, logs, replica = [], [], [], [], Log()
+    acknowledged, buffers, logs, replica = [], [], [], Log()
     behind = WriteBehind(apply=None, failed=None)
-    rounds = IncomingRounds(begin=lambda: begun.append(True), behind=behind)
+    rounds = IncomingRounds(behind)
     for number in (1, 2):
         rounds.add(
             ReceivedRound(number, memoryview(b"body"), acknowledged.append, {replica: number})
         )
 
     rounds.begin_write(buffers, logs, room_bytes=room_bytes)
-    rounds.end_write()
+    others_wait = rounds.end_write()
 
     assert (buffers, logs) == ([b"body"] * count, [replica] * count)
     assert [each.number for each in acknowledged] == replica.calls == [1, 2][:count]
-    assert (len(begun), behind.appended_bytes) == (4 - count, 4 * count)
+    assert (others_wait, behind.appended_bytes) == (count == 1, 4 * count)
 
 
 @in_virtual_time
 async def test_withdrawn_part_is_left_out_of_the_entry_and_empty_rounds_write_nothing():
     behind, stays, leaves, buffers = WriteBehind(apply=None, failed=None), Log(), Log(), []
-    rounds = IncomingRounds(begin=lambda: None, behind=behind)
+    rounds = IncomingRounds(behind)
     accepted = {stays: part_of(b"a"), leaves: part_of(b"b")}
     rounds.add(received := ReceivedRound(1, memoryview(b"ab"), str, accepted))
     rounds.add(ReceivedRound(2, memoryview(b"c"), str))
@@ -256,7 +103,7 @@ async def test_withdrawn_part_is_left_out_of_the_entry_and_empty_rounds_write_no
 @in_virtual_time
 async def test_withdrawal_excludes_a_replica_from_every_round_also_during_its_write():
     replica, acknowledged = Log(), []
-    rounds = IncomingRounds(begin=lambda: None, behind=WriteBehind(apply=None, failed=None))
+    rounds = IncomingRounds(WriteBehind(apply=None, failed=None))
     for number in (1, 2):
         rounds.add(ReceivedRound(number, memoryview(b"a"), acknowledged.append, {replica: number}))
     rounds.begin_write([], [], room_bytes=99)

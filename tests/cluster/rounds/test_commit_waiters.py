@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from ottla.cluster.partitions.commit_waiters import CommitWaiters
+from ottla.cluster.rounds.commit_waiters import CommitWaiters
 from ottla.model.errors import StorageError, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicPartition
 from ottla.runtime.purgatory import Outcome

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.cluster.partitions.round_cycle import (
+from ottla.cluster.rounds.cycle import (
     GATHER_MAX_S,
     Gather,
     JournalFull,

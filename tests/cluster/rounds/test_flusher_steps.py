@@ -8,9 +8,10 @@ from uuid import UUID
 
 import pytest
 
-from ottla.cluster.partitions.flusher import JOURNAL_ENTRY_BYTES_MAX, Flusher
-from ottla.cluster.partitions.log_syncs import LogSyncs
-from ottla.cluster.partitions.round_cycle import GATHER_MAX_S
+from ottla.cluster.rounds.cycle import GATHER_MAX_S
+from ottla.cluster.rounds.flusher import JOURNAL_ENTRY_BYTES_MAX, Flusher
+from ottla.cluster.rounds.log_syncs import LogSyncs
+from ottla.cluster.rounds.outgoing import WAIT_MAX_S
 from ottla.model.errors import DiskFullError, StorageError
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX, WRITE_BEHIND_INTERVAL_MS
 from ottla.model.metadata_levels import JOURNAL, JOURNAL_WITNESS
@@ -59,15 +60,39 @@ class Stepped:
                 self.ended.set_exception(error)
 
 
-class Hosted(World):
-    """A log with one synced record, and its partition."""
+class Leader:
+    def __init__(self, log_end_offset):
+        self.note_appended(log_end_offset)
 
-    def __init__(self, flusher, number, **settings):
+    def note_appended(self, log_end_offset):
+        self.log_end_offset = log_end_offset
+
+
+class Follower:
+    """Stands for the rounds that a follower was sent. It acknowledges none."""
+
+    def __init__(self, follower=1):
+        self.follower, self.joined, self.in_flight = follower, {}, []
+
+    def send(self):
+        self.in_flight.append(self.joined)
+        self.joined = {}
+
+    def close(self, _now_ms):
+        self.in_flight.clear()
+
+
+class Hosted(World):
+    """A log with one synced record; is also its partition, and its place in a follower's stream."""
+
+    def __init__(self, site, number, **settings):
         super().__init__(**settings)
         self.append()
         self.log.flush()
         self.told, self.parts, self.applied, self.bug = [], [], 0, None
-        self.flusher, self.flushes = flusher, flusher.attach(self.log, UUID(int=number), self)
+        self.site, self.flusher = site, site.flusher
+        self.leadership, self.watchers = Leader(self.log.log_end_offset), [self]
+        self.flushes = self.flusher.attach(self.log, UUID(int=number), self)
         self.disk.counts.clear()
 
     def write(self, *batches):
@@ -76,7 +101,7 @@ class Hosted(World):
 
     def lead(self, *batches):
         self.append(*batches)
-        self.flusher.outgoing.add(self.flushes, FOLLOWER, 1)
+        self.flusher.add(self.flushes, FOLLOWER, 1)
 
     def flushed(self, end_offset):
         self.told.append(end_offset)
@@ -84,11 +109,20 @@ class Hosted(World):
     def flush_failed(self, error):
         self.told.append(type(error))
 
-    def replicate(self, part=None):
-        self.parts.append(part is not None)
+    def replicate(self):
+        self.parts.append(False)
+        self.leadership.note_appended(self.log.log_end_offset)
 
-    def replicate_ahead(self):
-        self.parts.append("ahead")
+    def join(self, part):
+        self.parts.append(True if part.missing else "ahead")
+        self.site.follower.joined[self] = part
+        return False
+
+    def journaled(self, _leader, end_offset):
+        self.told.append(end_offset)
+
+    def commit(self, *_step):
+        pass
 
     def apply_journaled(self):
         self.applied += 1
@@ -102,10 +136,10 @@ class Hosted(World):
 
 
 class Site:
-    """A running flusher; is also its counters, and the stream of a follower."""
+    """A running flusher; is also its counters."""
 
     def __init__(self, sizes=(8_192, 8_192), step_s=0):
-        self.disk, self.level, self.rounds, self.sent = new_disk(), JOURNAL, [], 0
+        self.disk, self.rounds, self.follower = new_disk(), [], Follower()
         self.journal, self._numbers, ticks = grown(self.disk, sizes), count(1), count(1)
         self.writer, self.syncer = Stepped(), Stepped()
         stopwatch = lambda: next(ticks) * step_s  # noqa: E731
@@ -113,14 +147,12 @@ class Site:
         self.flusher = Flusher(
             instruments=self, syncs=syncs, worker=self.writer, stopwatch=stopwatch
         )
-        self.flusher.use_journal(
-            self.journal, [], metadata_level=lambda: self.level, grower=Threads()
-        )
-        self.flusher.outgoing.add_stream(1, self)
+        self.flusher.use_journal(self.journal, [], metadata_level=JOURNAL, grower=Threads())
+        self.flusher.add_follower(self.follower)
         self.running = asyncio.create_task(self.flusher.run())
 
     def host(self, **settings):
-        return Hosted(self.flusher, next(self._numbers), **settings)
+        return Hosted(self, next(self._numbers), **settings)
 
     async def journaled(self):
         (hosted := self.host()).write()
@@ -130,9 +162,9 @@ class Site:
     def flush_round_finished(self, *, logs, seconds):
         self.rounds.append((logs, seconds))
 
-    def send(self):
-        self.sent += 1
-        return True
+    @property
+    def sent(self):
+        return len(self.follower.in_flight)
 
     def needed(self):
         return sum(map(len, read_journal(DATA, file_system=self.disk).parts.values()))
@@ -197,6 +229,69 @@ async def test_only_an_overlapping_round_is_sent_during_a_write_and_is_durable_a
     assert (led.told, site.sent) == ([2], 1)
 
 
+async def waiting_for_its_follower(site):
+    (led := site.host()).lead()
+    await let_pass(1)
+    led.lead()
+    await let_pass(1)
+    assert led.parts == [True]
+    return led
+
+
+@pytest.mark.parametrize(
+    ("change", "is_begun"),
+    [
+        (lambda site: site.flusher.remove_follower(site.follower, 0), True),
+        (lambda site: site.flusher.add_follower(Follower()), True),
+        (lambda site: site.flusher.remove_follower(Follower(), 0), False),
+    ],
+    ids=["stream ends", "new stream", "earlier stream ends"],
+)
+@in_virtual_time
+async def test_appends_do_not_wait_for_the_rounds_of_a_stream_that_is_gone(change, is_begun):
+    led = await waiting_for_its_follower(site := Site())
+
+    change(site)
+    await let_pass(1)
+
+    assert led.told == ([2, 3] if is_begun else [2])
+
+
+@in_virtual_time
+async def test_follower_without_parts_is_sent_nothing_and_does_not_delay_the_next_round():
+    site, idle = Site(), Follower(2)
+    site.flusher.add_follower(idle)
+    led = await waiting_for_its_follower(site)
+
+    assert site.flusher.add(led.flushes, frozenset({2}), 1)
+    await let_pass(1)
+
+    assert (led.told, idle.in_flight) == ([2, 3], [])
+
+
+@in_virtual_time
+async def test_append_waits_for_no_round_if_its_followers_read_none():
+    site = Site()
+
+    assert not site.flusher.add(site.host().flushes, frozenset({3}), 1)
+
+
+@in_virtual_time
+async def test_journal_that_hangs_does_not_keep_records_from_the_followers():
+    site = Site()
+    site.writer.is_held = True
+    led = await waiting_for_its_follower(site)
+    await let_pass(2 * WAIT_MAX_S * 1000 - 5)
+    assert led.parts == [True]
+
+    await let_pass(10)
+    assert led.parts == [True, False]
+    site.writer.resume()
+    await let_pass(1)
+
+    assert led.told == [2, 3]
+
+
 @in_virtual_time
 async def test_append_that_the_journal_takes_anyway_does_not_wait_for_its_round():
     site = Site()
@@ -243,7 +338,8 @@ async def test_led_log_that_the_journal_cannot_take_is_replicated_and_synced_if_
     is_durable,
 ):
     site = Site()
-    led, site.level = site.host(), JOURNAL - 1
+    led = site.host()
+    site.flusher.set_metadata_level(JOURNAL - 1)
     led.lead()
     if is_durable:
         led.log.write_behind()
@@ -318,7 +414,7 @@ async def test_barrier_that_is_given_up_does_not_disturb_its_round():
 @in_virtual_time
 async def test_journal_gets_its_witness_at_its_level(level):
     site = Site()
-    site.level = level
+    site.flusher.set_metadata_level(level)
 
     assert site.journal.may_have_witness() == (level == JOURNAL_WITNESS)
 

@@ -1,6 +1,6 @@
 """Decides when a round begins, is durable and has failed, as a state machine without I/O.
 
-A data directory has one round at a time. :mod:`ottla.cluster.partitions.flusher` is the shell::
+A data directory has one round at a time. :mod:`ottla.cluster.rounds.flusher` is the shell::
 
                                           ┌─► DURABLE ──┐
     IDLE ─► GATHERING ─► begin ─► WRITING ┼─► DIVERTED ─┼─► IDLE, or GATHERING if work has
