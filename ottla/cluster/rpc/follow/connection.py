@@ -64,7 +64,7 @@ class Connection(asyncio.Protocol):
     @property
     def has_ended(self) -> bool:
         """Whether no further message arrives or is sent."""
-        return self.is_lost or self.framing.has_ended
+        return self.framing.has_ended
 
     # --- The call ---
 
@@ -74,7 +74,7 @@ class Connection(asyncio.Protocol):
         self._flush()
 
     def send(self, message: bytes) -> None:
-        if not self.has_ended:
+        if not self.framing.has_ended:
             self.framing.send(message)
             self._flush()
 
@@ -131,16 +131,19 @@ class Connection(asyncio.Protocol):
         except BaseException as error:  # noqa: BLE001 -- raised by receive, in its task
             self._handle, self._handle_error = None, error
         self.framing.replenish()
-        self._flush()
+        if self.framing.output:
+            self._flush()
 
     def _flush(self) -> None:
-        output, transport = self.framing.take_output(), self._transport
-        if not output or transport is None or transport.is_closing():
+        output, transport = self.framing.output, self._transport
+        if transport is None:
             return
-        if sum(map(len, output)) <= _JOINED_BYTES_MAX:
-            transport.write(b"".join(output))
-        else:
-            transport.writelines(output)
+        if not transport.is_closing():
+            if sum(map(len, output)) <= _JOINED_BYTES_MAX:
+                transport.write(b"".join(output))
+            else:
+                transport.writelines(output.copy())
+        output.clear()
 
     def _abort(self) -> None:
         self.framing.end()
@@ -176,7 +179,7 @@ class Connection(asyncio.Protocol):
         if framing.has_ended:
             return
         try:
-            framing.receive(data)
+            has_news = framing.receive(data)
             if not self._is_paused:
                 framing.replies = 0
             elif framing.replies > UNREAD_REPLIES_MAX:
@@ -185,8 +188,10 @@ class Connection(asyncio.Protocol):
             self.is_invalid, self.failure = True, f"invalid HTTP/2: {error}"
             framing.messages.clear()
             framing.end(is_violation=True)
+            has_news = True
         self._deliver()
-        self._wake()
+        if has_news or self._handle is None:
+            self._wake()
 
     def pause_writing(self) -> None:
         self._is_paused = True
@@ -199,6 +204,7 @@ class Connection(asyncio.Protocol):
         if not self.has_ended:
             self.failure = f"the connection was lost: {exc}" if exc else "the peer has disconnected"
         self.is_lost, self._transport = True, None
+        self.framing.end()
         if self._timer is not None:
             self._timer.cancel()
         self._wake()

@@ -1,7 +1,7 @@
 """HTTP/2 for a connection that has one gRPC call, as a state machine without I/O.
 
 The shell passes received bytes to :meth:`Framing.receive`, takes complete messages from
-:attr:`Framing.messages`, and writes :meth:`Framing.take_output` after every input::
+:attr:`Framing.messages`, and writes :attr:`Framing.output` after every input::
 
     client ── preface, SETTINGS ──►  ◄── SETTINGS ── server
            ── HEADERS ────────────►  ◄── HEADERS
@@ -19,7 +19,7 @@ must stop while there are any.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Sequence
 from enum import IntEnum
 from struct import Struct
 from typing import Final, TypeAlias
@@ -39,6 +39,9 @@ FRAME_HEADER: Final = Struct(">IBI")
 MESSAGE_PREFIX: Final = Struct(">BI")
 """Whether the message is compressed, which is not offered, and its length."""
 
+_FRAME_HEADER_BYTES: Final = FRAME_HEADER.size
+_MESSAGE_PREFIX_BYTES: Final = MESSAGE_PREFIX.size
+_NOTHING: Final = memoryview(b"")
 _SETTING: Final = Struct(">HI")
 _NUMBER: Final = Struct(">I")
 _GOAWAY: Final = Struct(">II")
@@ -87,37 +90,28 @@ class FramingError(Exception):
     """The peer has violated HTTP/2 or gRPC, or exceeded a limit. The connection must be closed."""
 
 
-class _Splitter:
-    """Splits a stream of bytes into frames or messages, and joins the pieces of each only once."""
+class _Incomplete:
+    """A frame or a message that arrives in pieces, which are joined only once."""
 
-    __slots__ = ("_header_bytes", "_missing_bytes", "_payload_bytes", "_pieces")
+    __slots__ = ("_missing_bytes", "pieces")
 
-    def __init__(self, header_bytes: int, payload_bytes: Callable[[memoryview, int], int]) -> None:
-        """``payload_bytes`` reads and checks the length in the header at a position."""
-        self._header_bytes = header_bytes
-        self._payload_bytes = payload_bytes
-        self._pieces: list[Bytes] = []
+    def __init__(self) -> None:
+        self.pieces: list[Bytes] = []
         self._missing_bytes = 0
 
-    def split(self, data: memoryview) -> Iterator[memoryview]:
-        """Yield each frame or message that ``data`` completes, with its header."""
-        if self._pieces:
-            self._missing_bytes -= len(data)
-            if self._missing_bytes > 0:
-                # Small pieces are copied, because a view keeps its whole read in memory.
-                self._pieces.append(data if len(data) > KIB else bytes(data))
-                return
-            data, self._pieces = memoryview(b"".join([*self._pieces, data])), []
-        start, size_bytes = 0, len(data)
-        while start < size_bytes:
-            end = start + self._header_bytes
-            if end <= size_bytes:
-                end += self._payload_bytes(data, start)
-            if end > size_bytes:
-                self._pieces, self._missing_bytes = [data[start:]], end - size_bytes
-                return
-            yield data[start:end]
-            start = end
+    def keep(self, start: memoryview, size_bytes: int) -> None:
+        """Begin with the first bytes of something that has at least ``size_bytes``."""
+        self.pieces, self._missing_bytes = [start], size_bytes - len(start)
+
+    def add(self, data: memoryview) -> memoryview:
+        """Return all bytes so far once they are enough, and none before."""
+        # Small pieces are copied, because a view keeps its whole read in memory.
+        self.pieces.append(data if len(data) > KIB else bytes(data))
+        self._missing_bytes -= len(data)
+        if self._missing_bytes > 0:
+            return _NOTHING
+        pieces, self.pieces = self.pieces, []
+        return memoryview(b"".join(pieces))
 
 
 class Framing:
@@ -145,8 +139,7 @@ class Framing:
         self._frame_bytes_max = FRAME_BYTES_MAX if is_client else DEFAULT_FRAME_BYTES
         """A server keeps little for a caller that it has not authenticated yet."""
         self._missing_preface = b"" if is_client else PREFACE
-        self._frames = _Splitter(FRAME_HEADER.size, self._frame_bytes)
-        self._message_pieces = _Splitter(MESSAGE_PREFIX.size, self._message_bytes)
+        self._frame, self._message = _Incomplete(), _Incomplete()
         self._header_block: bytearray | None = None
         """The fragments of a block that CONTINUATION frames continue."""
         self._header_flags = 0
@@ -154,18 +147,16 @@ class Framing:
         self._stream = 0
         self._received_bytes = 0
         """The bytes of DATA that the peer has not been allowed to send again."""
-        self._connection_window = self._stream_window = DEFAULT_WINDOW_BYTES
+        self._sent_bytes = 0
+        self._connection_limit = self._stream_limit = self._limit = DEFAULT_WINDOW_BYTES
+        """How many bytes of DATA each window allows in total, and both together."""
         self._peer_initial_window = DEFAULT_WINDOW_BYTES
         self._peer_frame_bytes = DEFAULT_FRAME_BYTES
-        self._output: list[Bytes] = [PREFACE] if is_client else []
+        self.output: Final[list[Bytes]] = [PREFACE] if is_client else []
+        """The bytes to write, which the shell removes."""
         self._send_settings()
 
     # --- Sending ---
-
-    def take_output(self) -> list[Bytes]:
-        """Return the bytes to write."""
-        output, self._output = self._output, []
-        return output
 
     def send_headers(self, headers: Headers, *, are_trailers: bool = False) -> None:
         """Send the headers of the request or of the response, or the trailers that end the call."""
@@ -181,8 +172,15 @@ class Framing:
 
     def send(self, message: bytes) -> None:
         """Send a message after the earlier ones, as far as the peer's window allows."""
-        self.unsent.append(memoryview(MESSAGE_PREFIX.pack(0, len(message)) + message))
-        self._send_unsent()
+        payload = MESSAGE_PREFIX.pack(0, len(message)) + message
+        size_bytes = len(payload)
+        fits = size_bytes <= self._peer_frame_bytes and self._sent_bytes + size_bytes <= self._limit
+        if fits and not self.unsent:
+            self._sent_bytes += size_bytes
+            self._send_frame(DATA, 0, self._stream, payload)
+        else:
+            self.unsent.append(memoryview(payload))
+            self._send_unsent()
 
     def ping(self) -> None:
         """Ask the peer for a sign of life."""
@@ -206,15 +204,14 @@ class Framing:
     def _send_unsent(self) -> None:
         unsent = self.unsent
         while unsent:
-            room_bytes = min(self._connection_window, self._stream_window, self._peer_frame_bytes)
+            room_bytes = min(self._limit - self._sent_bytes, self._peer_frame_bytes)
             if room_bytes <= 0:
                 return
             payload = unsent.popleft()
             if len(payload) > room_bytes:
                 unsent.appendleft(payload[room_bytes:])
                 payload = payload[:room_bytes]
-            self._connection_window -= len(payload)
-            self._stream_window -= len(payload)
+            self._sent_bytes += len(payload)
             self._send_frame(DATA, 0, self._stream, payload)
 
     def _send_settings(self) -> None:
@@ -235,25 +232,37 @@ class Framing:
         self._send_frame(kind, flags, stream, payload)
 
     def _send_frame(self, kind: int, flags: int, stream: int, payload: Bytes) -> None:
-        self._output += (FRAME_HEADER.pack(len(payload) << 8 | kind, flags, stream), payload)
+        self.output.extend((FRAME_HEADER.pack(len(payload) << 8 | kind, flags, stream), payload))
 
     # --- Receiving ---
 
-    def receive(self, data: bytes) -> None:
-        """Process received bytes; raises :exc:`FramingError`."""
-        if self._missing_preface:
-            data = self._without_preface(data)
-        for frame in self._frames.split(memoryview(data)):
-            if self.has_ended:
-                return
-            length_and_kind, flags, stream = FRAME_HEADER.unpack_from(frame)
-            kind, payload = length_and_kind & 0xFF, frame[FRAME_HEADER.size :]
-            if (kind == CONTINUATION) != (self._header_block is not None):
-                raise FramingError(f"a frame of type {kind} is out of place in the headers")
-            if kind == DATA:
+    def receive(self, data: bytes) -> bool:
+        """Process received bytes; return whether they changed more than :attr:`messages`.
+
+        Raises :exc:`FramingError`.
+        """
+        rest = memoryview(self._without_preface(data) if self._missing_preface else data)
+        if self._frame.pieces:
+            rest = self._frame.add(rest)
+        has_news = False
+        while rest and not self.has_ended:
+            if len(rest) < _FRAME_HEADER_BYTES:
+                self._frame.keep(rest, _FRAME_HEADER_BYTES)
+                break
+            length_and_kind, flags, stream = FRAME_HEADER.unpack_from(rest)
+            size_bytes, kind = length_and_kind >> 8, length_and_kind & 0xFF
+            if size_bytes > self._frame_bytes_max or not self.is_established:
+                self._check_frame(rest, kind, size_bytes)
+            if (end := _FRAME_HEADER_BYTES + size_bytes) > len(rest):
+                self._frame.keep(rest, end)
+                break
+            payload, rest = rest[_FRAME_HEADER_BYTES:end], rest[end:]
+            if kind == DATA and self._header_block is None:
                 self._on_data(flags, stream & _LOW_31_BITS, payload)
             else:
                 self._on_other_frame(kind, flags, stream & _LOW_31_BITS, payload)
+                has_news = True
+        return has_news or self.has_ended
 
     def _without_preface(self, data: bytes) -> bytes:
         expected = self._missing_preface
@@ -262,43 +271,44 @@ class Framing:
         self._missing_preface = expected[len(data) :]
         return data[len(expected) :]
 
-    def _frame_bytes(self, data: memoryview, start: int) -> int:
-        size_bytes, kind = divmod(_NUMBER.unpack_from(data, start)[0], 0x100)
+    def _check_frame(self, start: memoryview, kind: int, size_bytes: int) -> None:
         if not self.is_established and kind != SETTINGS:
-            raise FramingError(f"the connection starts with {bytes(data[start : start + 32])!r}")
+            raise FramingError(f"the connection starts with {bytes(start[:32])!r}")
         if size_bytes > self._frame_bytes_max:
             raise FramingError(
                 f"a frame has {size_bytes} bytes, and the limit is {self._frame_bytes_max}"
             )
-        return int(size_bytes)
 
-    def _message_bytes(self, data: memoryview, start: int) -> int:
-        is_compressed, size_bytes = MESSAGE_PREFIX.unpack_from(data, start)
-        if is_compressed:
-            raise FramingError("a message is compressed, or is not gRPC")
-        if size_bytes > self._message_bytes_max:
-            raise FramingError(
-                f"a message has {size_bytes} bytes, and the limit is {self._message_bytes_max}"
-            )
-        return int(size_bytes)
-
-    def _on_data(self, flags: int, stream: int, payload: memoryview) -> None:
+    def _on_data(self, flags: int, stream: int, rest: memoryview) -> None:
         if stream != self._stream or not self.headers:
             raise FramingError(f"stream {stream} has data, but no headers")
-        self._received_bytes += len(payload)
+        self._received_bytes += len(rest)
         if self._received_bytes > self._window_bytes:
             raise FramingError(f"the data exceeds the window of {self._window_bytes} bytes")
-        if flags & PADDED:
-            payload = _without_padding(payload)
-        for message in self._message_pieces.split(payload):
-            self.messages.append(message[MESSAGE_PREFIX.size :])
-        if flags & END_STREAM:
-            self.has_ended = True
+        if flags:
+            rest = _without_padding(rest) if flags & PADDED else rest
+            self.has_ended = bool(flags & END_STREAM)
+        if self._message.pieces:
+            rest = self._message.add(rest)
+        while len(rest) >= _MESSAGE_PREFIX_BYTES:
+            is_compressed, size_bytes = MESSAGE_PREFIX.unpack_from(rest)
+            if is_compressed or size_bytes > self._message_bytes_max:
+                raise FramingError(
+                    "a message is compressed, or is not gRPC"
+                    if is_compressed
+                    else f"a message has {size_bytes} bytes; the limit is {self._message_bytes_max}"
+                )
+            if (end := _MESSAGE_PREFIX_BYTES + size_bytes) > len(rest):
+                self._message.keep(rest, end)
+                return
+            self.messages.append(rest[_MESSAGE_PREFIX_BYTES:end])
+            rest = rest[end:]
+        if rest:
+            self._message.keep(rest, _MESSAGE_PREFIX_BYTES)
 
     def _on_other_frame(self, kind: int, flags: int, stream: int, payload: memoryview) -> None:
         """Frames of other types, such as PRIORITY, must be ignored."""
-        if kind in (SETTINGS, PING, GOAWAY) and stream:
-            raise FramingError(f"a frame of type {kind} belongs to stream {stream}, and not to 0")
+        self._check_place(kind, stream)
         if kind == WINDOW_UPDATE:
             self._on_window_update(stream, _number_in(payload) & _LOW_31_BITS)
         elif kind == PING:
@@ -314,7 +324,13 @@ class Framing:
             self.has_ended, self.reset_code = True, _number_in(payload)
         elif kind == GOAWAY:
             self._on_goaway(payload)
-        elif kind == PUSH_PROMISE:
+
+    def _check_place(self, kind: int, stream: int) -> None:
+        if (kind == CONTINUATION) != (self._header_block is not None):
+            raise FramingError(f"a frame of type {kind} is out of place in the headers")
+        if kind in (SETTINGS, PING, GOAWAY) and stream:
+            raise FramingError(f"a frame of type {kind} belongs to stream {stream}, and not to 0")
+        if kind == PUSH_PROMISE:
             raise FramingError("a push was promised, although that is turned off")
 
     def _check_stream(self, stream: int) -> None:
@@ -324,11 +340,16 @@ class Framing:
     def _on_window_update(self, stream: int, increment: int) -> None:
         if stream:
             self._check_stream(stream)
-            self._stream_window += increment
+            self._stream_limit += increment
         else:
-            self._connection_window += increment
-        if not increment or max(self._stream_window, self._connection_window) > _LOW_31_BITS:
+            self._connection_limit += increment
+        window_bytes = max(self._stream_limit, self._connection_limit) - self._sent_bytes
+        if not increment or window_bytes > _LOW_31_BITS:
             raise FramingError(f"a window cannot grow by {increment} bytes")
+        self._apply_windows()
+
+    def _apply_windows(self) -> None:
+        self._limit = min(self._stream_limit, self._connection_limit)
         self._send_unsent()
 
     def _on_ping(self, flags: int, payload: memoryview) -> None:
@@ -346,7 +367,7 @@ class Framing:
             if setting == Setting.INITIAL_WINDOW_SIZE:
                 if value > _LOW_31_BITS:
                     raise FramingError(f"a window cannot have {value} bytes")
-                self._stream_window += value - self._peer_initial_window
+                self._stream_limit += value - self._peer_initial_window
                 self._peer_initial_window = value
             elif setting == Setting.MAX_FRAME_SIZE:
                 if not DEFAULT_FRAME_BYTES <= value <= FRAME_BYTES_MAX:
@@ -354,7 +375,7 @@ class Framing:
                 self._peer_frame_bytes = value
         self.is_established = True
         self._reply(SETTINGS, ACK, 0, b"")
-        self._send_unsent()
+        self._apply_windows()
 
     def _on_headers(self, flags: int, stream: int, payload: memoryview) -> None:
         if not self._is_client and not self._stream and stream % 2:

@@ -60,9 +60,10 @@ class Conversation:
                 size = int(2 ** self.drawn.uniform(0, 15))
                 self.ours.receive(data[:size])
                 data = data[size:]
-            if not (output := b"".join(self.ours.take_output())):
+            if not self.ours.output:
                 return
-            self.events += self.h2.receive_data(output)
+            self.events += self.h2.receive_data(b"".join(self.ours.output))
+            self.ours.output.clear()
 
     def of_h2(self, kind):
         return [each for each in self.events if isinstance(each, kind)]
