@@ -156,7 +156,7 @@ async def test_write_that_is_interrupted_before_its_commit_has_an_unknown_outcom
         await put(api, key)
         disk.hold()
         client.send(method, key, body)
-        await until(lambda: disk.waiting)
+        await until(lambda: len(api.broker._parts.waiters.commits))
 
         api.broker._calls.interrupt_routed("no other broker responds")
         reply = await client.reply()
