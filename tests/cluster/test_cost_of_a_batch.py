@@ -33,7 +33,7 @@ SERIES_MAX = 20
 """A busy machine can split the requests of every round in a series, which then cost more."""
 
 CALLS_PER_PARTITION_MAX = 75
-"""For a batch to one more partition, in the same request: 73."""
+"""For a batch to one more partition, in the same request: 75."""
 CALLS_PER_CLIENT_MAX = 119 if sys.version_info < (3, 12) else 134
 """For the request of one more client, to the same partition: 110, with those of the test.
 
