@@ -3,6 +3,8 @@
 import os
 import re
 import signal
+import subprocess
+import sys
 import time
 
 import pytest
@@ -55,6 +57,37 @@ def test_blocked_seed_has_hung_and_shows_its_stack(capfd):
     assert (crash.seed, outcome.violation.invariant) == (1, "Planned")
     assert "it hung" in crash.reason
     assert "in <lambda>" in capfd.readouterr().err
+
+
+def test_seed_with_an_endless_loop_has_hung_and_shows_its_stack(capfd):
+    def spin():
+        while True:
+            pass
+
+    (crash,) = outcomes_of([1], doing(spin), jobs=1, hang_s=0.5)
+
+    assert "it hung" in crash.reason
+    assert "in spin" in capfd.readouterr().err
+
+
+def test_seed_that_waits_for_a_busy_cpu_has_not_hung():
+    cpu = {min(os.sched_getaffinity(0))}
+
+    def starve():
+        os.sched_setaffinity(0, cpu)
+        os.nice(10)
+        until_s = time.monotonic() + 1.5
+        while time.monotonic() < until_s:
+            pass
+
+    with subprocess.Popen([sys.executable, "-c", "while True: pass"]) as neighbour:
+        try:
+            os.sched_setaffinity(neighbour.pid, cpu)
+            (outcome,) = outcomes_of([1], doing(starve), jobs=1, hang_s=1)
+        finally:
+            neighbour.kill()
+
+    assert outcome.violation.invariant == "Planned"
 
 
 def test_seed_with_an_endless_loop_in_c_has_hung():

@@ -9,6 +9,7 @@ from __future__ import annotations
 import faulthandler
 import gc
 import os
+import resource
 import signal
 import sys
 from collections import deque
@@ -115,12 +116,14 @@ def _play(seed: int, profile: Profile, hang_s: float, pipe: Connection) -> None:
 
 
 class _Watchdog:
-    """Ends this process if its world's time stands still."""
+    """Ends this process if its world's time stands still. Waiting for a busy CPU does not count."""
 
     def __init__(self, hang_s: float) -> None:
         self._hang_s = hang_s
         self._world: World | None = None
-        self._seen_ms = self._still_ticks = 0
+        self._seen_ms = 0
+        self._still_s = 0.0
+        self._usage = resource.getrusage(resource.RUSAGE_SELF)
         signal.signal(signal.SIGALRM, self._tick)
         signal.setitimer(signal.ITIMER_REAL, hang_s / _TICKS, hang_s / _TICKS)
 
@@ -135,8 +138,17 @@ class _Watchdog:
         # No handler runs during a loop in C. This timer then ends the process without one.
         signal.setitimer(signal.ITIMER_PROF, self._hang_s)
         now_ms = 0 if self._world is None else self._world.now_ms
-        self._still_ticks = self._still_ticks + 1 if now_ms == self._seen_ms else 0
+        spent_s = self._spent_s()
+        self._still_s = self._still_s + spent_s if now_ms == self._seen_ms else 0.0
         self._seen_ms = now_ms
-        if self._still_ticks >= _TICKS:
+        if self._still_s >= self._hang_s:
             faulthandler.dump_traceback(sys.__stderr__ or sys.stderr, all_threads=False)
             os._exit(_HUNG)
+
+    def _spent_s(self) -> float:
+        """Return the CPU time since the previous tick, or a whole tick if the process has slept."""
+        before, now = self._usage, resource.getrusage(resource.RUSAGE_SELF)
+        self._usage = now
+        if now.ru_nvcsw > before.ru_nvcsw:
+            return self._hang_s / _TICKS
+        return now.ru_utime + now.ru_stime - before.ru_utime - before.ru_stime
