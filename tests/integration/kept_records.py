@@ -22,11 +22,6 @@ FREQUENT_CHECKS: Final = {
 }
 
 
-async def let_checks_run() -> None:
-    """Wait for a fixed time. Prefer :func:`tests.integration.log_checks.wait_for_checks`."""
-    await asyncio.sleep(4 * CHECK_INTERVAL_MS / 1000)
-
-
 class KeptRecords:
     """A partition per broker, so that each leads one and follows the others.
 

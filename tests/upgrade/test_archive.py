@@ -5,13 +5,15 @@ import re
 import shutil
 import subprocess
 import sys
-import time
 
 import pytest
 
 from ottla.client import Admin, Consumer, NewTopic, Producer
+from ottla.cluster.archive.archiver import ROUND_INTERVAL_MS
 from ottla.model.metadata_levels import ARCHIVE
 from tests.commands import run_ottla
+from tests.integration.kept_records import FREQUENT_CHECKS
+from tests.integration.log_checks import wait_for_checks
 from tests.polling import wait_until
 from tests.upgrade.release import RELEASES
 from tests.upgrade.versions import NEW, Version, cluster_of
@@ -21,6 +23,8 @@ pytestmark = [pytest.mark.integration, pytest.mark.upgrade, pytest.mark.timeout(
 ARCHIVED = {"remote.storage.enable": "true", "local.retention.ms": "1", "segment.bytes": "1048576"}
 VALUES = [b"%01000d" % number for number in range(3_000)]
 CHECK_INTERVAL_MS = 200
+RARE_CHECKS = dict.fromkeys(FREQUENT_CHECKS, str(4 * ROUND_INTERVAL_MS))
+"""Between two of them, the same event loop has run several rounds of the archiver."""
 IGNORING = [each for each in RELEASES if each.metadata_level == ARCHIVE - 1]
 UNDESCRIBED = [each for each in RELEASES if each.metadata_level == ARCHIVE]
 
@@ -53,17 +57,14 @@ def test_topic_of_a_release_is_archived_only_after_the_upgrade_is_finished(relea
 
     def upgraded():
         cluster = cluster_of(NEW, release, 1, data)
-        cluster.settings |= {
-            "archive.location": str(store),
-            "log.retention.check.interval.ms": str(CHECK_INTERVAL_MS),
-        }
+        cluster.settings |= {"archive.location": str(store), **RARE_CHECKS}
         return cluster
 
     with cluster_of(Version.of(release), release, 1, data) as cluster:
         asyncio.run(write(cluster))
         cluster.stop()
     with upgraded() as cluster:
-        time.sleep(15 * CHECK_INTERVAL_MS / 1000)  # for nothing to happen
+        asyncio.run(wait_for_checks(cluster))
         cluster.stop()
     assert first_segment.exists()
     assert not store.exists()

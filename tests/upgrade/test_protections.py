@@ -14,7 +14,8 @@ from ottla.model.metadata_levels import BROKER_VIEWS
 from ottla.model.topic_names import SCHEDULED_RECORDS
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.integration.cluster_requests import have_lead
-from tests.integration.kept_records import FREQUENT_CHECKS, KeptRecords, let_checks_run
+from tests.integration.kept_records import FREQUENT_CHECKS, KeptRecords
+from tests.integration.log_checks import wait_for_checks
 from tests.integration.test_full_disk import values_of
 from tests.integration.test_wrong_clocks import wait_for_offset
 from tests.integration.wall_clocks import YEAR_S, WallClocks
@@ -84,15 +85,16 @@ async def test_only_upgraded_broker_expires_and_delivers_under_either_controller
 
 
 async def test_only_upgraded_broker_deletes_nothing_by_its_wrong_clock(cluster, clocks):
+    old = set(range(len(cluster.brokers))) - {UPGRADED}
     records = KeptRecords(cluster)
     await records.create()
     clocks.set(UPGRADED, ahead_s=YEAR_S)
     await restart(cluster, UPGRADED)
     async with Admin(cluster.bootstrap) as admin:
         await have_lead(admin, "orders", UPGRADED)
-        await let_checks_run()
+        await wait_for_checks(cluster, without=old)
         await make_controller(cluster, admin)
-        await let_checks_run()
+        await wait_for_checks(cluster, without=old)
 
     await records.check_every_replica()
 
