@@ -36,13 +36,17 @@ def secured(directory, replication):
     )
 
 
-async def write_through_every_leader(cluster):
-    options = {
+def client_options(cluster):
+    return {
         "bootstrap_servers": cluster.bootstrap,
         "ssl_ca_location": cluster.certificates / "ca.pem",
         "ssl_certificate_location": cluster.certificates / "client.pem",
         "ssl_key_location": cluster.certificates / "client-key.pem",
     }
+
+
+async def write_through_every_leader(cluster):
+    options = client_options(cluster)
     async with Admin(**options) as admin, Producer(**options) as producer:
         await admin.create_topics([NewTopic("web", 3)])
         await asyncio.gather(*(producer.send_and_wait("web", b"x", partition=n) for n in range(3)))
