@@ -144,14 +144,21 @@ def peer_credentials(*, certificate: Path, key: Path, ca: Path | None) -> grpc.C
 
 
 def peer_context(*, certificate: Path, key: Path, ca: Path | None) -> ssl.SSLContext:
-    """Return :func:`peer_credentials` for OpenSSL, which then trusts what gRPC trusts."""
+    """Return :func:`peer_credentials` for OpenSSL.
+
+    Without ``ca``, it trusts only the file that gRPC's environment variable names, as gRPC does.
+    Without that too, it trusts the system's authorities and gRPC's own.
+    """
     import grpc  # noqa: PLC0415 -- not every client loads it
 
+    named = Path(os.environ.get(_GRPC_ROOTS_VARIABLE, ""))
+    if ca is None and named.is_file():
+        ca = named
     context = client_context(certificate=certificate, key=key, ca=ca)
     if ca is None:
         bundled = Path(grpc.__file__).parent / "_cython" / "_credentials" / "roots.pem"
-        with suppress(OSError):  # Debian's grpcio uses the system's authorities instead.
-            context.load_verify_locations(os.environ.get(_GRPC_ROOTS_VARIABLE) or bundled)
+        with suppress(FileNotFoundError):  # Debian's grpcio uses the system's authorities instead.
+            context.load_verify_locations(bundled)
     context.set_alpn_protocols(["h2"])
     return context
 
