@@ -10,7 +10,8 @@ then passes requests to the shard, which does no I/O (see :mod:`~ottla.coordinat
     perform(shard.request(token, request, now_ms))     # for each request
     perform(shard.tick(now_ms))                        # when deadline_ms() has come; look again
                                                        # at it after every call
-    shard.clock_read(reading, now_ms)                  # before each tick, and every second
+    shard.clock_read(reading, now_ms)                  # before each request and tick, and
+                                                       # every second
     perform(shard.resign(error))                       # at the end
 
 ``now_ms`` never jumps, but the timestamps in records follow the wall clock; see

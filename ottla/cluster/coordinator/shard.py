@@ -325,6 +325,8 @@ class HostedShard(Generic[Machine]):
         about: str | None = None,
     ) -> object:
         """Have the machine answer; ``about`` is all that can change. Raises what it answers."""
+        # A correction of the clock must reach a timestamp before another broker can load it.
+        self._read_clock(machine)
         waiting, token = self._waiting, self._context.waiting.new_token()
         with self._context.waiting.admitted(size_bytes):
             future = waiting.expect(token)

@@ -66,6 +66,8 @@ class SmallMachine:
     """Keeps committed offsets; the first member of a group waits for a second."""
 
     now_ms: int = 0
+    wall_ms: int = 0
+    """The last reading of the wall clock."""
     offsets: dict[bytes, bytes] = field(default_factory=dict)
     joining: dict[str, list[Token]] = field(default_factory=dict)
     images: list[ClusterImage] = field(default_factory=list)
@@ -129,8 +131,9 @@ class SmallMachine:
             if token in waiting:
                 waiting.remove(token)
 
-    def clock_read(self, reading: object, now_ms: int) -> None:
-        del reading, now_ms
+    def clock_read(self, reading, now_ms):
+        del now_ms
+        self.wall_ms = reading.wall_ms
 
     def deadline_ms(self) -> int | None:
         return self.expires_at_ms

@@ -255,6 +255,13 @@ async def test_what_is_due_is_done_though_the_clock_is_set_back_after_a_standsti
     await until(lambda: not groups.machine.offsets)
 
 
+async def test_request_after_a_correction_of_the_clock_gets_the_correct_time(groups):
+    corrected_ms = groups.clock.wall_ms() + 3_600_000
+    groups.clock.wall_set_by_ms = 3_600_000
+    await groups.commit(7)
+    assert groups.machine.wall_ms >= corrected_ms
+
+
 async def test_sessions_do_not_end_while_no_request_could_arrive(groups: GroupWorld) -> None:
     await groups.commit(7)
     first = groups.machine
