@@ -17,8 +17,6 @@ import ssl
 import time
 from contextlib import suppress
 from functools import partial
-from importlib.util import find_spec
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from ottla import __version__
@@ -41,7 +39,7 @@ from ottla.client.stubs import BrokerConnection as BrokerConnection  # noqa: PLC
 from ottla.client.tls_files import TlsFiles
 from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import GRPC_METADATA_BYTES_MAX, REQUEST_BYTES_MAX
-from ottla.security.tls import channel_credentials, client_context
+from ottla.security.tls import channel_credentials, grpc_context
 
 if TYPE_CHECKING:
     import grpc
@@ -75,7 +73,7 @@ class Connections:
         self._uses_sockets = uses_sockets or has_no_thread or not host_process.suits_grpc()
         self._is_lasting = is_lasting
         self._settings = settings
-        load = _tls_context if self._uses_sockets else channel_credentials
+        load = grpc_context if self._uses_sockets else channel_credentials
         self.tls: TlsFiles[Any] | None = TlsFiles(settings, load) if settings.uses_tls else None
         self.identity = ClusterIdentity(settings)
         fits = _FITS_USER_AGENT.fullmatch(settings.client_id) is not None
@@ -191,7 +189,7 @@ class Connections:
         )
 
     def _open_on_slow_link(self, address: Address) -> BrokerConnection:
-        tls = TlsFiles(self._settings, _tls_context) if self._settings.uses_tls else None
+        tls = TlsFiles(self._settings, grpc_context) if self._settings.uses_tls else None
         channel = self._socket_channel(address, tls, SUSPECTED_CONNECT_TIMEOUT_MS)
         connection = self._on_slow_links[address] = BrokerConnection(address, channel)
         return connection
@@ -201,20 +199,3 @@ class Connections:
             return BrokerConnection(address, self._grpcio_channel(address))
         timeout_ms = self._settings.connect_timeout_ms
         return BrokerConnection(address, self._socket_channel(address, self.tls, timeout_ms))
-
-
-def _tls_context(*, ca: Path | None, certificate: Path | None, key: Path | None) -> ssl.SSLContext:
-    context = client_context(ca=ca or _authorities_of_grpc(), certificate=certificate, key=key)
-    context.set_alpn_protocols(["h2"])
-    return context
-
-
-def _authorities_of_grpc() -> Path | None:
-    """Return the file of CAs that grpcio trusts by default, so that both channels agree."""
-    if chosen := os.environ.get("GRPC_DEFAULT_SSL_ROOTS_FILE_PATH"):
-        return Path(chosen)
-    package = find_spec("grpc")
-    if package is None or package.origin is None:
-        return None
-    bundled = Path(package.origin).parent / "_cython" / "_credentials" / "roots.pem"
-    return bundled if bundled.is_file() else None

@@ -17,7 +17,7 @@ import grpc
 
 from ottla.config.broker_config import TlsConfig
 from ottla.security.tls import (
-    peer_context,
+    grpc_context,
     peer_credentials,
     server_configuration,
     server_context,
@@ -124,7 +124,7 @@ class CertificateFiles:
         tls = self.tls
         if tls.certificate is None or tls.key is None:
             return None
-        return self.use(partial(peer_context, certificate=tls.certificate, key=tls.key, ca=tls.ca))
+        return self.use(partial(grpc_context, certificate=tls.certificate, key=tls.key, ca=tls.ca))
 
     def of_grpc_server(self) -> Callable[[], grpc.ServerCredentials] | None:
         """Return what makes credentials for one gRPC port at one address; ``None``: no TLS.

@@ -15,7 +15,7 @@ import codecs
 import os
 import ssl
 from collections.abc import Callable, Iterable
-from contextlib import suppress
+from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -143,24 +143,19 @@ def peer_credentials(*, certificate: Path, key: Path, ca: Path | None) -> grpc.C
     return grpc.ssl_channel_credentials(authorities, *_checked_pair(certificate, key))
 
 
-def peer_context(*, certificate: Path, key: Path, ca: Path | None) -> ssl.SSLContext:
-    """Return :func:`peer_credentials` for OpenSSL.
-
-    Without ``ca``, it trusts only the file that gRPC's environment variable names, as gRPC does.
-    Without that too, it trusts the system's authorities and gRPC's own.
-    """
-    import grpc  # noqa: PLC0415 -- not every client loads it
-
-    named = Path(os.environ.get(_GRPC_ROOTS_VARIABLE, ""))
-    if ca is None and named.is_file():
-        ca = named
-    context = client_context(certificate=certificate, key=key, ca=ca)
-    if ca is None:
-        bundled = Path(grpc.__file__).parent / "_cython" / "_credentials" / "roots.pem"
-        with suppress(FileNotFoundError):  # Debian's grpcio uses the system's authorities instead.
-            context.load_verify_locations(bundled)
+def grpc_context(*, certificate: Path | None, key: Path | None, ca: Path | None) -> ssl.SSLContext:
+    """Return :func:`channel_credentials` for OpenSSL: it trusts the same authorities."""
+    context = client_context(certificate=certificate, key=key, ca=ca or _authorities_of_grpc())
     context.set_alpn_protocols(["h2"])
     return context
+
+
+def _authorities_of_grpc() -> Path | None:
+    """Return the file that grpcio trusts by default; Debian's has none, and trusts the system's."""
+    files = [Path(os.environ.get(_GRPC_ROOTS_VARIABLE, ""))]
+    if (package := find_spec("grpc")) is not None and package.origin is not None:
+        files.append(Path(package.origin).parent / "_cython" / "_credentials" / "roots.pem")
+    return next(filter(Path.is_file, files), None)
 
 
 def stamps_of(files: Iterable[Path | None]) -> list[tuple[int, int, int] | None]:
