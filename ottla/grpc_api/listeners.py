@@ -9,11 +9,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import Protocol
+from typing import Final, Protocol
 
 from ottla.config.addresses import Address
-from ottla.config.listeners import GrpcListener
+from ottla.config.listeners import REPLICATION_LISTEN, REPLICATION_NAMES, GrpcListener
 from ottla.model.image import GrpcEndpoint
+from ottla.runtime.logging import Event, Severity, emit
+
+REPLICATION_PORT_TAKEN: Final = Event("replication.port_taken", Severity.WARNING)
 
 
 class Server(Protocol):
@@ -40,59 +43,70 @@ class GrpcListeners:
         machine: str,
     ) -> None:
         """``make`` returns the server of a listener; ``machine`` is this one's name for others."""
-        self._listeners = listeners
-        self._servers = [make(listener) for listener in listeners]
+        self._servers = {listener: make(listener) for listener in listeners}
         self._machine = machine
-        self._addresses: list[Address] = []
+        self.addresses: Final[dict[GrpcListener, Address]] = {}
+        """Where each listens, once started. A replication port that was taken is missing."""
 
     @property
     def address(self) -> Address:
         """Where the first listener listens, once started."""
-        return self._addresses[0]
+        return next(iter(self.addresses.values()))
 
     @property
     def advertised(self) -> Address:
         """The address that its clients and other brokers get."""
-        return self._advertised[0]
+        return self._advertised(next(iter(self.addresses)))
 
     def addresses_of(self, listener: GrpcListener) -> tuple[Address, Address]:
         """Return where a listener listens and what it advertises, once started."""
-        index = self._listeners.index(listener)
-        return self._addresses[index], self._advertised[index]
+        return self.addresses[listener], self._advertised(listener)
 
     @property
     def registered(self) -> tuple[GrpcEndpoint, ...]:
         """The listeners with a name, to register with the cluster."""
         return tuple(
-            GrpcEndpoint(listener.name, *address)
-            for listener, address in zip(self._listeners, self._advertised, strict=True)
+            GrpcEndpoint(listener.name, *self._advertised(listener))
+            for listener in self.addresses
             if listener.name
         )
 
     async def start(self) -> None:
-        """Listen everywhere, or raise :exc:`OSError` and listen nowhere."""
-        for listener, server in zip(self._listeners, self._servers, strict=True):
+        """Listen everywhere, or raise :exc:`OSError` and listen nowhere.
+
+        A broker does without its replication port, because followers can use the gRPC port.
+        """
+        for listener, server in self._servers.items():
             try:
                 port = await server.start(*listener.listen)
-            except OSError:
-                for started in self._servers[: len(self._addresses)]:
-                    await started.stop(grace_s=0)
+            except OSError as error:
+                if listener.name in REPLICATION_NAMES:
+                    _warn_of_taken_port(listener.listen, error)
+                    continue
+                for started in self.addresses:
+                    await self._servers[started].stop(grace_s=0)
                 raise
-            self._addresses.append(listener.listen._replace(port=port))
+            self.addresses[listener] = listener.listen._replace(port=port)
 
     async def announce(self, *, serving: bool) -> None:
         """Set in the health service whether requests are accepted."""
-        for server in self._servers:
+        for server in self._servers.values():
             await server.announce(serving=serving)
 
     async def stop(self, *, grace_s: float) -> None:
         """Refuse new calls, wait up to ``grace_s`` for those under way, and close the ports."""
-        await asyncio.gather(*(server.stop(grace_s=grace_s) for server in self._servers))
+        await asyncio.gather(*(server.stop(grace_s=grace_s) for server in self._servers.values()))
 
-    @property
-    def _advertised(self) -> list[Address]:
-        return [
-            listener.advertised
-            or (address._replace(host=self._machine) if address.is_wildcard else address)
-            for listener, address in zip(self._listeners, self._addresses, strict=True)
-        ]
+    def _advertised(self, listener: GrpcListener) -> Address:
+        address = self.addresses[listener]
+        return listener.advertised or (
+            address._replace(host=self._machine) if address.is_wildcard else address
+        )
+
+
+def _warn_of_taken_port(address: Address, error: OSError) -> None:
+    emit(
+        REPLICATION_PORT_TAKEN,
+        reason=f"cannot listen on {address} ({error.strerror or error}), so followers use the "
+        f"slower gRPC port; set {REPLICATION_LISTEN} to a free port, and restart the broker",
+    )

@@ -64,6 +64,13 @@ async def test_followers_use_the_port_where_there_is_one_and_it_is_reachable(tmp
         assert [log.count("replication.port_unreachable") for log in logs] == [1, 0, 1]
 
 
+async def test_brokers_that_share_one_setting_start_although_only_one_gets_the_port(tmp_path):
+    with secured(tmp_path, dict.fromkeys(range(3), f"127.0.0.1:{free_port()}")) as cluster:
+        await write_through_every_leader(cluster)
+
+        assert sum("replication.port_taken" in broker.stderr() for broker in cluster.brokers) == 2
+
+
 async def test_port_serves_replication_only_to_brokers(tmp_path):
     address = f"127.0.0.1:{free_port()}"
 

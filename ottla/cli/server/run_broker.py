@@ -82,8 +82,6 @@ def serve(
     raise_open_files_limit()
     for one in config.listeners.grpc_listeners:
         check_port(Endpoint("gRPC", one.listen, by_flags=by_flags, listener=one.name))
-    if replication := config.listeners.replication:
-        check_port(Endpoint("gRPC replication", replication, by_flags=False))
     for listener in config.listeners.kafka:
         check_port(Endpoint("Kafka", listener.listen, by_flags=by_flags, listener=listener.name))
     check_port(Endpoint("HTTP", config.listeners.http, by_flags=by_flags))
