@@ -106,6 +106,11 @@ class CoroutineClient(Client):
         """Return one of the brokers."""
         return BrokerId(self.world.random.choice(self._brokers))
 
+    @property
+    def call_timeout_ms(self) -> int:
+        """How long the next call waits for its response."""
+        return CALL_TIMEOUT_MS
+
     async def ask(self, broker: int, request: object) -> object | None:
         """Return the answer of a broker; ``None``: there was none, and may be no request."""
         answered: asyncio.Future[object | None] = self._loop.create_future()
@@ -115,7 +120,7 @@ class CoroutineClient(Client):
                 answered.set_result(None if self.world.chance(self.lost_answers) else answer)
 
         call = self._network.call(
-            self, broker, request, replied=replied, timeout_ms=CALL_TIMEOUT_MS
+            self, broker, request, replied=replied, timeout_ms=self.call_timeout_ms
         )
         answer = await answered
         if answer is None:

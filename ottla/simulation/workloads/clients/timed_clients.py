@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 from itertools import cycle
 from typing import Final, NamedTuple
@@ -23,7 +24,7 @@ from ottla.simulation.machines.rpc import address_of
 from ottla.simulation.workloads.clients.admin_client import SimulatedConnections
 from ottla.simulation.workloads.clients.applications import Coordinator, CoroutineClient
 from ottla.simulation.workloads.clients.conversation import Ask, Produce
-from ottla.simulation.workloads.clients.producers_consumers import APPEND_TIMEOUT_MS
+from ottla.simulation.workloads.clients.producers_consumers import CALL_TIMEOUT_MS
 from ottla.simulation.workloads.clients.transactional_producer import TransactionalProducer
 from ottla.simulation.workloads.workload import Site
 
@@ -31,9 +32,6 @@ PAUSE_MS: Final = (50, 350)
 PATIENT_MS: Final = 60_000
 VALUE_BYTES: Final = (10, 10, 10, 2_000)
 """Some records are larger than a packet."""
-
-_LIMITS: Final = AcquireLimits(max_wait_ms=500, max_records=20, max_bytes=20_000)
-"""Each attempt has a new session, so the wait must cover a distant leader's verification of it."""
 
 
 class Operation(NamedTuple):
@@ -60,6 +58,12 @@ class TimedClient(CoroutineClient):
             return self.finished
         return [*self.finished, Operation(self._began_ms, self.world.now_ms)]
 
+    @property
+    def call_timeout_ms(self) -> int:
+        """It grows with the operation's age, because one slow sync may outlast the usual one."""
+        age_ms = 0 if self._began_ms is None else self.world.now_ms - self._began_ms
+        return max(CALL_TIMEOUT_MS, age_ms)
+
     async def live(self) -> None:
         for number in cycle(range(len(self._brokers))):
             await self.wait(*PAUSE_MS)
@@ -73,10 +77,10 @@ class TimedClient(CoroutineClient):
     async def _operate(self, partition: TopicPartition) -> None:
         raise NotImplementedError
 
-    async def _ask_leader(self, partition: TopicPartition, request: object) -> object:
+    async def _ask_leader(self, partition: TopicPartition, request: Callable[[], object]) -> object:
         async def ask() -> object | None:
             leader = self.leader_of(partition)
-            answer = None if leader is None else await self.ask(leader, request)
+            answer = None if leader is None else await self.ask(leader, request())
             if not isinstance(answer, int):
                 self.ask_metadata()
             return answer
@@ -86,8 +90,8 @@ class TimedClient(CoroutineClient):
     async def _write(self, partition: TopicPartition) -> None:
         builder, value = BatchBuilder(), bytes(self.world.random.choice(VALUE_BYTES))
         builder.append(key=None, value=value, timestamp_ms=self.clock.wall_ms())
-        request = Produce(partition, builder.build(), ACKS_ALL, APPEND_TIMEOUT_MS)
-        await self._ask_leader(partition, request)
+        request = partial(Produce, partition, builder.build(), ACKS_ALL)
+        await self._ask_leader(partition, lambda: request(self.call_timeout_ms * 2 // 3))
 
 
 class TimedWriter(TimedClient):
@@ -140,14 +144,19 @@ class TimedWorker(TimedClient):
         accepted: object = 0
         while not accepted:
             await self._write(partition)
-            accepted = await self._ask_leader(partition, Ask(partial(self._work, partition)))
+            accepted = await self._ask_leader(
+                partition, partial(Ask, partial(self._work, partition))
+            )
 
     async def _work(self, partition: TopicPartition, services: Services) -> object:
         """On the leader: return how many ranges of jobs were accepted, or an error."""
+        # Each attempt has a new session, so the wait must cover the leader's verification of it.
+        wait_ms = self.call_timeout_ms // 3
+        limits = AcquireLimits(max_wait_ms=wait_ms, max_records=20, max_bytes=20_000)
         session = services.delivery.open_session(self.topic, self.name)
         try:
             session.update([PartitionToShare(partition)], [])
-            for result in await session.acquire(_LIMITS):
+            for result in await session.acquire(limits):
                 if result.error is not None or not result.acquired:
                     return result.error or 0
                 accepts = [
