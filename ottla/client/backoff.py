@@ -50,7 +50,9 @@ class Retries:
         patience_ms: Callable[[OttlaError], float] = lambda _: math.inf,
     ) -> None:
         self._now_ms = connections.now_ms
-        self._backoff = connections.backoff()
+        self._new_backoff = connections.backoff
+        self._backoff: backoff.Backoff | None = None
+        """Most calls succeed at once, and need none."""
         self._timeout_ms = timeout_ms
         self._began_ms = None if from_first_failure else self._now_ms()
         self._patience_ms = patience_ms
@@ -73,6 +75,7 @@ class Retries:
         """Wait before the next attempt; return ``False`` at once if there is no time for one."""
         if self._began_ms is None:
             self._began_ms = self._now_ms()
+        self._backoff = self._backoff or self._new_backoff()
         delay_ms = min(self._backoff.next_delay_ms(), delay_max_ms)
         if delay_ms > self.left_ms:
             return False

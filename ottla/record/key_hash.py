@@ -45,5 +45,7 @@ _murmur2_remembered = lru_cache(maxsize=KEYS_REMEMBERED)(murmur2)
 
 def partition_for_key(key: bytes, partition_count: int) -> int:
     """Return the partition that the Java client's default partitioner gives ``key``."""
+    if partition_count == 1:
+        return 0
     hashed = _murmur2_remembered(key) if len(key) <= KEY_BYTES_REMEMBERED_MAX else murmur2(key)
     return (hashed & 0x7FFFFFFF) % partition_count

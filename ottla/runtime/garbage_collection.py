@@ -37,6 +37,13 @@ from ottla.runtime.memory import memory_budget, memory_used_bytes, return_freed_
 OLD_OBJECTS_MAX: Final = 4_000
 """Collecting that many takes about a millisecond."""
 
+YOUNG_OBJECTS_MAX: Final = 4_000
+"""More than the requests of a busy round hold. With Python's 700, a broker would collect in nearly
+every round, find nothing, and age those requests into the generations that cost more."""
+
+_YOUNG_COLLECTIONS_MAX: Final = 1
+"""The threshold of the middle generation, which then has at most twice as many objects."""
+
 REQUEST_GARBAGE_BYTES: Final = 16 * MIB
 """Bytes of large requests between two measurements, and the growth that starts collections."""
 
@@ -75,7 +82,7 @@ def freeze_survivors() -> None:
         return  # this allocator does not count, so growth would go unnoticed
     if not has_three_generations():
         return
-    youngest, middle, _ = gc.get_threshold()
+    young = YOUNG_OBJECTS_MAX, _YOUNG_COLLECTIONS_MAX
 
     def collected(phase: str, info: Mapping[str, int]) -> None:
         if phase != "stop" or not info["generation"]:
@@ -85,8 +92,9 @@ def freeze_survivors() -> None:
         if info["generation"] == _OLDEST and old >= OLD_OBJECTS_MAX // 2:
             gc.freeze()
             old = 0
-        gc.set_threshold(youngest, middle, 0 if old >= OLD_OBJECTS_MAX else _NEVER)
+        gc.set_threshold(*young, 0 if old >= OLD_OBJECTS_MAX else _NEVER)
 
+    gc.set_threshold(*young)
     gc.callbacks.append(collected)
     _request_garbage.append(RequestGarbage())
 

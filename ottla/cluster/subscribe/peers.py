@@ -112,8 +112,8 @@ class Peers:
 
         With a ``deadline``, raise the last error when there is no time for another attempt.
         """
-        backoff = new_backoff()
-        failing_since_ms: int | None = None
+        backoff: Backoff | None = None
+        failing_since_ms = 0
         while True:
             began_ms = self._clock.now_ms()
             try:
@@ -123,7 +123,7 @@ class Peers:
                     raise
                 now_ms = self._clock.now_ms()
                 has_waited = now_ms - began_ms > 2 * CALL_TIMEOUT_MS
-                if failing_since_ms is None or has_waited:
+                if backoff is None or has_waited:
                     backoff, failing_since_ms = new_backoff(), now_ms
                 delay_ms = backoff.next_delay_ms()
                 if deadline is not None and delay_ms >= deadline.left_ms:
