@@ -118,5 +118,6 @@ README_ROWS: Final = (
 """Each repeats the medians of one of :data:`ROWS`."""
 README_METHOD: Final = """\
 Three brokers on two cores, with `acks=all`; the best figure is bold. Ottla syncs every replica to
-disk. By default, Apache Kafka does not, and relies on replication instead.
+disk. By default, Apache Kafka does not, and relies on replication instead. Compare only within a
+row, because rows were measured on machines whose speeds differ up to fivefold.
 """
