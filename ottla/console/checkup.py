@@ -1,4 +1,4 @@
-"""Runs the checks of ``ottla doctor`` for the overview.
+"""Runs the checks of ``ottla doctor`` for the overview, and for long lists of groups.
 
 The checks read all topics and groups, so their result is cached per user. They run again when the
 user loads the page, when brokers or replicas change, and otherwise at a pace set by their cost.
@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from ottla.client.admin.admin import Admin
@@ -36,6 +36,8 @@ class Result(NamedTuple):
     unseen: Sequence[str]
     groups: Sequence[GroupRow]
     """Those that need attention first."""
+    group_errors: Mapping[str, OttlaError]
+    """Why the other groups were not measured."""
 
 
 class Checkup:
@@ -67,6 +69,10 @@ class Checkup:
         await asyncio.wait((running,), timeout=WAIT_S)
         return self._result, not running.done() or state != self._state
 
+    async def latest(self, *, is_refresh: bool) -> Result | None:
+        """Return a result for a page that does not watch the brokers."""
+        return (await self.result(self._state, is_refresh=is_refresh))[0]
+
     async def _run(self, state: Hashable) -> None:
         began_s = time.process_time()
         collector = Collector(self._admin, watch=self._watch, connect_worker=self._connect_worker)
@@ -84,6 +90,7 @@ class Checkup:
             findings,
             facts.unseen,
             sorted_rows([group_row(lag, seen, facts.now_ms) for lag, seen in collector.groups]),
+            collector.group_errors,
         )
         self._state, self._finished_s = state, time.monotonic()
         self._due_s = self._finished_s + pause_ms / 1000

@@ -6,7 +6,9 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
 
 from ottla.client.admin.lags import GroupLag
-from ottla.health.group_watch import REBALANCING, Observation
+from ottla.health.group_watch import Observation
+from ottla.model.errors import GroupAuthorizationError, OttlaError
+from ottla.model.group_states import REBALANCING
 
 BEHIND_S: Final = 60
 
@@ -35,6 +37,7 @@ class GroupRow(NamedTuple):
     seconds: int | None = None
     note: str = ""
     """Why the lag is unknown or incomplete."""
+    measured_at_ms: int = 0
 
     @property
     def topics(self) -> list[str]:
@@ -68,7 +71,13 @@ def group_row(lag: GroupLag, seen: Observation, now_ms: int) -> GroupRow:
     else:
         status = "behind" if (seconds or 0) > BEHIND_S else "healthy"
     note = f"Incomplete: {lag.unavailable[0].error}" if lag.unavailable else ""
-    return GroupRow(group.group_id, group.state, status, lag, seconds, note)
+    return GroupRow(group.group_id, group.state, status, lag, seconds, note, now_ms)
+
+
+def failed_row(name: str, state: str, error: OttlaError) -> GroupRow:
+    """Return the row of a group that could not be measured."""
+    status = "unknown" if isinstance(error, GroupAuthorizationError) else "unavailable"
+    return GroupRow(name, state, status, note=str(error))
 
 
 def sorted_rows(rows: list[GroupRow], sort: str = "status") -> list[GroupRow]:

@@ -1,26 +1,48 @@
-"""Pages of consumer groups: the list, the groups of one topic, and one group with its lags."""
+"""Pages of consumer groups: the list, the groups of one topic, and one group with its lags.
+
+A short list is measured for every page. A long one is sorted and filtered by the last run of the
+checks, which covers all groups, and only the rows that are shown are measured again.
+"""
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from starlette.responses import Response
 
 from ottla.client.admin.groups import GroupListing
 from ottla.client.admin.history import lag_history
-from ottla.client.admin.lags import CONSUMER_GROUP_TYPES, GroupLag, lag_of_group, lags_of_groups
+from ottla.client.admin.lags import (
+    CONSUMER_GROUP_TYPES,
+    GroupLag,
+    PartitionLag,
+    lag_of_group,
+    lags_of_groups,
+)
+from ottla.client.admin.pages import PAGE_ITEMS
 from ottla.console.charts import chart
-from ottla.console.group_rows import STATUSES, GroupRow, group_row, sorted_rows
+from ottla.console.group_rows import STATUSES, GroupRow, failed_row, group_row, sorted_rows
 from ottla.console.page import Page, address, now_ms
 from ottla.console.text import number
 from ottla.console.topics import summary_of
-from ottla.health.collect import DESCRIBED_MAX
-from ottla.model.errors import GroupAuthorizationError, GroupIdNotFoundError, OttlaError
+from ottla.health.group_watch import likeliest_trouble_first
+from ottla.model.errors import GroupIdNotFoundError, OttlaError
 
 ROWS: Final = 50
 PARTITIONS_SHOWN: Final = 500
+
+
+class _Survey(NamedTuple):
+    """The rows of all listed groups."""
+
+    rows: list[GroupRow]
+    checked_at_ms: int | None = None
+    """When the checks ran that some rows come from."""
+    unchecked: int = 0
+    """Groups that have no status yet."""
 
 
 async def groups_page(page: Page) -> Response:
@@ -29,23 +51,20 @@ async def groups_page(page: Page) -> Response:
         return await _group_page(page, name)
     asked = {name: page.asked(name) for name in ("find", "status", "sort")}
     listed = await _listed(page)
-    rows = sorted_rows(await _measured(page, listed[:DESCRIBED_MAX]), asked["sort"])
-    rows += [GroupRow(each.group_id, each.state) for each in listed[DESCRIBED_MAX:]]
+    survey = await _survey(page, listed)
+    rows = sorted_rows(survey.rows, asked["sort"])
     statuses = Counter(row.status for row in rows)
     rows = [row for row in rows if asked["status"] in ("", row.status)]
     skip = page.asked_number("skip", 0, most=len(rows))
     shown = rows[skip : skip + ROWS]
-    # Groups beyond the bound are measured when they are on the page.
     names = {row.name for row in shown}
-    late = await _measured(
-        page, [each for each in listed[DESCRIBED_MAX:] if each.group_id in names]
-    )
+    late = await _measured(page, [each for each in listed[PAGE_ITEMS:] if each.group_id in names])
     measured = {row.name: row for row in late}
     return await page.render(
         "groups.html",
         rows=[measured.get(row.name, row) for row in shown],
         count=len(rows),
-        sorted_count=DESCRIBED_MAX if len(listed) > DESCRIBED_MAX else None,
+        survey=survey,
         statuses=[(each, statuses[each]) for each in STATUSES if statuses[each]],
         skip=skip,
         pages=page.pages(("groups",), asked, skip=skip, rows=ROWS, count=len(rows)),
@@ -59,22 +78,27 @@ async def topic_groups_page(page: Page) -> Response:
     """List the groups that read a topic, with their lag in that topic."""
     topic, admin = page.path("topic"), await page.admin()
     (described,) = await admin.describe_topics([topic])
-    listed = await _listed(page)
+    survey = await _survey(page, await _listed(page))
     rows = []
-    for row in await _measured(page, listed[:DESCRIBED_MAX]):
+    for row in survey.rows:
         if row.lag is not None and topic in row.topics:
             its = [each for each in row.lag.partitions if each.topic_partition.topic == topic]
             lag = GroupLag(row.lag.group, its)
-            rows.append(row._replace(lag=lag, seconds=lag.seconds(now_ms())))
+            rows.append(row._replace(lag=lag, seconds=lag.seconds(row.measured_at_ms)))
+    skip, asked = page.asked_number("skip", 0, most=len(rows)), {"sort": page.asked("sort")}
+    path = ("topics", topic, "groups")
     return await page.render(
         "topic_groups.html",
         topic=topic,
         summary=await summary_of(page, described),
-        rows=sorted_rows(rows, page.asked("sort")),
-        checked=min(len(listed), DESCRIBED_MAX),
-        count=len(listed),
+        rows=sorted_rows(rows, asked["sort"])[skip : skip + ROWS],
+        count=len(rows),
+        skip=skip,
+        pages=page.pages(path, asked, skip=skip, rows=ROWS, count=len(rows)),
+        survey=survey,
+        unmeasured=sum(row.lag is None for row in survey.rows) - survey.unchecked,
         sort=page.asked("sort") or "status",
-        sorted_by=lambda key: address("topics", topic, "groups", sort=key),
+        sorted_by=lambda key: address(*path, sort=key),
     )
 
 
@@ -100,7 +124,7 @@ async def _group_page(page: Page, name: str) -> Response:
     growth = viewer.trends.growth(name)
     partitions = lag.partitions
     if len(partitions) > PARTITIONS_SHOWN:
-        partitions = sorted(partitions, key=lambda each: -(each.records or 0))[:PARTITIONS_SHOWN]
+        partitions = sorted(partitions, key=_urgency)[:PARTITIONS_SHOWN]
     present = [] if lag.records is None else [(0, lag.records)]
     return await page.render(
         "group.html",
@@ -114,13 +138,37 @@ async def _group_page(page: Page, name: str) -> Response:
     )
 
 
+def _urgency(partition: PartitionLag) -> tuple[bool, bool, float]:
+    """Unavailable partitions come first, then those with losses, then those that waited longest."""
+    oldest_ms = (partition.oldest_ms or 0) if partition.records else math.inf
+    return partition.error is None, not partition.missed, oldest_ms
+
+
 async def _listed(page: Page) -> list[GroupListing]:
-    """Return the groups that match the search, those with members first."""
+    """Return the groups that match the search."""
     wanted = page.asked("find").lower()
     admin = await page.admin()
     listed = await admin.list_groups(types=CONSUMER_GROUP_TYPES, on_incomplete=page.gaps.append)
-    found = [each for each in listed if wanted in each.group_id.lower()]
-    return sorted(found, key=lambda each: each.state == "Empty")
+    return likeliest_trouble_first(each for each in listed if wanted in each.group_id.lower())
+
+
+async def _survey(page: Page, listed: Sequence[GroupListing]) -> _Survey:
+    rows = await _measured(page, listed[:PAGE_ITEMS])
+    if not (others := listed[PAGE_ITEMS:]):
+        return _Survey(rows)
+    checked = await (await page.viewer()).checkup.latest(is_refresh=page.is_refresh)
+    known = {row.name: row for row in checked.groups} if checked else {}
+    errors = checked.group_errors if checked else {}
+    unchecked = 0
+    for each in others:
+        if (name := each.group_id) in known:
+            rows.append(known[name])
+        elif name in errors:
+            rows.append(failed_row(name, each.state, errors[name]))
+        else:
+            rows.append(GroupRow(name, each.state))
+            unchecked += 1
+    return _Survey(rows, checked.at_ms if checked else None, unchecked)
 
 
 async def _measured(page: Page, listed: Sequence[GroupListing]) -> list[GroupRow]:
@@ -132,8 +180,7 @@ async def _measured(page: Page, listed: Sequence[GroupListing]) -> list[GroupRow
         if not isinstance(lag, OttlaError):
             rows.append(group_row(lag, viewer.watch.observe(lag, now), now))
         elif not isinstance(lag, GroupIdNotFoundError):  # deleted since it was listed
-            status = "unknown" if isinstance(lag, GroupAuthorizationError) else "unavailable"
-            rows.append(GroupRow(each.group_id, each.state, status, note=str(lag)))
+            rows.append(failed_row(each.group_id, each.state, lag))
     return rows
 
 

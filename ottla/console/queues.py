@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final, NamedTuple
@@ -14,6 +15,7 @@ from ottla.client.admin.jobs import JobCounts
 from ottla.client.admin.offset_sets import OffsetSet
 from ottla.client.admin.queue_readers import resend_warnings
 from ottla.client.admin.queue_state import QueueDescription, describe_queues
+from ottla.client.admin.share_groups import QueuePartition
 from ottla.client.admin.size_limits import TopicUsage, find_usages
 from ottla.console.charts import Chart, chart
 from ottla.console.page import Page, address, now_ms, sentence_of
@@ -81,7 +83,7 @@ async def _queue_page(page: Page, name: str) -> Response:
         queue=queue,
         condition=_status(queue, usage),
         usage=usage,
-        partitions=queue.partitions[:PARTITIONS_SHOWN],
+        partitions=_shown_partitions(queue),
         history=history,
         is_day=is_day,
         jobs=jobs,
@@ -91,6 +93,18 @@ async def _queue_page(page: Page, name: str) -> Response:
         pending=pending,
         done=page.asked("done"),
     )
+
+
+def _shown_partitions(queue: QueueDescription) -> Sequence[QueuePartition]:
+    """Of too many partitions, keep the unavailable and stuck ones, and those with old records."""
+    if len(queue.partitions) <= PARTITIONS_SHOWN:
+        return queue.partitions
+
+    def urgency(each: QueuePartition) -> tuple[bool, bool, float]:
+        oldest_ms = math.inf if each.oldest_timestamp_ms is None else each.oldest_timestamp_ms
+        return not each.error, not each.archiving, oldest_ms
+
+    return sorted(queue.partitions, key=urgency)[:PARTITIONS_SHOWN]
 
 
 class History(NamedTuple):

@@ -2,24 +2,27 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 from starlette.responses import Response
 
-from ottla.client.admin.admin import Admin
-from ottla.client.admin.transactions import TransactionDescription, TransactionListing
+from ottla.client.admin.pages import PAGE_ITEMS, in_pages
+from ottla.client.admin.transactions import (
+    ABORT_GRACE_MS,
+    TransactionDescription,
+    TransactionListing,
+    describe_transactions,
+)
 from ottla.console.page import Page, now_ms
 from ottla.model.errors import OttlaError
-from ottla.runtime.bounded_map import for_each
+from ottla.model.wording import counted
 
 ROWS: Final = 100
 OPEN_STATES: Final = ("Ongoing", "PrepareCommit", "PrepareAbort")
 
-DESCRIBED_AT_ONCE: Final = 16
-"""Each is a request to a coordinator."""
-
-DESCRIBED_MAX: Final = 500
-"""A healthy cluster has fewer long-running transactions."""
+DESCRIBING_MAX_S: Final = 4.0
+"""Enough for thousands of transactions. Those that are old enough to hang come first."""
 
 
 async def transactions_page(page: Page) -> Response:
@@ -33,8 +36,8 @@ async def transactions_page(page: Page) -> Response:
         )
         if wanted in each.transactional_id.lower()
     ]
-    opened = await _opened(admin, listed)
     now = now_ms()
+    opened = await _opened(page, listed)
     rows = sorted(
         ((each, opened.get(each.transactional_id)) for each in listed),
         key=lambda row: (row[1] is None, (row[1] and row[1].started_at_ms) or now),
@@ -62,16 +65,20 @@ async def abort_transaction(page: Page) -> Response:
 
 
 async def _opened(
-    admin: Admin, listed: list[TransactionListing]
+    page: Page, listed: list[TransactionListing]
 ) -> dict[str, TransactionDescription]:
-    """Return the transactions that are open, by their ids, if their coordinators respond."""
+    """Return the open transactions by their ids; the page says how many are missing."""
+    admin = await page.admin()
     names = [each.transactional_id for each in listed if each.state in OPEN_STATES]
-
-    async def described(name: str) -> TransactionDescription | None:
-        try:
-            return await admin.describe_transaction(name)
-        except OttlaError:  # expired since, or its coordinator is unavailable
-            return None
-
-    found = await for_each(names[:DESCRIBED_MAX], described, at_once=DESCRIBED_AT_ONCE)
-    return {each.transactional_id: each for each in found if each is not None}
+    if len(names) > PAGE_ITEMS:
+        old = await admin.list_transactions(
+            states=OPEN_STATES, longer_than_ms=ABORT_GRACE_MS, on_incomplete=lambda _: None
+        )
+        suspects = {each.transactional_id for each in old}
+        names.sort(key=lambda name: name not in suspects)
+    describe = partial(describe_transactions, admin)
+    found = await in_pages(names, describe, time_max_s=DESCRIBING_MAX_S)
+    if errors := [each for each in found.values() if isinstance(each, OttlaError)]:
+        omitted = counted(len(errors), "open transaction")
+        page.gaps.append(OttlaError(f"{omitted} could not be checked: {errors[0]}"))
+    return {name: each for name, each in found.items() if not isinstance(each, OttlaError)}

@@ -82,6 +82,7 @@ from ottla.model.ids import (
     TopicPartition,
 )
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
+from ottla.model.limits import REPORTED_LOGS_MAX
 from ottla.model.log_condition import LogCondition
 from ottla.model.replacing import replace
 
@@ -95,9 +96,6 @@ SINGLE_HOLDER_WAIT_MAX_MS: Final = 20_000
 nothing confirms that its log is complete. Most machines that lost power together have restarted by
 then.
 """
-
-REPORTED_LOGS_MAX: Final = 3_000
-"""Replicas in one response about leaderless partitions: more than a person reads."""
 
 UNCLEAN_WAIT_MS: Final = 1_000
 """How long a leaderless partition waits for any holder if its topic allows unclean elections. Such

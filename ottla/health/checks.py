@@ -20,6 +20,7 @@ from ottla.health import (
     load_checks,
     machine_checks,
     mirror_checks,
+    omissions,
     settings_checks,
     size_limit_checks,
 )
@@ -82,6 +83,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     client_checks.check_transactions,
     connector_checks.check_worker,
     connector_checks.check_connectors,
+    omissions.check_omissions,
 )
 
 

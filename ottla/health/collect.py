@@ -1,6 +1,7 @@
 """Collects the facts for the checks, from all brokers in parallel and with a timeout per request.
 
 Data that is unavailable, or that the user may not see, is left out and listed in ``Facts.unseen``.
+Groups, queues, transactions and settings are requested in pages, so all of them are checked.
 """
 
 from __future__ import annotations
@@ -8,18 +9,20 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import Counter, defaultdict
-from collections.abc import Awaitable, Sequence
-from typing import Final, TypeVar
+from collections.abc import Awaitable, Mapping, Sequence
+from functools import partial
+from typing import Final, Literal, TypeVar
 
 from ottla.client.addresses import Address, parse_addresses
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.checked_access import known_users
 from ottla.client.admin.lags import CONSUMER_GROUP_TYPES, GroupLag, lags_of_groups
-from ottla.client.admin.listed_configs import configs_of_existing
+from ottla.client.admin.listed_configs import configs_or_errors
+from ottla.client.admin.pages import in_pages
 from ottla.client.admin.queue_state import QueueDescription, describe_queues, list_queues
 from ottla.client.admin.session import session_of
 from ottla.client.admin.stalled_brokers import describe_fenced
-from ottla.client.admin.transactions import TransactionDescription
+from ottla.client.admin.transactions import TransactionDescription, describe_transactions
 from ottla.client.admin.values import BrokerAddress, ClusterDescription, TopicDescription
 from ottla.client.identity import ClusterIdentity
 from ottla.config.setting_rules import RULED_KEYS
@@ -29,17 +32,19 @@ from ottla.health.connector_facts import (
     collect_connect,
 )
 from ottla.health.facts import NO_RESPONSE, Answered, Endpoint, Facts, Unmatchable
-from ottla.health.group_watch import WATCH_MS, GroupWatch, Observation
+from ottla.health.group_watch import WATCH_MS, GroupWatch, Observation, likeliest_trouble_first
 from ottla.health.machine_checks import GRPC
+from ottla.health.omissions import Omissions
 from ottla.model.acls import Permission
 from ottla.model.administration import BrokerDescription, ConfigEntry, ConfigResource, ConfigSource
 from ottla.model.errors import (
     ClusterAuthorizationError,
     GroupIdNotFoundError,
     OttlaError,
+    RequestTimedOutError,
+    Result,
     SecurityDisabledError,
 )
-from ottla.model.limits import TOPICS_PER_REQUEST_MAX
 from ottla.model.load import BrokerLoad
 from ottla.model.replacing import replace
 from ottla.model.unmatchable import quota_problem, rule_problem
@@ -47,9 +52,9 @@ from ottla.runtime.bounded_map import for_each
 
 ANSWER_TIMEOUT_S: Final = 5.0
 """A broker that needs longer hangs, or is overloaded."""
+LISTING_QUEUES_TIMEOUT_S: Final = 20.0
+"""It takes a request for every thousand queues that no worker has joined."""
 CONNECT_TIMEOUT_S: Final = 2.0
-DESCRIBED_MAX: Final = 200
-"""Groups and open transactions, each of which costs a request."""
 AT_ONCE: Final = 16
 
 _SETTINGS: Final = (
@@ -91,20 +96,23 @@ class Collector:
         """
         self.groups: Sequence[tuple[GroupLag, Observation]] = ()
         """The groups with their lags, once they are collected."""
+        self.group_errors: Mapping[str, OttlaError] = {}
+        """Why the other groups are missing there."""
         self._admin = admin
         self._bootstrap = bootstrap
         self._connect_worker = connect_worker
         self._has_connect_workers: bool | None = None
         self._looks_twice = watch is None
         self._watch = watch or GroupWatch()
-        self._unseen: list[str] = []
+        self._omissions = Omissions()
         self._has_all_readers = True
         self._loads: dict[int, BrokerLoad] = {}
         self._hidden_brokers: set[int] = set()
 
     async def collect(self) -> Facts:
         """Return the facts. Raises :exc:`OttlaError` if no broker responds."""
-        admin = self._admin
+        # Ages count up to the start, or a long collection would make all that it saw look old.
+        admin, now_ms = self._admin, _now_ms()
         cluster = await admin.describe_cluster()
         topics, quorum, answers, groups, transactions, changes = await asyncio.gather(
             self._seen("topics", admin.describe_topics(include_internal=True)),
@@ -112,30 +120,26 @@ class Collector:
             self._brokers(cluster),
             self._groups(),
             self._transactions(),
-            self._seen("recent changes", admin.list_recent_changes()),
+            self._seen("recent changes", admin.list_recent_changes(), is_needed=False),
         )
         self.groups = groups
         serving = [number for number, each in answers.items() if not each.broker.has_stalled_disk]
         settings, endpoints, broker_settings, stored, queues = await asyncio.gather(
-            self._settings(
-                "topics",
-                [ConfigResource.topic(t.name) for t in topics or () if not t.is_internal],
-                _SETTINGS,
-            ),
+            self._settings("topic", [t.name for t in topics or () if not t.is_internal], _SETTINGS),
             _try_all(
                 _endpoints(cluster, answers) if self._bootstrap else (),
                 session_of(admin).connections.identity,
             ),
             for_each(serving, self._broker_settings, at_once=AT_ONCE),
             self._seen("rules and quotas", self._unmatchable()),
-            self._seen("queues", self._queues(topics or ())),
+            self._queues(topics or ()),
         )
-        group_ids = {lag.group.group_id for lag, _ in groups} | {q.name for q in queues or ()}
-        of_groups = await self._settings("groups", [*map(ConfigResource.group, sorted(group_ids))])
+        group_ids = {lag.group.group_id for lag, _ in groups} | {q.name for q in queues}
+        of_groups = await self._settings("group", sorted(group_ids))
         # Seeing connectors takes the same right as describing the quorum.
         connect = None if quorum is None else await self._connect(topics or (), broker_settings)
         return Facts(
-            now_ms=_now_ms(),
+            now_ms=now_ms,
             bootstrap=parse_addresses(self._bootstrap) if self._bootstrap else (),
             cluster=cluster,
             topics=tuple(topics or ()),
@@ -160,29 +164,32 @@ class Collector:
             },
             missed={lag.group.group_id: lag.missed for lag, _ in groups if lag.missed},
             unread=_unread([lag for lag, _ in groups]),
-            has_all_readers=self._has_all_readers and queues is not None,
+            has_all_readers=self._has_all_readers,
             transactions=tuple(transactions),
-            queues=tuple(queues or ()),
+            queues=tuple(queues),
             backlogs={lag.group.group_id: seen.backlog for lag, seen in groups if seen.backlog},
             broker_settings=dict(zip(serving, broker_settings, strict=True)),
             connect=connect,
             unmatchable=stored or Unmatchable(),
             recent_changes=tuple(changes or ()),
-            unseen=tuple(self._unseen),
+            unseen=tuple(self._omissions.unseen),
+            unchecked=tuple(self._omissions.unchecked),
         )
 
     async def _seen(
-        self, what: str, answer: Awaitable[T], timeout_s: float = ANSWER_TIMEOUT_S
+        self,
+        what: str,
+        answer: Awaitable[T],
+        timeout_s: float = ANSWER_TIMEOUT_S,
+        *,
+        is_needed: bool = True,
     ) -> T | None:
         """Return the response, or ``None`` with a line in ``unseen`` if it fails or is late."""
         try:
-            async with asyncio.timeout(timeout_s):
-                return await answer
-        except TimeoutError:
-            self._unseen.append(f"{what}: no response within {timeout_s:g} seconds")
+            return await _in_time(answer, timeout_s)
         except OttlaError as error:
-            self._unseen.append(f"{what}: {error}")
-        return None
+            self._omissions.add(what, error, is_needed=is_needed)
+            return None
 
     async def _brokers(self, cluster: ClusterDescription) -> dict[int, Answered]:
         async def ask(address: BrokerAddress) -> Answered | None:
@@ -216,10 +223,17 @@ class Collector:
             raise
 
     async def _settings(
-        self, kind: str, owners: Sequence[ConfigResource], keys: Sequence[str] = ()
+        self, kind: Literal["topic", "group"], names: Sequence[str], keys: Sequence[str] = ()
     ) -> dict[ConfigResource, list[ConfigEntry]]:
-        describing = configs_of_existing(self._admin, owners[:TOPICS_PER_REQUEST_MAX], keys=keys)
-        return await self._seen(f"settings of {kind}", describing) or {}
+        resource = ConfigResource.topic if kind == "topic" else ConfigResource.group
+
+        async def describe(page: Sequence[str]) -> dict[str, Result[list[ConfigEntry]]]:
+            describing = configs_or_errors(self._admin, [*map(resource, page)], keys=keys)
+            return {owner.name: each for owner, each in (await _in_time(describing)).items()}
+
+        found = await in_pages(names, describe)
+        self._omissions.add_failures(f"settings of {kind}", found)
+        return {resource(name): each for name, each in _successes(found).items()}
 
     async def _broker_settings(self, broker_id: int) -> dict[str, str]:
         resource = ConfigResource.broker(broker_id)
@@ -257,7 +271,7 @@ class Collector:
     async def _groups(self) -> list[tuple[GroupLag, Observation]]:
         listing = self._admin.list_groups(
             types=CONSUMER_GROUP_TYPES,
-            on_incomplete=lambda error: self._miss_readers(f"groups: {error}"),
+            on_incomplete=partial(self._miss_readers, "some groups"),
         )
         if (listed := await self._seen("groups", listing)) is None:
             self._has_all_readers = False
@@ -266,69 +280,88 @@ class Collector:
             each.protocol_type == "connect" and each.state not in {"Empty", "Dead"}
             for each in listed
         )
-        listed.sort(key=lambda each: each.state == "Empty")
-        names = [each.group_id for each in listed if each.state != "Dead"]
-        self._leave_out("groups", len(names))
-        self._has_all_readers &= len(names) <= DESCRIBED_MAX
-        found = await self._observe(names[:DESCRIBED_MAX])
+        names = [each.group_id for each in likeliest_trouble_first(listed) if each.state != "Dead"]
+        results = await in_pages(names, self._observe)
+        found = _successes(results)
         again = [name for name, (_, seen) in found.items() if seen.needs_second_look]
         if again and self._looks_twice:
             await asyncio.sleep(WATCH_MS / 1000)
-            found |= await self._observe(again)
+            results |= await in_pages(again, self._observe)
+            found |= _successes(results)
+        self.group_errors = {
+            name: each for name, each in results.items() if isinstance(each, OttlaError)
+        }
+        partitions = {
+            name: next((each.error for each in lag.unavailable), None)
+            for name, (lag, _) in found.items()
+        }
+        self._check_readers("group", results, partitions)
         return list(found.values())
 
-    async def _observe(self, names: Sequence[str]) -> dict[str, tuple[GroupLag, Observation]]:
-        try:
-            lags = await lags_of_groups(self._admin, names)
-        except OttlaError as error:
-            self._miss_readers(f"lags of groups: {error}")
-            return {}
-        found = {}
-        for name, lag in lags.items():
-            if not isinstance(lag, OttlaError):
-                found[name] = lag, self._watch.observe(lag, _now_ms())
-                self._has_all_readers &= not lag.unavailable
-            elif not isinstance(lag, GroupIdNotFoundError):
-                self._miss_readers(f"group {name}: {lag}")
-        return found
+    async def _observe(
+        self, names: Sequence[str]
+    ) -> dict[str, Result[tuple[GroupLag, Observation]]]:
+        return {
+            name: lag if isinstance(lag, OttlaError) else (lag, self._watch.observe(lag, _now_ms()))
+            for name, lag in (await lags_of_groups(self._admin, names)).items()
+            if not isinstance(lag, GroupIdNotFoundError)
+        }
 
     async def _queues(self, topics: Sequence[TopicDescription]) -> list[QueueDescription]:
-        names = await list_queues(
-            self._admin,
-            [each.name for each in topics],
-            lambda error: self._miss_readers(f"queues: {error}"),
+        listing = list_queues(
+            self._admin, [each.name for each in topics], partial(self._miss_readers, "some queues")
         )
-        self._leave_out("queues", len(names))
-        self._has_all_readers &= len(names) <= DESCRIBED_MAX
-        queues = []
-        for name, found in (await describe_queues(self._admin, names[:DESCRIBED_MAX])).items():
-            if isinstance(found, OttlaError):
-                self._miss_readers(f"queue {name}: {found}")
-            else:
-                queues.append(found)
-        return queues
+        if (names := await self._seen("queues", listing, LISTING_QUEUES_TIMEOUT_S)) is None:
+            self._has_all_readers = False
+            return []
+        results = await in_pages(names, partial(describe_queues, self._admin))
+        found = _successes(results)
+        partitions = {
+            name: next((OttlaError(each.error) for each in queue.unavailable), None)
+            for name, queue in found.items()
+        }
+        self._check_readers("queue", results, partitions)
+        letters = {
+            name: OttlaError(queue.dead_letter_error) if queue.dead_letter_error else None
+            for name, queue in found.items()
+        }
+        self._omissions.add_failures("dead letters of queue", letters, is_needed=False)
+        return list(found.values())
 
     async def _transactions(self) -> list[TransactionDescription]:
         listing = self._admin.list_transactions(
-            states=_OPEN, on_incomplete=lambda error: self._unseen.append(f"transactions: {error}")
+            states=_OPEN, on_incomplete=partial(self._omissions.add, "some transactions")
         )
         listed = await self._seen("transactions", listing) or []
-        names = [each.transactional_id for each in listed]
-        self._leave_out("open transactions", len(names))
-        found = await for_each(
-            names[:DESCRIBED_MAX],
-            lambda name: self._seen(f"transaction {name}", self._admin.describe_transaction(name)),
-            at_once=AT_ONCE,
+        found = await in_pages(
+            [each.transactional_id for each in listed], partial(describe_transactions, self._admin)
         )
-        return [each for each in found if each is not None]
+        self._omissions.add_failures("transaction", found)
+        return list(_successes(found).values())
 
-    def _miss_readers(self, reason: str) -> None:
-        self._unseen.append(reason)
+    def _miss_readers(self, what: str, error: OttlaError) -> None:
+        self._omissions.add(what, error)
         self._has_all_readers = False
 
-    def _leave_out(self, what: str, count: int) -> None:
-        if count > DESCRIBED_MAX:
-            self._unseen.append(f"{count - DESCRIBED_MAX:,} of {count:,} {what}: too many to ask")
+    def _check_readers(
+        self, noun: str, results: Mapping[str, object], partitions: Mapping[str, OttlaError | None]
+    ) -> None:
+        """Record the groups or queues that failed, and those with an unavailable partition."""
+        self._has_all_readers &= not self._omissions.add_failures(noun, results)
+        what = f"some partitions of {noun}"
+        self._has_all_readers &= not self._omissions.add_failures(what, partitions)
+
+
+async def _in_time(answer: Awaitable[T], timeout_s: float = ANSWER_TIMEOUT_S) -> T:
+    try:
+        async with asyncio.timeout(timeout_s):
+            return await answer
+    except TimeoutError:
+        raise RequestTimedOutError(f"no response within {timeout_s:g} seconds") from None
+
+
+def _successes(results: Mapping[str, Result[T]]) -> dict[str, T]:
+    return {name: each for name, each in results.items() if not isinstance(each, OttlaError)}
 
 
 def _unread(lags: Sequence[GroupLag]) -> dict[str, Counter[str]]:

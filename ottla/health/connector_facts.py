@@ -33,8 +33,6 @@ COLLECT_TIMEOUT_S: Final = 20.0
 
 _STATUS_TOPIC: Final = DEFAULTS["status.storage.topic"]
 _STATUS_KEY: Final = re.compile(rb"status-(?:connector-(.+)|task-(.+)-\d+)")
-_STATUS_RECORDS_MAX: Final = 10_000
-"""The newest of a partition. A task that keeps failing writes about 1,000 per day."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -90,9 +88,9 @@ async def _recorded_states(admin: Admin, topic: TopicDescription) -> dict[str, s
     logs = await Logs.of(admin, [topic.name])
     latest: dict[bytes, bytes | None] = {}
     for partition, offsets in (await logs.bounds(partitions)).items():
-        newest = offsets[-_STATUS_RECORDS_MAX:]
-        async for record in read_records(admin, partition, newest.start, newest.stop):
+        async for record in read_records(admin, partition, offsets.start, offsets.stop):
             latest[record.key or b""] = record.value
+    logs.check()
     states: dict[str, set[str]] = {}
     for key, value in latest.items():
         if value is None or not (found := _STATUS_KEY.fullmatch(key)):

@@ -114,6 +114,8 @@ class Facts:
     """No check needs them; a bug report does."""
     unseen: tuple[str, ...] = ()
     """What could not be looked at, each with the reason."""
+    unchecked: tuple[str, ...] = ()
+    """The parts of that which the checks need and the user may see, without the reasons."""
 
     @property
     def saturated_brokers(self) -> set[int]:

@@ -5,12 +5,14 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Mapping
+from collections import Counter, OrderedDict
+from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
+from ottla.client.admin.groups import GroupListing
 from ottla.client.admin.lags import GroupLag, PartitionLag
 from ottla.health.facts import Backlog
+from ottla.model.group_states import REBALANCING
 from ottla.model.ids import TopicPartition
 
 WATCH_MS: Final = 6_000
@@ -19,9 +21,16 @@ WATCH_MS: Final = 6_000
 BACKLOG_AGE_MAX_MS: Final = 600_000
 """Twice the time that clients allow an application between two polls."""
 
-GROUPS_MAX: Final = 1_000
+GROUPS_MAX: Final = 100_000
+"""More than one run of the checks reaches. With fewer, each group would displace the next one."""
 
-REBALANCING: Final = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")
+REMEMBERED_MS: Final = 3_600_000
+"""How long a group is remembered that is no longer observed, for example because it is deleted."""
+
+
+def likeliest_trouble_first(groups: Iterable[GroupListing]) -> list[GroupListing]:
+    """Sort the groups that are rebalancing first, and those without members last."""
+    return sorted(groups, key=lambda each: (each.state not in REBALANCING, each.state == "Empty"))
 
 
 class Observation(NamedTuple):
@@ -41,13 +50,14 @@ class _Seen(NamedTuple):
     """For each partition with old records, the sum of its member's offsets, and since when."""
     rebalance: tuple[int, int] | None = None
     """The epoch of a rebalance in progress, and since when."""
+    at_ms: int = 0
 
 
 class GroupWatch:
     """Remembers the groups that were last seen behind or rebalancing."""
 
     def __init__(self) -> None:
-        self._seen: dict[str, _Seen] = {}
+        self._seen: OrderedDict[str, _Seen] = OrderedDict()
 
     def observe(self, lag: GroupLag, now_ms: int) -> Observation:
         """Compare a group with what was seen of it before."""
@@ -75,9 +85,8 @@ class GroupWatch:
         if group.state in REBALANCING:
             rebalance = _since(before.rebalance, group.epoch, now_ms)
         if offsets or rebalance:
-            self._seen[group.group_id] = _Seen(since_ms, offsets, rebalance)
-            if len(self._seen) > GROUPS_MAX:
-                del self._seen[next(iter(self._seen))]
+            self._seen[group.group_id] = _Seen(since_ms, offsets, rebalance, now_ms)
+        self._forget_oldest(now_ms)
 
         unmoved = {each: at for each, (_, at) in offsets.items() if now_ms - at >= WATCH_MS}
         watched_ms = now_ms - max(unmoved.values(), default=since_ms or now_ms)
@@ -95,6 +104,13 @@ class GroupWatch:
             rebalancing_ms if rebalancing_ms >= WATCH_MS else None,
             needs_second_look=bool(offsets or rebalance),
         )
+
+    def _forget_oldest(self, now_ms: int) -> None:
+        while self._seen:
+            name, oldest = next(iter(self._seen.items()))
+            if len(self._seen) <= GROUPS_MAX and now_ms - oldest.at_ms < REMEMBERED_MS:
+                return
+            del self._seen[name]
 
 
 def _owner(partition: PartitionLag) -> str:

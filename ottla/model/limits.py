@@ -204,6 +204,9 @@ what a leader has in flight to one peer. A peer that lags this far is better off
 which starts from its current position.
 """
 
+REPORTED_LOGS_MAX: Final = 3_000
+"""Replicas in one response about leaderless partitions: more than a person reads."""
+
 BROKERS_MAX: Final = 1_000
 """Brokers registered with one cluster. At worst, placement examines every broker for every replica.
 """

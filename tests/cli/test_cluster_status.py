@@ -11,6 +11,7 @@ from uuid import UUID
 
 import pytest
 
+from ottla.cli.cluster.admin import _say_what_there_is
 from ottla.cli.cluster.status import ClusterStatus, KeptStatus, cluster_status
 from ottla.cli.cluster.status_output import LISTED_MAX, print_status, print_status_json
 from ottla.client.addresses import Address
@@ -18,6 +19,7 @@ from ottla.client.admin.values import (
     BrokerAddress,
     ClusterDescription,
     PartitionDescription,
+    ReportedLog,
     TopicDescription,
 )
 from ottla.model.administration import (
@@ -28,6 +30,8 @@ from ottla.model.administration import (
 )
 from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.errors import StorageError
+from ottla.model.ids import TopicPartition
+from ottla.model.limits import REPORTED_LOGS_MAX
 from ottla.model.replacing import replace
 
 CaptureFixture = pytest.CaptureFixture[str]
@@ -329,3 +333,26 @@ def test_programs_get_the_servers_after_the_brokers(capsys: CaptureFixture) -> N
     *_, first, second, as_json = capsys.readouterr().out.splitlines()
     assert (first, second) == ("server\ta\tr0\t0,2\t", "server\tb\tr1\t1,3\t1")
     assert json.loads(as_json)["servers"][1] == {"name": "b", "rack": "r1", "broker_ids": [1, 3]}
+
+
+def test_serving_broker_that_was_not_described_is_named(capsys: CaptureFixture) -> None:
+    print_status(status(described=[BrokerDescription(each, "0.7.0", 0, ()) for each in (0, 1)]))
+
+    assert "omits the disks and kept records of broker 2," in capsys.readouterr().err
+
+
+def test_kept_records_beyond_the_table_are_counted() -> None:
+    kept = KeptStatus(partition="web-0", broker_id=0, first_offset=0, size_bytes=1, path="kept")
+
+    assert "and 3 more" in seen(replace(status(), kept_truncations=(kept,) * (LISTED_MAX + 3)))
+
+
+def test_unclean_election_does_not_judge_partitions_beyond_the_list(capsys: CaptureFixture) -> None:
+    partitions = [TopicPartition("web", number) for number in range(REPORTED_LOGS_MAX + 1)]
+    logs = [ReportedLog(each, 0, 5, 5, "sound") for each in partitions[:REPORTED_LOGS_MAX]]
+
+    _say_what_there_is(partitions, logs)
+
+    said = capsys.readouterr().err
+    assert "the losses of 2 partitions are not shown" in said
+    assert "no replica has reported" not in said

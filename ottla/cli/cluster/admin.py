@@ -27,7 +27,8 @@ from ottla.model.administration import (
 )
 from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_BROKER, TopicPartition
-from ottla.model.wording import counted
+from ottla.model.limits import REPORTED_LOGS_MAX
+from ottla.model.wording import counted, named
 
 LINKED_WITHIN_S: Final = 10.0
 """A voter asks again every second or so whether it is let in."""
@@ -115,6 +116,15 @@ def elect_named_leader(
 
 def _say_what_there_is(partitions: Sequence[TopicPartition], logs: Sequence[ReportedLog]) -> None:
     """Say of each partition what its living replicas have, and what the best of them lacks."""
+    if len(logs) >= REPORTED_LOGS_MAX:
+        # The list is truncated, perhaps within its last partition.
+        complete = {log.topic_partition for log in logs} - {logs[-1].topic_partition}
+        if omitted := [each for each in partitions if each not in complete]:
+            say(
+                f"the losses of {counted(len(omitted), 'partition')} are not shown, because the "
+                f"controller lists at most {REPORTED_LOGS_MAX:,} replicas: {named(omitted)}"
+            )
+        partitions = [each for each in partitions if each in complete]
     for partition in partitions:
         copies = [log for log in logs if log.topic_partition == partition]
         if not copies:

@@ -167,6 +167,8 @@ class ClusterStatus:
     """The brokers on which any caller can act as a broker although clients are restricted."""
     demotions: tuple[DemotionStatus, ...] = ()
     servers: tuple[Server, ...] = ()
+    unchecked_brokers: tuple[int, ...] = ()
+    """Those that are not fenced, and whose disks and kept records could not be requested."""
 
     @property
     def is_available(self) -> bool:
@@ -190,6 +192,7 @@ def cluster_status(
     under_replicated = tuple(
         _status(name, each) for name, each in partitions if is_under_replicated(each)
     )
+    serving = {each.broker_id for each in cluster.brokers if not each.is_fenced}
     return ClusterStatus(
         cluster_id=cluster.cluster_id,
         controller_id=cluster.controller_id,
@@ -235,6 +238,7 @@ def cluster_status(
         ),
         demotions=_demotions(cluster),
         servers=tuple(servers_of(cluster.brokers)),
+        unchecked_brokers=tuple(sorted(serving - {each.broker_id for each in described})),
         quorum=QuorumStatus(
             leader_id=quorum.leader_id,
             term=quorum.term,

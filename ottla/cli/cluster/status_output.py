@@ -39,6 +39,8 @@ from ottla.cli.cluster.status import (
 from ottla.cli.output import print_facts, print_json, print_table, say
 from ottla.client.admin.servers import Server, are_groups
 from ottla.model.ids import NO_BROKER
+from ottla.model.limits import REPORTED_LOGS_MAX
+from ottla.model.wording import named
 
 LISTED_MAX: Final = 20
 
@@ -55,11 +57,7 @@ _WHAT_TO_DO_WITH_KEPT: Final = (
 
 def print_status(status: ClusterStatus) -> None:
     """Print the status, for a person if one is there."""
-    if exposed := status.accepting_unauthenticated_brokers:
-        say(
-            f"Warning: anyone who reaches broker {', '.join(map(str, exposed))} can act as a "
-            "broker and bypass access control; 'ottla doctor' shows the remedy."
-        )
+    _warn(status)
     if not sys.stdout.isatty():
         print_table((), list(_lines(status)))
         return
@@ -76,23 +74,42 @@ def print_status(status: ClusterStatus) -> None:
     for kind, partitions in _troubles(status):
         if partitions:
             print(f"{len(partitions):,} {kind}")
-            print_table(_PARTITION_COLUMNS, [*map(_partition_row, partitions[:LISTED_MAX])])
-            if (more := len(partitions) - LISTED_MAX) > 0:
-                print(f"and {more:,} more\n")
+            _print_first(_PARTITION_COLUMNS, [*map(_partition_row, partitions)])
     if status.copies:
         print(
             "Available replicas; 'ottla cluster elect-leaders --unclean' elects the most "
             "complete one, and loses the records that it lacks."
         )
-        print_table(_COPY_COLUMNS, [*map(_copy_row, status.copies[:LISTED_MAX])])
+        _print_first(_COPY_COLUMNS, [*map(_copy_row, status.copies)])
     if status.kept_truncations:
         print(_WHAT_TO_DO_WITH_KEPT)
-        print_table(_KEPT_COLUMNS, [*map(_kept_row, status.kept_truncations[:LISTED_MAX])])
+        _print_first(_KEPT_COLUMNS, [*map(_kept_row, status.kept_truncations)])
 
 
 def print_status_json(status: ClusterStatus) -> None:
     """Print the status for programs."""
     print_json(asdict(status))
+
+
+def _warn(status: ClusterStatus) -> None:
+    if exposed := status.accepting_unauthenticated_brokers:
+        say(
+            f"Warning: anyone who reaches broker {', '.join(map(str, exposed))} can act as a "
+            "broker and bypass access control; 'ottla doctor' shows the remedy."
+        )
+    if unchecked := status.unchecked_brokers:
+        say(
+            f"Warning: this status omits the disks and kept records of broker {named(unchecked)}, "
+            "which did not respond in time or rejected the request."
+        )
+    if len(status.copies) >= REPORTED_LOGS_MAX:
+        say(f"Warning: only {REPORTED_LOGS_MAX:,} replicas of the offline partitions are listed.")
+
+
+def _print_first(columns: Sequence[str], rows: Sequence[Sequence[object]]) -> None:
+    print_table(columns, rows[:LISTED_MAX])
+    if (more := len(rows) - LISTED_MAX) > 0:
+        print(f"and {more:,} more\n")
 
 
 def _print_brokers(status: ClusterStatus) -> None:

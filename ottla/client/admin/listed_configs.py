@@ -8,7 +8,12 @@ from typing import Final
 from ottla.client.admin.topics import TopicAdmin
 from ottla.client.errors import PartialFailureError
 from ottla.model.administration import ConfigEntry, ConfigResource
-from ottla.model.errors import OttlaError, ResourceNotFoundError, UnknownTopicOrPartitionError
+from ottla.model.errors import (
+    OttlaError,
+    ResourceNotFoundError,
+    Result,
+    UnknownTopicOrPartitionError,
+)
 from ottla.model.limits import TOPICS_PER_REQUEST_MAX
 
 _DELETED: Final[tuple[type[OttlaError], ...]] = (
@@ -26,15 +31,28 @@ async def configs_of_existing(
 ) -> dict[ConfigResource, list[ConfigEntry]]:
     """Omit the deleted topics, and those with one of the errors ``omitting``; raise others."""
     found: dict[ConfigResource, list[ConfigEntry]] = {}
-    tolerated = _DELETED + omitting
+    for resource, result in (await configs_or_errors(admin, resources, keys=keys)).items():
+        if not isinstance(result, OttlaError):
+            found[resource] = result
+        elif not isinstance(result, omitting):
+            raise result
+    return found
+
+
+async def configs_or_errors(
+    admin: TopicAdmin, resources: Sequence[ConfigResource], *, keys: Sequence[str] = ()
+) -> dict[ConfigResource, Result[list[ConfigEntry]]]:
+    """Omit the deleted topics, and return the settings or the error of each other resource."""
+    found: dict[ConfigResource, Result[list[ConfigEntry]]] = {}
     for start in range(0, len(resources), TOPICS_PER_REQUEST_MAX):
         some = resources[start : start + TOPICS_PER_REQUEST_MAX]
         try:
             found |= await admin.describe_configs(some, keys=keys)
         except PartialFailureError as error:
-            if not all(isinstance(each, tolerated) for each in error.errors.values()):
-                raise
             found.update(error.results)
-        except tolerated:  # of a single resource
-            continue
-    return found
+            found |= {each: error.errors[str(each)] for each in some if str(each) in error.errors}
+        except OttlaError as error:
+            if len(some) > 1:
+                raise
+            found[some[0]] = error
+    return {each: result for each, result in found.items() if not isinstance(result, _DELETED)}

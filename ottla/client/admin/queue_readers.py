@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Final
+from functools import partial
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.lags import lags_of_groups
+from ottla.client.admin.pages import in_pages
 from ottla.client.admin.queue_state import describe_queues
-from ottla.model.errors import CoordinatorNotAvailableError, OttlaError, RequestTimedOutError
+from ottla.model.errors import OttlaError, RefusedError
 from ottla.model.wording import named, plural
-
-CHECKED_MAX: Final = 500
-"""Groups, each of which costs several requests. Those with members come first."""
 
 
 async def other_readers(admin: Admin, queue: str, topics: Collection[str]) -> list[str]:
@@ -21,13 +19,12 @@ async def other_readers(admin: Admin, queue: str, topics: Collection[str]) -> li
     Raises if a coordinator is unavailable, because one of its groups may be a reader.
     """
     listed = [each for each in await admin.list_groups() if each.group_id != queue]
-    listed = sorted(listed, key=lambda each: each.state == "Empty")[:CHECKED_MAX]
-    lags = await lags_of_groups(admin, [each.group_id for each in listed if each.type != "share"])
-    shared = await describe_queues(
-        admin, [each.group_id for each in listed if each.type == "share"]
-    )
+    groups = [each.group_id for each in listed if each.type != "share"]
+    queues = [each.group_id for each in listed if each.type == "share"]
+    lags = await in_pages(groups, partial(lags_of_groups, admin))
+    shared = await in_pages(queues, partial(describe_queues, admin))
     for found in (*lags.values(), *shared.values()):
-        if isinstance(found, CoordinatorNotAvailableError | RequestTimedOutError):
+        if isinstance(found, OttlaError) and not isinstance(found, RefusedError):
             raise found
     return sorted(
         name

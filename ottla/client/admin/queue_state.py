@@ -17,6 +17,7 @@ from ottla.client.admin.dead_letters import pending_letters
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
 from ottla.client.admin.job_requests import count_scheduled, purge_scheduled
 from ottla.client.admin.letter_topic import LetterTopic
+from ottla.client.admin.listed_configs import configs_of_existing
 from ottla.client.admin.lists import OnIncomplete
 from ottla.client.admin.logs import describe_existing
 from ottla.client.admin.offset_sets import OffsetSet
@@ -34,7 +35,13 @@ from ottla.client.admin.share_groups import (
     describe_delivery,
     started_partitions,
 )
-from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource, ConfigSource
+from ottla.model.administration import (
+    ConfigChange,
+    ConfigEntry,
+    ConfigOperation,
+    ConfigResource,
+    ConfigSource,
+)
 from ottla.model.ages import age_seconds
 from ottla.model.errors import (
     GroupAuthorizationError,
@@ -149,11 +156,14 @@ async def list_queues(
     """Return the share groups, and the queues among ``topics`` that no member has joined yet."""
     groups = await admin.list_groups(types=["share"], on_incomplete=on_incomplete)
     found, present = {each.group_id for each in groups}, set(topics)
-    for name in sorted(present - found):
-        if DEAD_LETTER_PREFIX + name in present:
-            with suppress(GroupAuthorizationError):
-                if (await own_configs(admin, ConfigResource.group(name))).keys() >= QUEUE_MARKERS:
-                    found.add(name)
+    unjoined = [name for name in sorted(present - found) if DEAD_LETTER_PREFIX + name in present]
+    settings = await configs_of_existing(
+        admin,
+        [*map(ConfigResource.group, unjoined)],
+        keys=sorted(QUEUE_MARKERS),
+        omitting=(GroupAuthorizationError,),
+    )
+    found.update(group.name for group, entries in settings.items() if _is_queue(entries))
     return sorted(found)
 
 
@@ -296,10 +306,14 @@ async def _find(admin: ShareGroupAdmin, name: str) -> _Found:
         raise GroupIdNotFoundError(f"{name} is a consumer group, not a queue")
     with suppress(GroupAuthorizationError):
         entries = (await admin.describe_configs([resource]))[resource]
-    own = {each.key for each in entries if each.source is ConfigSource.DYNAMIC_GROUP_CONFIG}
-    if group is None and not own >= QUEUE_MARKERS:
+    if group is None and not _is_queue(entries):
         raise GroupIdNotFoundError(
             f"there is no queue {name!r}; 'ottla queue list' shows the existing queues"
         )
     configs = {each.key: each.value for each in entries if is_group_setting(each.key)}
-    return _Found(group, configs, own >= QUEUE_MARKERS)
+    return _Found(group, configs, _is_queue(entries))
+
+
+def _is_queue(entries: Iterable[ConfigEntry]) -> bool:
+    own = {each.key for each in entries if each.source is ConfigSource.DYNAMIC_GROUP_CONFIG}
+    return own >= QUEUE_MARKERS

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -10,14 +11,26 @@ from ottla.client.admin.lists import OnIncomplete, from_all_coordinators
 from ottla.client.admin.session import AdminSession, SessionOwner
 from ottla.client.coordinators import TransactionCoordinator
 from ottla.grpc_common.mapping import value_of
+from ottla.model.errors import (
+    OttlaError,
+    RequestTimedOutError,
+    Result,
+    TransactionalIdNotFoundError,
+)
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import TRANSACTION_STATE
+from ottla.runtime.bounded_map import for_each
 from ottla.v1 import transactions_pb2
 
 ABORT_GRACE_MS: Final = 10_000
 """How long a transaction may outlast its timeout before it counts as hanging. A coordinator aborts
 it within moments; one that has just taken over gives producers a few more seconds.
 """
+
+TRANSACTIONS_AT_ONCE: Final = 16
+
+TRANSACTION_TIMEOUT_S: Final = 5.0
+"""In a list, a transaction whose coordinator takes longer is unavailable."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,6 +123,28 @@ class TransactionAdmin(SessionOwner):
             lambda connection: connection.transactions.Abort,
             transactions_pb2.AbortTransactionRequest(transactional_id=transactional_id),
         )
+
+
+async def describe_transactions(
+    admin: TransactionAdmin, names: Sequence[str]
+) -> dict[str, Result[TransactionDescription]]:
+    """Return each transactional id or its error, leaving out those that have expired meanwhile."""
+
+    async def described(name: str) -> Result[TransactionDescription]:
+        try:
+            async with asyncio.timeout(TRANSACTION_TIMEOUT_S):
+                return await admin.describe_transaction(name)
+        except TimeoutError:
+            return RequestTimedOutError(f"the coordinator of transaction {name} does not respond")
+        except OttlaError as error:
+            return error
+
+    results = await for_each(names, described, at_once=TRANSACTIONS_AT_ONCE)
+    return {
+        name: each
+        for name, each in zip(names, results, strict=True)
+        if not isinstance(each, TransactionalIdNotFoundError)
+    }
 
 
 def _coordinator(session: AdminSession, transactional_id: str) -> TransactionCoordinator:
