@@ -11,13 +11,14 @@ from typing import Final
 
 from ottla.broker.group_parts import lag_measure
 from ottla.broker.wiring import BrokerParts, address_of
-from ottla.cluster.coordinator.lags import sample_groups
+from ottla.cluster.coordinator.lag_selection import Sweep
+from ottla.cluster.coordinator.lags import lags_for_history, sample_groups
 from ottla.cluster.delivery.description import sample_delivery
 from ottla.cluster.delivery.service import BrokerDeliveryService
 from ottla.cluster.partitions.lag_meter import LagMeter
 from ottla.config.broker_config import BrokerConfig
 from ottla.coordinator.transactions.metadata import TransactionMetadata
-from ottla.metrics.history import LAG_INTERVAL_MS, LAG_SERIES_MAX, TRAFFIC_INTERVAL_MS, History
+from ottla.metrics.history import LAG_INTERVAL_MS, TRAFFIC_INTERVAL_MS, History
 from ottla.metrics.samples import (
     BrokerSample,
     ClusterSample,
@@ -36,6 +37,9 @@ from ottla.runtime.scheduler import paced
 HISTORY_PARTITIONS_MAX: Final = 1_000
 """Lags per sample of the history, which is taken even if nobody looks at it."""
 
+MEASURING_LAGS_MAX_MS: Final = 1_500
+"""After this, a scrape begins no further page of lags. Prometheus gives it ten seconds."""
+
 
 class BrokerSampler:
     """Of one broker whose logs are open."""
@@ -47,17 +51,21 @@ class BrokerSampler:
         self._parts = parts
         self._clock = parts.control.surroundings.clock
         self._meter = LagMeter(parts.replicas.by_topic_id, self._clock)
+        self._sweep = Sweep()
         self._measure = lag_measure(parts.control, parts.replicas, partial(address_of, config))
 
     async def sample(self) -> BrokerSample:
         """Return the state; waits only for lags, and not for long."""
         parts = self._parts
         image = parts.control.metadata.image
+        deadline_ms = self._clock.now_ms() + MEASURING_LAGS_MAX_MS
         groups = await sample_groups(
             parts.groups.shards.values(),
             image,
             self._measure,
             broker_id=parts.broker_id,
+            sweep=self._sweep,
+            has_time=lambda: self._clock.now_ms() < deadline_ms,
         )
         delivery = await sample_delivery(
             self._delivery.partitions(), self._meter, sessions=self._delivery.session_count
@@ -85,23 +93,13 @@ class BrokerSampler:
 
     async def _lags_for_history(self) -> Sequence[GroupLagSample]:
         parts = self._parts
-        image = parts.control.metadata.image
-        sample = await sample_groups(
+        return await lags_for_history(
             parts.groups.shards.values(),
-            image,
+            parts.control.metadata.image,
             self._measure,
             broker_id=parts.broker_id,
-            groups_max=LAG_SERIES_MAX,
+            first=self._sweep.suspects,
             lags_max=HISTORY_PARTITIONS_MAX,
-        )
-        # If the bound was reached, the last group may lack some of its partitions.
-        measured = {lag.group async for lag in paced(sample.lags)}
-        names = [each.group for each in sample.groups if each.group in measured]
-        incomplete = names[-1:] if len(sample.lags) >= HISTORY_PARTITIONS_MAX else []
-        rank = {name: index for index, name in enumerate(names) if name not in incomplete}
-        return sorted(
-            [one async for one in paced(sample.lags) if one.group in rank],
-            key=lambda one: rank[one.group],
         )
 
     def _cluster(self, image: ClusterImage) -> ClusterSample:

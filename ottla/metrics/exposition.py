@@ -20,7 +20,7 @@ from prometheus_client.utils import floatToGoString
 from ottla.metrics.counters import Family, Histogram, Registry
 from ottla.metrics.metric import Metric
 from ottla.metrics.samples import BrokerSample
-from ottla.metrics.states import state_gauges
+from ottla.metrics.states import state_gauges, unchecked_gauge
 from ottla.metrics.without_names import without_names
 from ottla.runtime.scheduler import paced
 
@@ -52,6 +52,7 @@ def _metrics(counted: Registry, sample: BrokerSample | None) -> Iterator[Metric 
         yield family if isinstance(family, Histogram) else _metric(family)
     if sample is not None:
         yield from state_gauges(sample)
+    yield unchecked_gauge(sample)
 
 
 def _metric(family: Family[Any]) -> Metric:

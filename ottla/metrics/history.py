@@ -50,13 +50,14 @@ class History:
         return [TrafficSample(now_ms - at_ms, *counters) for at_ms, *counters in self._traffic]
 
     def add_lags(self, lags: Iterable[GroupLagSample]) -> None:
-        """Store the lag of each group per topic. Groups beyond the bound are left out whole."""
+        """Store the lag of each group per topic. Of too many, the smallest are omitted."""
         groups: dict[str, Counter[str]] = defaultdict(Counter)
         for lag in lags:
             groups[lag.group][lag.topic] += lag.records
         count = sum(map(len, groups.values()))
+        largest_first = sorted(groups, key=lambda name: -groups[name].total())
         while count > LAG_SERIES_MAX:
-            count -= len(groups.popitem()[1])
+            count -= len(groups.pop(largest_first.pop()))
         self._lags.append((self._now_ms(), groups))
 
     def lags_of(self, group_id: str) -> list[tuple[int, Mapping[str, int]]]:

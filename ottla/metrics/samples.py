@@ -73,6 +73,8 @@ class GroupsSample(NamedTuple):
     groups: Sequence[GroupSample] = ()
     lags: Sequence[GroupLagSample] = ()
     lags_left_out: int = 0
+    unchecked: int = 0
+    """Groups that may be in trouble without a series that shows it."""
 
 
 class SharePartitionSample(NamedTuple):
@@ -99,6 +101,8 @@ class DeliverySample(NamedTuple):
     sessions: int = 0
     partitions: Sequence[SharePartitionSample] = ()
     left_out: int = 0
+    unchecked: int = 0
+    """Partitions that may be in trouble without a series that shows it."""
 
 
 class TransactionsSample(NamedTuple):

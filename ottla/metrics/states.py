@@ -62,6 +62,20 @@ def state_gauges(sample: BrokerSample) -> Iterable[Metric]:
     yield from scheduled_metrics(sample.scheduled)
 
 
+def unchecked_gauge(sample: BrokerSample | None) -> Metric:
+    """Return what alerts cannot see. Without a sample, that is the whole state of the broker."""
+    counts = {"broker": int(sample is None)}
+    if sample is not None:
+        counts |= {"group": sample.groups.unchecked, "share_partition": sample.delivery.unchecked}
+    return Metric(
+        "ottla_unchecked_objects",
+        "Groups and partitions of share groups that are omitted from the metrics, and are not "
+        "known to be healthy. The kind broker is 1 if the broker could not sample its state.",
+        ("kind",),
+        [((kind,), count) for kind, count in counts.items()],
+    )
+
+
 def _cluster_gauges(cluster: ClusterSample) -> Iterable[Metric]:
     yield single(
         "ottla_broker_is_controller", "1 if this broker is the controller.", cluster.is_controller

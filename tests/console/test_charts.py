@@ -46,6 +46,14 @@ def test_history_sums_partitions_and_leaves_out_groups_beyond_its_bound():
     assert history.lags_of(str(LAG_SERIES_MAX)) == []
 
 
+def test_history_omits_the_smallest_lag_first():
+    history = History()
+    history.add_lags(GroupLagSample(str(g), "web", 0, g, 0) for g in range(LAG_SERIES_MAX + 1))
+
+    assert history.lags_of(str(LAG_SERIES_MAX))
+    assert not history.lags_of("0")
+
+
 def test_the_history_of_a_queue_has_zeros_for_idle_minutes_and_only_its_window():
     minutes = [JobCounts(0, 7, 1), JobCounts(100 * 60_000, 4, 0), JobCounts(102 * 60_000, 0, 2)]
 

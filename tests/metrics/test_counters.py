@@ -36,4 +36,6 @@ async def test_page_is_the_same_line_by_line():
     )
     theirs = generate_latest(filled(CollectorRegistry(), Counter, Gauge, Histogram))
 
-    assert lines(ours, without=b"process_") == lines(theirs, without=b"_created")
+    assert lines(ours.partition(b"# HELP ottla_unchecked")[0], without=b"process_") == lines(
+        theirs, without=b"_created"
+    )

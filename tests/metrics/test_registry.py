@@ -198,3 +198,9 @@ async def test_page_without_names_has_sums_and_the_largest_age() -> None:
         "ottla_group_lag_seconds 9.0",
         'ottla_group_state{state="Stable"} 2.0',
     }
+
+
+async def test_page_without_the_state_of_the_broker_says_so() -> None:
+    page = await BrokerMetrics(version="1", node_id=0).render()
+
+    assert b'ottla_unchecked_objects{kind="broker"} 1.0' in page

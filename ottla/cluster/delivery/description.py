@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+from bisect import insort
 from collections.abc import Sequence
 from contextlib import suppress
-from heapq import nsmallest
 from typing import Final
 
 from ottla.cluster.api.services import FirstFrom, OffsetFound, OffsetToFind
 from ottla.cluster.api.share import DeliveryDescription
+from ottla.cluster.coordinator.lag_selection import TROUBLE_AGE_S
 from ottla.cluster.delivery.context import DeliveryContext
 from ottla.cluster.delivery.partition import SharePartition
 from ottla.cluster.partitions.lag_meter import LagMeter, Position
@@ -101,16 +102,18 @@ async def _describe(partition: SharePartition, context: DeliveryContext) -> Deli
 
 
 async def sample_delivery(
-    partitions: Sequence[SharePartition], meter: LagMeter, *, sessions: int
+    partitions: Sequence[SharePartition],
+    meter: LagMeter,
+    *,
+    sessions: int,
+    series_max: int = SHARE_PARTITION_SERIES_MAX,
 ) -> DeliverySample:
-    """Return the metrics of the loaded state, without a call to any coordinator."""
-    shown = nsmallest(
-        SHARE_PARTITION_SERIES_MAX,
-        (each for each in partitions if len(each.group.group_id) <= SHARE_SERIES_ID_MAX),
-        key=lambda each: (each.group.group_id, each.topic_partition),
-    )
+    """Return the metrics of the loaded state, without a call to any coordinator.
+
+    Of too many partitions, the healthy ones are omitted first.
+    """
     positions: dict[SharePartition, tuple[Position, Position]] = {}
-    async for partition in paced(shown):
+    async for partition in paced(partitions):
         with suppress(OttlaError):  # A new leader does not know its high watermark yet.
             if (offsets := await _start_and_fresh(partition)) is not None:
                 key = partition.hosted.topic_id, partition.topic_partition.partition
@@ -121,7 +124,40 @@ async def sample_delivery(
         async for partition, (start, fresh) in paced(positions.items())
         if start in lags and fresh in lags and partition.ended_by is None
     ]
-    return DeliverySample(sessions, samples, left_out=len(partitions) - len(samples))
+    shown: list[SharePartitionSample] = []
+    async for sample in paced(samples):
+        if len(sample.group) <= SHARE_SERIES_ID_MAX:
+            insort(shown, sample, key=_precedence)
+            del shown[series_max:]
+    visible = sum(each.oldest_age_seconds is not None and any(_troubles(each)) for each in shown)
+    healthy = sum([_is_healthy(each) async for each in paced(samples)])
+    loaded = sum([each.ended_by is None async for each in paced(partitions)])
+    return DeliverySample(
+        sessions,
+        shown,
+        left_out=len(partitions) - len(shown),
+        unchecked=max(0, loaded - healthy - visible),
+    )
+
+
+def _troubles(sample: SharePartitionSample) -> tuple[bool, bool, bool]:
+    """Return whether it has each of the causes of alerts, the most urgent first."""
+    return (
+        sample.records["archiving"] > 0,
+        (sample.oldest_age_seconds or 0) > TROUBLE_AGE_S,
+        sample.deleted_records > 0 or sample.dead_letters > 0,
+    )
+
+
+def _is_healthy(sample: SharePartitionSample) -> bool:
+    return sample.oldest_age_seconds is not None and not any(_troubles(sample))
+
+
+def _precedence(sample: SharePartitionSample) -> tuple[bool, int, bool, str, str, int]:
+    """Healthy partitions have the same order in each scrape, so that series do not come and go."""
+    is_stuck, is_old, has_failures = _troubles(sample)
+    age_s = (sample.oldest_age_seconds or 0) if is_old else 0
+    return not is_stuck, -age_s, not has_failures, sample.group, sample.topic, sample.partition
 
 
 async def _start_and_fresh(partition: SharePartition) -> tuple[int, int] | None:

@@ -102,6 +102,7 @@ class LagMeter:
             GROUP_LAG_SERIES_MAX, clock
         )
         self._written_ms: ExpiringCache[_Record, int] = ExpiringCache(GROUP_LAG_SERIES_MAX, clock)
+        self._undated: ExpiringCache[_Record, bool] = ExpiringCache(GROUP_LAG_SERIES_MAX, clock)
         self._reading: asyncio.Future[_Read] | None = None
 
     async def measure(self, positions: Sequence[Position]) -> dict[Position, Lag]:
@@ -188,10 +189,16 @@ class LagMeter:
         if count is not None and count.is_exact and not (count.records and is_compacted):
             self._counts.put(backlog.key, count)
         offset = backlog.offsets.start if count is None else count.first_offset
-        if offset is not None and not is_compacted:
-            first = backlog.record_at(offset)
-            if first in read.written_ms:
-                self._written_ms.put(first, read.written_ms[first])
+        if offset is None:
+            return
+        first = backlog.record_at(offset)
+        if first not in read.written_ms:
+            if self._written_ms.get(first) is None:
+                self._undated.put(backlog.first, value=True)
+            return
+        self._undated.discard(backlog.first)
+        if not is_compacted:
+            self._written_ms.put(first, read.written_ms[first])
 
     async def _read_in_turn(self, backlogs: Sequence[_Backlog]) -> _Read:
         """A stalled disk blocks one thread, however many callers time out."""
@@ -201,7 +208,11 @@ class LagMeter:
         return await shield(self._reading)
 
     def _read(self, backlogs: Sequence[_Backlog]) -> _Read:
-        """Count the smallest lags first, which markers distort most; date the largest first."""
+        """Count the smallest lags first, which markers distort most; date the largest first.
+
+        A position that was not dated the last time comes before those: its group has not moved, and
+        may be stuck with a small lag.
+        """
         read = _Read({}, {})
         ordered = sorted(backlogs, key=lambda each: len(each.offsets))
         has_time = self._timer()
@@ -213,6 +224,7 @@ class LagMeter:
                 )
             if not has_time():
                 break
+        ordered.sort(key=lambda each: bool(self._undated.get(each.first)))
         has_time = self._timer()
         for each in reversed(ordered):
             count = read.counts.get(each.key)

@@ -7,7 +7,8 @@ from functools import partial
 import pytest
 
 from ottla.broker.group_parts import new_member_id
-from ottla.cluster.coordinator.lags import GROUP_SERIES_ID_MAX, sample_groups
+from ottla.cluster.coordinator.lag_selection import LagSelection, Sweep
+from ottla.cluster.coordinator.lags import GROUP_SERIES_ID_MAX, lags_for_history, sample_groups
 from ottla.cluster.partitions.lag_meter import LagMeter
 from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.requests import JoinGroup, MemberProtocol
@@ -23,11 +24,11 @@ from tests.cluster.world import ME, OTHER, START_MS
 class Clock:
     """A minute after the first record; each look at it takes ``step_ms``."""
 
-    def __init__(self, step_ms=0):
-        self.passed_ms, self._step_ms = 0, step_ms
+    def __init__(self, step_ms=0, age_ms=60_000):
+        self.passed_ms, self._step_ms, self._age_ms = 0, step_ms, age_ms
 
     def wall_ms(self):
-        return START_MS + 60_000
+        return START_MS + self._age_ms
 
     def now_ms(self):
         self.passed_ms += self._step_ms
@@ -105,7 +106,7 @@ async def test_replica_that_is_out_of_sync_does_not_stand_in_for_a_silent_leader
 
     found = await sample(world)
 
-    assert (found.lags, found.lags_left_out) == ([], 1)
+    assert (found.lags, found.lags_left_out, found.unchecked) == ([], 1, 1)
 
 
 async def test_of_too_many_groups_those_with_members_are_named_and_all_are_counted(world):
@@ -127,6 +128,100 @@ async def test_lags_beyond_the_bound_and_of_long_ids_are_counted(world):
     assert ([lag.group for lag in found.lags], found.lags_left_out) == (["b"], 2)
 
 
+def an_hour_later(world):
+    return LagMeter(world.replicas.by_topic_id, Clock(age_ms=3_600_000))
+
+
+async def commit_all(world, **offsets):
+    for name, offset in offsets.items():
+        await world.commit(offset, group_id=name)
+
+
+async def test_healthy_groups_and_lags_are_omitted_before_the_last_one_that_is_behind(world):
+    await commit_all(world, a=10, b=10, c=10, z=9)
+
+    found = await sample(world, an_hour_later(world), groups_max=2, lags_max=2)
+
+    assert {each.group for each in found.groups} == {each.group for each in found.lags} == {*"az"}
+    assert (found.lags_left_out, found.unchecked) == (2, 0)
+
+
+async def test_missed_records_are_kept_before_a_healthy_lag(world):
+    await commit_all(world, a=9, z=4)
+    world.partition().delete_records_before(8)
+
+    assert [each.group for each in (await sample(world, lags_max=1)).lags] == ["z"]
+
+
+async def test_groups_in_trouble_that_get_no_series_are_unchecked(world):
+    await commit_all(world, a=9, z=2, **{"a" * (GROUP_SERIES_ID_MAX + 1): 0})
+
+    found = await sample(world, an_hour_later(world), lags_max=1)
+
+    assert ([each.group for each in found.lags], found.unchecked) == (["z"], 2)
+
+
+async def test_rebalancing_group_without_a_series_is_unchecked(world):
+    for name in "ab":
+        await subscribe(world, name)
+
+    assert (await sample(world, groups_max=1)).unchecked == 1
+
+
+async def test_scrapes_without_time_continue_each_other_and_keep_the_group_in_trouble(world):
+    await commit_all(world, a=10, b=10, c=10, d=10, z=9)
+    hurried = {"sweep": Sweep(), "has_time": lambda: False, "lags_max": 2}
+
+    found = [await sample(world, an_hour_later(world), **hurried) for _ in range(6)]
+
+    has_last = [any(lag.group == "z" for lag in each.lags) for each in found]
+    assert has_last == [False, False, True, True, True, True]
+    assert {each.unchecked for each in found} == {3}
+
+
+def test_wide_group_in_trouble_does_not_displace_another():
+    selection = LagSelection(2)
+    for number in range(3):
+        wide = GroupLagSample("wide", "web", number, 1, 9_000)
+        selection.offer(wide, group_index=0, has_members=True)
+
+    selection.offer(GroupLagSample("z", "web", 0, 1, 700), group_index=1, has_members=True)
+
+    assert {each.group for each in selection.lags()} == {"wide", "z"}
+
+
+async def test_history_begins_with_the_groups_that_were_in_trouble(world):
+    await commit_all(world, a=10, b=10, z=9)
+    meter, shards = an_hour_later(world), world.shards.shards.values()
+
+    lags = await lags_for_history(
+        shards, world.image, lambda _, at: meter.measure(at), broker_id=ME, first={"z"}, lags_max=2
+    )
+
+    assert [each.group for each in lags] == ["z", "a"]
+
+
+async def test_small_lag_that_does_not_move_is_dated_before_larger_ones_that_do(world):
+    await commit_all(world, busy=1, stuck=9)
+    meter = LagMeter(world.replicas.by_topic_id, Clock(step_ms=LAG_READING_MAX_MS))
+    await sample(world, meter)
+    await commit_all(world, busy=2)
+
+    assert seconds_of(await sample(world, meter)) == [None, 51]
+
+
+async def test_lag_of_unknown_age_is_unchecked_once_it_has_not_moved(world):
+    await commit_all(world, a=1, b=2, c=3)
+    meter = LagMeter(world.replicas.by_topic_id, Clock(step_ms=LAG_READING_MAX_MS))
+    sweep = Sweep()
+
+    assert [(await sample(world, meter, sweep=sweep)).unchecked for _ in range(3)] == [0, 1, 0]
+
+
+def seconds_of(found):
+    return [lag.seconds for lag in sorted(found.lags)]
+
+
 async def test_slow_disk_gives_the_largest_lag_first_and_the_next_at_the_next_scrape(world):
     await world.commit(8, group_id="a")
     await world.commit(2, group_id="b")
@@ -134,8 +229,8 @@ async def test_slow_disk_gives_the_largest_lag_first_and_the_next_at_the_next_sc
 
     first, second = await sample(world, meter), await sample(world, meter)
 
-    assert [lag.seconds for lag in first.lags] == [None, 58]
-    assert [lag.seconds for lag in second.lags] == [52, 58]
+    assert seconds_of(first) == [None, 58]
+    assert seconds_of(second) == [52, 58]
 
 
 async def test_reading_that_no_scrape_needs_any_more_is_forgotten(world):
@@ -152,4 +247,4 @@ async def test_reading_that_no_scrape_needs_any_more_is_forgotten(world):
     await world.commit(8, group_id="a")
     await world.commit(0, group_id="b")
 
-    assert [lag.seconds for lag in (await sample(world, meter)).lags] == [None, 60]
+    assert seconds_of(await sample(world, meter)) == [None, 60]

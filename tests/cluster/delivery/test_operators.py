@@ -55,9 +55,9 @@ async def offsets_in(sharing, state, first=0, limit=9):
     return [n for each in ranges for n in range(each.first_offset, each.end_offset)]
 
 
-async def sampled(sharing):
+async def sampled(sharing, **bounds):
     meter = LagMeter(sharing.replicas.by_topic_id, sharing.clock)
-    return await sample_delivery(sharing.delivery.partitions(), meter, sessions=0)
+    return await sample_delivery(sharing.delivery.partitions(), meter, sessions=0, **bounds)
 
 
 async def test_jobs_are_listed_by_their_state_with_times_of_the_wall_clock(sharing):
@@ -194,6 +194,19 @@ async def test_metrics_leave_out_unread_state_and_long_names_and_count_nothing_b
     assert (shown.group, sample.left_out) == (longest, 2)
     counts = shown.expired_locks, shown.deleted_records, shown.dead_records
     assert not any((*counts, *shown.records.values(), *shown.acknowledged.values()))
+
+
+@pytest.mark.parametrize(("series_max", "shown", "unchecked"), [(1, [GROUP], 0), (0, [], 1)])
+async def test_metrics_omit_healthy_groups_before_one_with_an_old_job(
+    sharing, series_max, shown, unchecked
+):
+    await sharing.send(jobs(1, timestamp_ms=START_MS - 60 * MINUTE))
+    await sharing.member().take(1)
+    assert (await sharing.described("a-healthy-group")).waiting == 0
+
+    sample = await sampled(sharing, series_max=series_max)
+
+    assert ([each.group for each in sample.partitions], sample.unchecked) == (shown, unchecked)
 
 
 async def test_history_counts_attempts_by_their_minute_and_outlives_the_leadership(sharing):
