@@ -68,7 +68,10 @@ class BrokerSampler:
             has_time=lambda: self._clock.now_ms() < deadline_ms,
         )
         delivery = await sample_delivery(
-            self._delivery.partitions(), self._meter, sessions=self._delivery.session_count
+            self._delivery.partitions(),
+            self._meter,
+            sessions=self._delivery.session_count,
+            unloaded=await self._delivery.count_unloaded(),
         )
         return replace(
             await parts.description.sample(image),

@@ -45,6 +45,8 @@ async def access_page(page: Page) -> Response:
     except SecurityDisabledError:
         rules = None
     found = [rule for rule in rules or () if wanted in str(rule).lower()]
+    if len(found) > ROWS:
+        found.sort(key=lambda rule: not rule_problem(rule, users))
     asked = {name: page.asked(name) for name in ("user", "operation", "type", "name")}
     return await page.render(
         "access.html",

@@ -1,4 +1,4 @@
-"""Runs the checks of ``ottla doctor`` for the overview, and for long lists of groups.
+"""Runs the checks of ``ottla doctor`` for the overview, and for long lists of groups and queues.
 
 The checks read all topics and groups, so their result is cached per user. They run again when the
 user loads the page, when brokers or replicas change, and otherwise at a pace set by their cost.

@@ -21,6 +21,7 @@ from ottla.console.charts import Chart, chart
 from ottla.console.page import Page, address, now_ms, sentence_of
 from ottla.console.text import number
 from ottla.delivery.history import MINUTE_MS
+from ottla.health.finding import Severity
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.wording import counted
 
@@ -36,12 +37,19 @@ RESENT_MAX: Final = 2_000
 
 
 async def queues_page(page: Page) -> Response:
-    """List queues."""
+    """List queues; of several pages, those with a finding of the checks first."""
     if name := page.request.query_params.get("name"):  # a name that a path cannot hold
         return await _queue_page(page, name)
     admin, asked = await page.admin(), {"find": page.asked("find")}
     listed = await admin.list_queues(on_incomplete=page.gaps.append)
     names = [each for each in listed if asked["find"].lower() in each.lower()]
+    checked = None
+    if len(names) > ROWS:
+        checked = await (await page.viewer()).checkup.latest(is_refresh=page.is_refresh)
+        worst = {
+            each.queue: each.severity for each in reversed(checked.findings if checked else ())
+        }
+        names.sort(key=lambda name: worst.get(name, len(Severity)))
     skip = page.asked_number("skip", 0, most=len(names))
     shown = names[skip : skip + ROWS]
     found, usages = await asyncio.gather(describe_queues(admin, shown), find_usages(admin, shown))
@@ -52,6 +60,7 @@ async def queues_page(page: Page) -> Response:
             for name, each in found.items()
         ],
         count=len(names),
+        is_unsorted=len(names) > ROWS and checked is None,
         skip=skip,
         pages=page.pages(("queues",), asked, skip=skip, rows=ROWS, count=len(names)),
         asked=asked,

@@ -14,6 +14,7 @@ from ottla.client import Admin, ConfigChange, ConfigResource, NewTopic, Producer
 from ottla.client.admin.pages import PAGE_ITEMS
 from ottla.client.admin.queue_readers import other_readers
 from ottla.connect.worker import DEFAULTS
+from ottla.console import access
 from ottla.console.groups import PARTITIONS_SHOWN
 from ottla.health.checks import examine
 from ottla.health.collect import Collector
@@ -38,8 +39,8 @@ async def old_record(site, topic):
 async def eventually(site, path, words, **query):
     """Return a page once the checks that it waits for have finished."""
     async with asyncio.timeout(60):
-        while words not in (text := await site.text(path, **query)):
-            assert "not checked yet" in text or "hecking" in text, text
+        while words not in (text := await site.text(path, **query)):  # noqa: ASYNC110
+            await asyncio.sleep(0.1)
     return text
 
 
@@ -68,6 +69,7 @@ async def test_last_of_many_queues_is_reported(site):
     assert [each.queue for each in examine(facts) if "waiting record" in each.problem] == [
         "zz-queue"
     ]
+    await eventually(site, "/queues", "zz-queue")
 
 
 async def test_settings_of_the_last_of_many_topics_are_checked(site):
@@ -140,3 +142,10 @@ async def test_pages_of_a_wide_group_and_queue_keep_the_partition_that_waited_lo
         text = await site.text(path)
         assert re.search(rf"wide\W+{PARTITIONS_SHOWN}\b", text)
         assert "The 500 of 501 partitions that most need attention" in text
+
+
+async def test_last_of_many_rules_is_shown_if_it_cannot_match(site):
+    rules = [rule("read topic", f"topic-{number}") for number in range(access.ROWS)]
+    await site.set_rules(*rules, rule("read topic", "zz", principal="User:zz", host="zz.example"))
+
+    assert "zz.example" in await site.text("/access")

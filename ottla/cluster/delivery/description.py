@@ -106,11 +106,13 @@ async def sample_delivery(
     meter: LagMeter,
     *,
     sessions: int,
+    unloaded: int = 0,
     series_max: int = SHARE_PARTITION_SERIES_MAX,
 ) -> DeliverySample:
     """Return the metrics of the loaded state, without a call to any coordinator.
 
-    Of too many partitions, the healthy ones are omitted first.
+    Of too many partitions, the healthy ones are omitted first. ``unloaded`` counts the partitions
+    of queues that have no state here.
     """
     positions: dict[SharePartition, tuple[Position, Position]] = {}
     async for partition in paced(partitions):
@@ -135,8 +137,8 @@ async def sample_delivery(
     return DeliverySample(
         sessions,
         shown,
-        left_out=len(partitions) - len(shown),
-        unchecked=max(0, loaded - healthy - visible),
+        left_out=unloaded + len(partitions) - len(shown),
+        unchecked=unloaded + max(0, loaded - healthy - visible),
     )
 
 

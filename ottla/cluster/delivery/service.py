@@ -37,6 +37,7 @@ from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.jobs import MinuteCounts
 from ottla.model.limits import GROUP_STRING_BYTES_MAX
+from ottla.runtime.scheduler import paced
 from ottla.runtime.tasks import TaskSupervisor
 from ottla.runtime.waiting import wait_for_event
 
@@ -75,6 +76,10 @@ class BrokerDeliveryService:
     def partitions(self) -> list[SharePartition]:
         """Return the state that is loaded."""
         return list(self._partitions.values())
+
+    async def count_unloaded(self) -> int:
+        """Return how many partitions of queues are led here without their state being loaded."""
+        return sum([each not in self._partitions async for each in paced(self._queue_partitions())])
 
     def partition(self, group_id: str, topic_partition: TopicPartition) -> SharePartition | None:
         """Return the state of a group in a partition that this broker leads, if it is loaded."""

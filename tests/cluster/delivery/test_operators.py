@@ -209,6 +209,16 @@ async def test_metrics_omit_healthy_groups_before_one_with_an_old_job(
     assert ([each.group for each in sample.partitions], sample.unchecked) == (shown, unchecked)
 
 
+async def test_partitions_of_a_queue_are_unchecked_until_their_state_is_loaded(sharing):
+    await sharing.publish(group_configs={"jobs": {"share.auto.offset.reset": "earliest"}})
+
+    sample = await sampled(sharing, unloaded=await sharing.delivery.count_unloaded())
+    sharing.delivery.sweep()
+
+    assert sample.unchecked == sample.left_out == len(sharing.delivery.partitions()) > 0
+    assert await sharing.delivery.count_unloaded() == 0
+
+
 async def test_history_counts_attempts_by_their_minute_and_outlives_the_leadership(sharing):
     member = await busy(sharing)
     sharing.delivery.sweep()
