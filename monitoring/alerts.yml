@@ -258,6 +258,14 @@ groups:
         annotations:
           summary: "A broker is demoted (docs/degraded-machines.md); the label `cause` is `disk`, `link`, `processor`, `clock` or `operator`."
           description: "`ottla doctor` has the measurement; repair the machine, and restart no other broker."
+      - alert: OttlaProducersEvicted
+        expr: '(ottla_producer_eviction_idle_seconds{job=~"ottla.*"} and increase(ottla_producer_states_evicted_total{job=~"ottla.*"}[5m]) > 0) < 900'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A broker forgets producers so soon that their retries could be appended twice."
+          description: "`ottla doctor` names the clients that create them; reuse producers (docs/operations.md#many-producers)."
       - alert: OttlaBrokerSaturated
         expr: 'avg_over_time(ottla_broker_is_saturated{job=~"ottla.*"}[5m]) > 0.5 unless on (job, instance) ottla_broker_is_demoted{job=~"ottla.*", cause="processor"} > 0'
         for: 5m

@@ -14,6 +14,7 @@ from monitoring_backups import BACKUP_SIGNALS
 from monitoring_degradation import DEGRADATION_SIGNALS, ONLY_DEMOTED_LAG, demoted_for
 from monitoring_mirrors import MIRROR_SIGNALS
 from monitoring_missed_records import GROUP_MISSED_RECORDS, QUEUE_MISSED_RECORDS
+from monitoring_producers import PRODUCER_SIGNALS
 from monitoring_size_limits import SIZE_LIMIT_SIGNALS
 from monitoring_types import CRITICAL, WARNING, Alert, Signal
 
@@ -447,6 +448,7 @@ ROWS: Final = {
         ),
     ),
     "Degraded machines": DEGRADATION_SIGNALS,
+    "Producers": PRODUCER_SIGNALS,
     "Load": (
         Signal(
             "Time saturated",

@@ -26,6 +26,7 @@ def with_keys(
     gate: Gate,
     leader: Callable[[], KeyLeader],
     settings_of: Callable[[Mapping[str, str], ClusterImage], PartitionSettings],
+    count_publisher: Callable[[int], None],
 ) -> Services:
     """Add the service to ``services``, and let ``relay`` serve other brokers' calls."""
     local = LeaderCalls(leader)
@@ -39,6 +40,7 @@ def with_keys(
         gate=gate,
         wall_ms=control.surroundings.clock.wall_ms,
         incarnation_id=control.incarnation_id,
+        count_publisher=count_publisher,
     )
     router = KeyRouter(control.broker_id, control.metadata, relay.peers, local)
     keys = BrokerKeysService(host, router, bytes_max=memory_budget().key_request_bytes)

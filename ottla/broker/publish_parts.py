@@ -20,6 +20,7 @@ def with_publish(
     control: ControlParts,
     forwarder: Forwarder,
     settings_of: Callable[[Mapping[str, str], ClusterImage], PartitionSettings],
+    count_publisher: Callable[[int], None],
 ) -> Services:
     """Add the service to ``services``, which already apply the caller's rights."""
     publish = BrokerPublishService(
@@ -30,5 +31,6 @@ def with_publish(
         incarnation_id=control.incarnation_id,
         bytes_max=memory_budget().publish_bytes,
         catch_up=control.catch_up,
+        count_publisher=count_publisher,
     )
     return replace(services, publish=publish)

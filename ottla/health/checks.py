@@ -21,6 +21,7 @@ from ottla.health import (
     machine_checks,
     mirror_checks,
     omissions,
+    producer_checks,
     settings_checks,
     size_limit_checks,
 )
@@ -81,6 +82,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     client_checks.check_missed_records,
     client_checks.check_queues,
     client_checks.check_transactions,
+    producer_checks.check_evictions,
     connector_checks.check_worker,
     connector_checks.check_connectors,
     omissions.check_omissions,

@@ -23,10 +23,11 @@ class _Transferred:
 class TopicInstruments:
     """The counters of one topic."""
 
-    __slots__ = ("_all", "_batches", "_fetched", "_records", "_size")
+    __slots__ = ("_all", "_batches", "_fetched", "_records", "_size", "producers")
 
     def __init__(self, metrics: BrokerMetrics, name: str, transferred: _Transferred) -> None:
         self._all = transferred
+        self.producers = metrics.producers
         self._batches = metrics.produced_batches.labels(name)
         self._records = metrics.produced_records.labels(name)
         self._size = metrics.produced_bytes.labels(name)
@@ -51,6 +52,7 @@ class Instruments:
     def __init__(self, metrics: BrokerMetrics) -> None:
         self._metrics = metrics
         self.load = metrics.load.describe
+        self.producers = metrics.producers
         self._transferred = _Transferred()
         self._of_requests: dict[tuple[str, str], tuple[CounterSeries, HistogramSeries]] = {}
 

@@ -127,6 +127,11 @@ class MemoryBudget(Struct, frozen=True):
         return self.limit_bytes // 16
 
     @property
+    def producer_bytes(self) -> int:
+        """For what all partitions remember of their idempotent producers."""
+        return self.limit_bytes // 8
+
+    @property
     def kept_bytes(self) -> int:
         """Freed memory that the allocator keeps for reuse."""
         return min(_KEPT_BYTES_MAX, self.limit_bytes // 32)

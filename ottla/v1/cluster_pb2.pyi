@@ -130,7 +130,7 @@ class DescribeBrokerRequest(_message.Message):
     def __init__(self, without_partitions: _Optional[bool] = ..., with_history: _Optional[bool] = ...) -> None: ...
 
 class DescribeBrokerResponse(_message.Message):
-    __slots__ = ("id", "version", "started_at_ms", "log_directories", "produced_bytes", "fetched_bytes", "machine", "kafka_listeners", "accepts_unauthenticated_brokers", "history", "load", "archive_description_error", "confirmation", "delays")
+    __slots__ = ("id", "version", "started_at_ms", "log_directories", "produced_bytes", "fetched_bytes", "machine", "kafka_listeners", "accepts_unauthenticated_brokers", "history", "load", "archive_description_error", "confirmation", "delays", "producers")
     class History(_message.Message):
         __slots__ = ("age_ms", "produced_bytes", "fetched_bytes")
         AGE_MS_FIELD_NUMBER: _ClassVar[int]
@@ -154,6 +154,7 @@ class DescribeBrokerResponse(_message.Message):
     ARCHIVE_DESCRIPTION_ERROR_FIELD_NUMBER: _ClassVar[int]
     CONFIRMATION_FIELD_NUMBER: _ClassVar[int]
     DELAYS_FIELD_NUMBER: _ClassVar[int]
+    PRODUCERS_FIELD_NUMBER: _ClassVar[int]
     id: int
     version: str
     started_at_ms: int
@@ -168,7 +169,33 @@ class DescribeBrokerResponse(_message.Message):
     archive_description_error: str
     confirmation: Confirmation
     delays: Delays
-    def __init__(self, id: _Optional[int] = ..., version: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., log_directories: _Optional[_Iterable[_Union[LogDirectory, _Mapping]]] = ..., produced_bytes: _Optional[int] = ..., fetched_bytes: _Optional[int] = ..., machine: _Optional[_Union[Machine, _Mapping]] = ..., kafka_listeners: _Optional[_Iterable[_Union[KafkaListener, _Mapping]]] = ..., accepts_unauthenticated_brokers: _Optional[bool] = ..., history: _Optional[_Union[DescribeBrokerResponse.History, _Mapping]] = ..., load: _Optional[_Union[BrokerLoad, _Mapping]] = ..., archive_description_error: _Optional[str] = ..., confirmation: _Optional[_Union[Confirmation, _Mapping]] = ..., delays: _Optional[_Union[Delays, _Mapping]] = ...) -> None: ...
+    producers: ProducerMemory
+    def __init__(self, id: _Optional[int] = ..., version: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., log_directories: _Optional[_Iterable[_Union[LogDirectory, _Mapping]]] = ..., produced_bytes: _Optional[int] = ..., fetched_bytes: _Optional[int] = ..., machine: _Optional[_Union[Machine, _Mapping]] = ..., kafka_listeners: _Optional[_Iterable[_Union[KafkaListener, _Mapping]]] = ..., accepts_unauthenticated_brokers: _Optional[bool] = ..., history: _Optional[_Union[DescribeBrokerResponse.History, _Mapping]] = ..., load: _Optional[_Union[BrokerLoad, _Mapping]] = ..., archive_description_error: _Optional[str] = ..., confirmation: _Optional[_Union[Confirmation, _Mapping]] = ..., delays: _Optional[_Union[Delays, _Mapping]] = ..., producers: _Optional[_Union[ProducerMemory, _Mapping]] = ...) -> None: ...
+
+class ProducerMemory(_message.Message):
+    __slots__ = ("states", "states_max", "evicted", "idle_ms", "creators")
+    class ProducerCreator(_message.Message):
+        __slots__ = ("principal", "client_id", "host", "states")
+        PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
+        CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
+        HOST_FIELD_NUMBER: _ClassVar[int]
+        STATES_FIELD_NUMBER: _ClassVar[int]
+        principal: str
+        client_id: str
+        host: str
+        states: int
+        def __init__(self, principal: _Optional[str] = ..., client_id: _Optional[str] = ..., host: _Optional[str] = ..., states: _Optional[int] = ...) -> None: ...
+    STATES_FIELD_NUMBER: _ClassVar[int]
+    STATES_MAX_FIELD_NUMBER: _ClassVar[int]
+    EVICTED_FIELD_NUMBER: _ClassVar[int]
+    IDLE_MS_FIELD_NUMBER: _ClassVar[int]
+    CREATORS_FIELD_NUMBER: _ClassVar[int]
+    states: int
+    states_max: int
+    evicted: int
+    idle_ms: int
+    creators: _containers.RepeatedCompositeFieldContainer[ProducerMemory.ProducerCreator]
+    def __init__(self, states: _Optional[int] = ..., states_max: _Optional[int] = ..., evicted: _Optional[int] = ..., idle_ms: _Optional[int] = ..., creators: _Optional[_Iterable[_Union[ProducerMemory.ProducerCreator, _Mapping]]] = ...) -> None: ...
 
 class Delays(_message.Message):
     __slots__ = ("number", "disk_ms", "loop_ms", "links_ms", "is_busy", "written_bytes_per_second", "clock_ahead_ms", "is_disk_full", "has_disk_failed", "is_starved")

@@ -19,6 +19,7 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.load import BrokerLoad
+from ottla.model.producers import ProducerMemory
 from tests.access.secured_broker import USER, rule
 
 OPEN_ID, SECRET_ID = 1, 2
@@ -51,7 +52,10 @@ class Cluster:
         return [(name, UnknownTopicOrPartitionError(name)) for name in names]
 
     async def describe_broker(self, *, with_partitions):
-        return BrokerDescription(0, "", 0, (), load=BrokerLoad(busy_share=1, clients=("shop",)))
+        load = BrokerLoad(busy_share=1, clients=("shop",))
+        return BrokerDescription(
+            0, "", 0, (), load=load, producers=ProducerMemory(creators=("shop",))
+        )
 
     def recent_changes(self):
         topics = (("open", 1), ("secret", 1))
@@ -162,3 +166,4 @@ async def test_costliest_clients_need_the_right_to_alter_the_cluster(right, clie
     broker = await AuthorizedClusterService(cluster, cluster.authorizer).describe_broker()
 
     assert broker.load == BrokerLoad(busy_share=1, clients=clients)
+    assert broker.producers.creators == clients

@@ -36,6 +36,7 @@ SIZES = {
     "copies": 1,
     "small": 1,
     "busy": 1,
+    "producers": 1,
     "broken": 1,
     "closed": 1,
     "upgraded": 2,

@@ -358,9 +358,13 @@ class AuthorizedClusterService:
     async def describe_broker(self, *, with_partitions: bool = True) -> BrokerDescription:
         self._authorizer.check(Operation.DESCRIBE, CLUSTER)
         broker = await self._inner.describe_broker(with_partitions=with_partitions)
-        if broker.load is None or self._authorizer.allows(Operation.ALTER, CLUSTER):
+        if self._authorizer.allows(Operation.ALTER, CLUSTER):
             return broker
-        return replace(broker, load=replace(broker.load, clients=()))
+        return replace(
+            broker,
+            load=broker.load and replace(broker.load, clients=()),
+            producers=broker.producers and replace(broker.producers, creators=()),
+        )
 
     def log_events(self) -> Sequence[str]:
         self._authorizer.check(Operation.ALTER, CLUSTER)  # they name all topics and groups

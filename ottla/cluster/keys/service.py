@@ -110,6 +110,7 @@ class KeysHost(Struct, frozen=True, kw_only=True):
     wall_ms: Callable[[], int]
     incarnation_id: bytes
     """Names this run of the broker, as the publisher of appends that have none."""
+    count_publisher: Callable[[int], None] = lambda _: None
 
 
 class BrokerKeysService:
@@ -378,7 +379,10 @@ class BrokerKeysService:
         if not append.publisher:
             principal, (name, number) = "", self._names.take()
         try:
-            builder = builder_for(publisher_id(principal, name), number)
+            producer_id = publisher_id(principal, name)
+            if append.publisher:
+                host.count_publisher(producer_id)
+            builder = builder_for(producer_id, number)
             batch = await requests.build_batch(builder, append, target.settings, host.wall_ms())
             await wait_to_write(host.quotas, [(asked.name, len(batch))])
             deadline = Deadline(target.timeout_ms)

@@ -9,7 +9,7 @@ at any broker builds the same batches, and each leader recognises those that it 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
@@ -107,9 +107,11 @@ class BrokerPublishService:
         bytes_max: int,
         quiet_ms: int = QUIET_MS,
         catch_up: MetadataCatchUp | None = None,
+        count_publisher: Callable[[int], None] = lambda _: None,
     ) -> None:
         """``incarnation_id`` names this run of the broker as the publisher of shared batches."""
         self._targets = targets
+        self._count_publisher = count_publisher
         self._catch_up = catch_up
         self._forwarder = forwarder
         self._quotas = quotas
@@ -241,6 +243,7 @@ class BrokerPublishService:
         if not publication.publisher:
             return []
         producer_id = publisher_id(CALLER.get().principal, publication.publisher)
+        self._count_publisher(producer_id)
         batches = []
         for chunk in plan.chunks:
             builder, records = builder_for(producer_id, publication.sequence), chunk.records

@@ -52,6 +52,7 @@ class ReplicaDescription:
     ) -> None:
         self._kept = kept
         self.load = instruments.load
+        self.producers = instruments.producers
         self._archive_of = archive_of
         self.transferred = instruments.transferred
         self._replicas = replicas

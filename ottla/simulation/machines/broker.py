@@ -44,6 +44,7 @@ from ottla.simulation.machines.follow import SimulatedDialer, SimulatedPort
 from ottla.simulation.machines.key_indexes import open_database, small_limits
 from ottla.simulation.machines.machine import Machine
 from ottla.simulation.machines.process import Process
+from ottla.simulation.machines.producer_budget import EmptyProducerBudget
 from ottla.simulation.machines.rpc import SimulatedChannels, SimulatedServer, address_of
 from ottla.simulation.machines.schema_checker import SimulatedChecker
 from ottla.simulation.machines.threads import DiskHang, SimulatedExecutor, SimulatedWorker
@@ -218,6 +219,8 @@ class SimulatedBroker(Broker):
             ),
         )
         assert isinstance(logs, WatchedLogs)
+        if machine.settings.producer_expiration_ms is not None and machine.world.seed % 2:
+            logs.producer_budget = EmptyProducerBudget(machine)
         logs.watch(machine)
         self._voters = load_voters(self._config, file_system=self._file_system)
         machine.directory_id = logs.meta.directory_id.bytes

@@ -21,10 +21,13 @@ A publisher (:mod:`ottla.model.publishers`) numbers its requests instead. Any hi
 accepted, the number of one of the five is a duplicate, and any other is out of order.
 
 A producer expires when it has been idle for the expiration time, unless it has an open transaction.
-Above ``PRODUCERS_PER_PARTITION_MAX``, the producer that has been idle longest is evicted first.
 Idle time is measured from the append by the broker's clock, because a producer also retries records
 with old timestamps or none. For a producer restored from the log, the time of its last append is
 unknown, so its idle time starts when it is first checked.
+
+Above ``PRODUCERS_PER_PARTITION_MAX``, or the broker's budget
+(:mod:`ottla.storage.log.producer_budget`), the producer that has been idle longest is *evicted*.
+To compare restored producers of different logs, the timestamps of their records have to do.
 
 The *last stable offset* is the first offset of the oldest transaction that is open, or whose marker
 is not yet below the high watermark.
@@ -42,7 +45,8 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import groupby, starmap
+from contextlib import contextmanager
+from itertools import groupby, islice, starmap
 from operator import attrgetter
 from struct import Struct
 from typing import Final, NamedTuple
@@ -119,6 +123,24 @@ class ProducerEntry(NamedTuple):
     """``NO_OFFSET`` while no transaction is open."""
 
 
+class IdleProducer(NamedTuple):
+    """A candidate for eviction."""
+
+    active_ms: int
+    """The wall time of its last append, as far as it is known."""
+    producer_id: int
+    packed_batches: bytes
+    """Shows whether it has appended since."""
+
+
+class Evictions(NamedTuple):
+    """The producers that a log has evicted."""
+
+    states: int
+    active_ms: int
+    """The latest of their appends."""
+
+
 class _Batch(msgspec.Struct, gc=False):
     last_sequence: int
     last_offset: int
@@ -144,7 +166,7 @@ class _Producer(msgspec.Struct, gc=False):
     """As objects, they would take four times the memory, and each append would miss the caches."""
     last_sequence: int = NO_SEQUENCE
     silent_since_ms: int | None = None
-    """By the broker's clock; ``None`` until the first look if it is known from the log alone."""
+    """By the broker's clock; ``None`` if it is known from the log alone."""
 
     @property
     def batches(self) -> list[_Batch]:
@@ -174,7 +196,16 @@ class _Producer(msgspec.Struct, gc=False):
 class ProducerStates:
     """The producers of one partition. Checked and changed on the thread that appends."""
 
-    __slots__ = ("_completed", "_expiration_ms", "_open", "_producers", "_producers_max")
+    __slots__ = (
+        "_completed",
+        "_expiration_ms",
+        "_open",
+        "_producers",
+        "_producers_max",
+        "_removed",
+        "_restored_ms",
+        "evictions",
+    )
 
     def __init__(
         self, *, expiration_ms: int, producers_max: int = PRODUCERS_PER_PARTITION_MAX
@@ -184,9 +215,18 @@ class ProducerStates:
         self._producers: dict[int, _Producer] = {}  # the longest silent first
         self._open: SortedDict[Offset, ProducerId] = SortedDict()  # by first offset
         self._completed: list[CompletedTransaction] = []  # see _remember
+        self._restored_ms: int | None = None  # when the restored producers were first checked
+        self._removed = 0  # see _remove
+        self.evictions: Evictions | None = None
+        """Since :meth:`take_early_evictions`."""
 
     def __len__(self) -> int:
         return len(self._producers)
+
+    @property
+    def expiration_ms(self) -> int:
+        """The idle time after which :meth:`expire` forgets a producer."""
+        return self._expiration_ms
 
     @property
     def has_markers(self) -> bool:
@@ -429,16 +469,69 @@ class ProducerStates:
         """Forget the producers that have been silent too long; return how many those were."""
         silent: list[int] = []
         for producer_id, producer in self._producers.items():
-            if producer.silent_since_ms is None:
-                producer.silent_since_ms = now_ms
-            elif (
-                producer.transaction_first_offset == NO_OFFSET
-                and now_ms - producer.silent_since_ms >= self._expiration_ms
+            since_ms = producer.silent_since_ms
+            if since_ms is None:
+                since_ms = self._restored_ms
+            if (
+                since_ms is not None
+                and producer.transaction_first_offset == NO_OFFSET
+                and now_ms - since_ms >= self._expiration_ms
             ):
                 silent.append(producer_id)
+        if self._restored_ms is None:
+            self._restored_ms = now_ms
         for producer_id in silent:
-            del self._producers[producer_id]
+            self._remove(producer_id)
         return len(silent)
+
+    def longest_idle(
+        self, count: int, *, kept: int = 0, after_ms: int = 0, now_ms: int | None = None
+    ) -> list[IdleProducer]:
+        """Return up to ``count`` producers without a transaction, but none of the last ``kept``.
+
+        Each was active no earlier than the one before it, and the first at ``after_ms``. That
+        stands in for a time that is lower, or later than ``now_ms``.
+        """
+        found: list[IdleProducer] = []
+        evictable = islice(self._producers.items(), max(0, len(self._producers) - kept))
+        for producer_id, producer in evictable:
+            time_ms = producer.silent_since_ms or producer.timestamp_ms
+            if after_ms < time_ms and (now_ms is None or time_ms <= now_ms):
+                after_ms = time_ms
+            if producer.transaction_first_offset == NO_OFFSET:
+                found.append(IdleProducer(after_ms, producer_id, producer.packed_batches))
+                if len(found) == count:
+                    break
+        return found
+
+    def evict(self, idle: IdleProducer) -> None:
+        """Forget a producer, unless it has appended since :meth:`longest_idle` returned it."""
+        producer = self._producers.get(idle.producer_id)
+        if producer is None or producer.packed_batches is not idle.packed_batches:
+            return
+        if producer.transaction_first_offset == NO_OFFSET:
+            self._remove(idle.producer_id)
+            count, active_ms = self.evictions or (0, 0)
+            self.evictions = Evictions(count + 1, max(active_ms, idle.active_ms))
+
+    def take_early_evictions(self, now_ms: int) -> Evictions | None:
+        """Return the evictions since the last call, unless all those producers had expired."""
+        evictions, self.evictions = self.evictions, None
+        if evictions is None or now_ms - evictions.active_ms >= self._expiration_ms:
+            return None
+        return evictions
+
+    @contextmanager
+    def reloading(self) -> Iterator[None]:
+        """Keep forgotten producers from returning when the state is read from the log again."""
+        known, evictions = set(self._producers), self.evictions
+        yield
+        self._producers = {
+            producer_id: producer
+            for producer_id, producer in self._producers.items()
+            if producer_id in known or producer.transaction_first_offset != NO_OFFSET
+        }
+        self.evictions = evictions
 
     def set_expiration(self, expiration_ms: int) -> None:
         """Change after how long a silence :meth:`expire` forgets."""
@@ -461,6 +554,7 @@ class ProducerStates:
         self._producers.clear()
         self._open.clear()
         self._completed.clear()
+        self._restored_ms = None
 
     # --- Snapshots ------------------------------------------------------------------------
 
@@ -547,14 +641,15 @@ class ProducerStates:
     def _new_producer(self) -> _Producer:
         """Make room for one more producer, and return its state."""
         if len(self._producers) >= self._producers_max:
-            self._forget_longest_silent()
+            for idle in self.longest_idle(1):
+                self.evict(idle)
         return _Producer(ProducerEpoch(-1))
 
-    def _forget_longest_silent(self) -> None:
-        for producer_id, producer in self._producers.items():
-            if producer.transaction_first_offset == NO_OFFSET:
-                del self._producers[producer_id]
-                return
+    def _remove(self, producer_id: int) -> None:
+        del self._producers[producer_id]
+        self._removed += 1
+        if self._removed > len(self._producers):  # A dictionary does not shrink by itself.
+            self._producers, self._removed = dict(self._producers), 0
 
 
 def decode_entries(content: bytes) -> list[ProducerEntry]:

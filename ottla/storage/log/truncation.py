@@ -123,8 +123,10 @@ def _cut_end(
     segment.truncate_to(end_offset, position)
     state.leader_epochs.truncate_to_end(Offset(end_offset))
     first = state.segments.all[0].base_offset
-    known = state.snapshots.load(state.producer_states, offset_min=first, offset_max=end_offset)
-    replay(state.producer_states, state.segments, start_offset=known or 0, end_offset=end_offset)
+    producers = state.producer_states
+    with producers.reloading():
+        known = state.snapshots.load(producers, offset_min=first, offset_max=end_offset)
+        replay(producers, state.segments, start_offset=known or 0, end_offset=end_offset)
     state.durability.after_truncation(end_offset)
     return removed
 
