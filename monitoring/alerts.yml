@@ -147,7 +147,7 @@ groups:
           summary: "A queue has an unfinished record that is more than 15 minutes old."
           description: "See `ottla queue describe QUEUE`; add workers, or find the job that hangs."
       - alert: OttlaQueueMissedRecords
-        expr: 'sum by (job, group) (rate(ottla_share_deleted_records_total{job=~"ottla.*"}[5m])) > 0'
+        expr: 'sum by (job, group) (((ottla_share_deleted_records_total{job=~"ottla.*"} unless ottla_share_deleted_records_total{job=~"ottla.*"} offset 5m) and on (job, instance) ottla_share_partitions_left_out{job=~"ottla.*"} offset 5m > 0) / 300 or rate(ottla_share_deleted_records_total{job=~"ottla.*"}[5m])) > 0'
         for: 1m
         labels:
           severity: warning
@@ -155,7 +155,7 @@ groups:
           summary: "Records were deleted before a queue or share group finished them."
           description: "Add workers, or keep unfinished records (docs/queues.md#retention)."
       - alert: OttlaDeadLetters
-        expr: 'sum by (job, group) (rate(ottla_share_dead_letters_total{job=~"ottla.*"}[5m])) > 0'
+        expr: 'sum by (job, group) (((ottla_share_dead_letters_total{job=~"ottla.*"} unless ottla_share_dead_letters_total{job=~"ottla.*"} offset 5m) and on (job, instance) ottla_share_partitions_left_out{job=~"ottla.*"} offset 5m > 0) / 300 or rate(ottla_share_dead_letters_total{job=~"ottla.*"}[5m])) > 0'
         for: 1m
         labels:
           severity: warning
@@ -274,6 +274,14 @@ groups:
         annotations:
           summary: "A broker has more work than it can do without delay."
           description: "`ottla doctor` names the costliest clients; reduce the load or add brokers (docs/sizing.md#a-saturated-broker), and do not restart it."
+      - alert: OttlaMetricsIncomplete
+        expr: 'ottla_unchecked_objects{job=~"ottla.*"} > 0'
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A broker omits metrics (docs/monitoring.md#limits-of-metrics) that other alerts need."
+          description: "`ottla doctor` checks all groups and queues; delete unused ones, or add brokers."
       - alert: OttlaConnectionsRefused
         expr: 'sum by (job, instance) (rate(ottla_kafka_refused_connections_total{job=~"ottla.*"}[5m])) > 0'
         for: 1m

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from monitoring_omissions import rate_of_queues
 from monitoring_types import WARNING, Alert, Signal
 
 GROUP_MISSED_RECORDS: Final = Signal(
@@ -24,7 +25,7 @@ GROUP_MISSED_RECORDS: Final = Signal(
 
 QUEUE_MISSED_RECORDS: Final = Signal(
     "Records deleted before a queue finished them",
-    "sum by (job, group) (rate(ottla_share_deleted_records_total{$job}[$window]))",
+    rate_of_queues("ottla_share_deleted_records_total"),
     "{{group}}",
     "ops",
     is_ranked=True,

@@ -14,6 +14,7 @@ from monitoring_backups import BACKUP_SIGNALS
 from monitoring_degradation import DEGRADATION_SIGNALS, ONLY_DEMOTED_LAG, demoted_for
 from monitoring_mirrors import MIRROR_SIGNALS
 from monitoring_missed_records import GROUP_MISSED_RECORDS, QUEUE_MISSED_RECORDS
+from monitoring_omissions import OMISSION_SIGNALS, rate_of_queues
 from monitoring_producers import PRODUCER_SIGNALS
 from monitoring_size_limits import SIZE_LIMIT_SIGNALS
 from monitoring_types import CRITICAL, WARNING, Alert, Signal
@@ -323,7 +324,7 @@ ROWS: Final = {
         QUEUE_MISSED_RECORDS,
         Signal(
             "Dead letters",
-            _rate("ottla_share_dead_letters_total{$job}", "group"),
+            rate_of_queues("ottla_share_dead_letters_total"),
             "{{group}}",
             "ops",
             is_ranked=True,
@@ -497,6 +498,7 @@ ROWS: Final = {
             unit="percentunit",
         ),
         Signal("Memory", "process_resident_memory_bytes{$job}", unit="bytes"),
+        *OMISSION_SIGNALS,
         Signal("Partitions led", "ottla_partitions_led{$job}"),
         Signal("Kafka connections", "sum by (job, instance) (ottla_kafka_connections{$job})"),
         Signal(

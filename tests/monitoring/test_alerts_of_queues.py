@@ -61,6 +61,13 @@ def test_records_that_a_group_has_missed_are_reported(job, admin, producer):
         admin.delete_records({TopicPartition("brief", 0): 1})
 
 
+def test_lag_that_the_metrics_omit_is_reported(job, admin, producer):
+    producer.send_and_wait("unread", b"x", partition=0, timestamp_ms=int(time.time() - 3600) * 1000)
+
+    with job.causing("OttlaMetricsIncomplete", 'kind="group"'):
+        admin.alter_group_offsets("long" * 100, {TopicPartition("unread", 0): 0})
+
+
 def test_jobs_that_were_deleted_unfinished_are_reported(job, address, admin, producer):
     with Worker("lost", lambda _: None, bootstrap_servers=address):
         job.wait_for('ottla_share_deleted_records_total{job="$job", group="lost"}')
