@@ -1,6 +1,6 @@
 """Decides when a broker is demoted, and when it returns, from the delays that brokers report.
 
-Every broker gets all reports with the responses to its heartbeats, and keeps one of these machines,
+Every voter gets all reports with the responses to its heartbeats, and keeps one of these machines,
 so that a new controller continues where the old one stopped. Only the controller acts on it.
 
 A broker is demoted
@@ -18,14 +18,14 @@ rack is demoted or, without racks, a minority of the brokers.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from functools import partial
 from typing import Final
 
 from msgspec import Struct, field
 
 from ottla.controller.requests import SetDemotion
-from ottla.controller.suspects import Symptom, stand_out, suspects, symptoms_of
+from ottla.controller.suspects import MayDemote, Symptom, still_slow, suspects, symptoms_of
 from ottla.model.delays import Delays
 from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.ids import BrokerEpoch, BrokerId
@@ -71,8 +71,8 @@ class _History(Struct):
     """For each of its recent reports, whether it had a symptom when that arrived."""
     was_suspect: deque[bool] = field(default_factory=partial(deque, maxlen=REPORTS_KEPT))
     """The same for each recent step, which also counts if its report is missing."""
-    suspicion: Demotion | None = None
-    """Its last symptom, unless it has reported since without one."""
+    suspicion: tuple[Symptom, Mapping[BrokerId, Delays]] | None = None
+    """Its last symptom and the reports then, unless it has reported since without one."""
     suspect_since_ms: int | None = None
     cause: DemotionCause = DemotionCause.LINK
     """Of its last symptom that was a stall."""
@@ -104,20 +104,21 @@ class Degradation:
         # Fenced and demoted brokers are left out, or their delays would hide those of another.
         judged = {key for key, each in brokers.items() if not (each.fenced or each.demotion)}
         self._histories = {key: self._history(each, now_ms) for key, each in brokers.items()}
-        found = self._likeliest(suspects(symptoms_of(reports, judged), partial(_may_demote, image)))
+        may_demote = _limit_of_demotions(image)
+        found = self._likeliest(suspects(symptoms_of(reports, judged), may_demote))
+        if demoted := [key for key, each in brokers.items() if each.demotion]:
+            # Each demoted broker is compared with the healthy ones alone, by a stricter factor.
+            found |= still_slow(reports, demoted, among=judged, by=STILL_SLOWER_BY)
+        found |= _lasting_faults(reports)
         due: list[SetDemotion] = []
         for broker_id, broker in sorted(brokers.items()):
-            if broker.demotion is not None:
-                # Each demoted broker is compared with the healthy ones alone, by a stricter factor.
-                symptoms = symptoms_of(reports, judged | {broker_id})
-                found |= stand_out([broker_id], symptoms, by=STILL_SLOWER_BY)
-            symptom = _lasting_fault(broker_id, reports) or found.get(broker_id)
+            symptom = found.get(broker_id)
             history, report = self._histories[broker_id], reports.get(broker_id)
             _note(history, broker, report, symptom, now_ms)
             # Silence is no recovery, so a silent broker keeps its last suspicion.
             if report is not None or symptom is not None:
-                history.suspicion = _suspicion(broker_id, symptom, reports) if symptom else None
-            if change := self._change(image, broker, now_ms, is_silent=report is None):
+                history.suspicion = (symptom, reports) if symptom else None
+            if change := self._change(broker, may_demote, now_ms, is_silent=report is None):
                 due.append(change)
         # One change at a time: it may end the symptoms of others, or use up the minority.
         return max(due, key=partial(self._urgency, image), default=None)
@@ -144,7 +145,7 @@ class Degradation:
         }
 
     def _change(
-        self, image: ClusterImage, broker: BrokerImage, now_ms: int, *, is_silent: bool
+        self, broker: BrokerImage, may_demote: MayDemote, now_ms: int, *, is_silent: bool
     ) -> SetDemotion | None:
         broker_id, history = broker.broker_id, self._histories[broker.broker_id]
         if (demotion := broker.demotion) is not None:
@@ -155,14 +156,15 @@ class Degradation:
                 return None
             return SetDemotion(broker_id=broker_id, demotion=None, is_automatic=True)
         history.healthy_since_ms = now_ms  # A probation begins no earlier than its demotion.
+        if not may_demote([broker_id]):
+            return None
         if history.suspicion is not None and _is_proven(history, now_ms, is_silent=is_silent):
-            cause, reason = history.suspicion.cause, history.suspicion.reason
+            symptom, reports = history.suspicion
+            cause, reason = symptom.cause, _reason(broker_id, symptom, reports)
         elif history.stalls_again:
             within = duration(STALLS_WITHIN_MS)
             cause, reason = history.cause, f"broker {broker_id} stalled twice within {within}"
         else:
-            return None
-        if not _may_demote(image, [broker_id]):
             return None
         demotion = Demotion(
             cause=cause, reason=reason, probation_ms=self._probation_ms(broker_id, now_ms)
@@ -234,13 +236,15 @@ def _is_proven(history: _History, now_ms: int, *, is_silent: bool) -> bool:
     return sum(history.is_bad) >= needed
 
 
-def _lasting_fault(broker_id: BrokerId, reports: Mapping[BrokerId, Delays]) -> Symptom | None:
-    """Return a fault that is no delay, unless most brokers have it and so are no better."""
-    for cause, has_it in ((DemotionCause.DISK, _is_unwritable), (DemotionCause.CLOCK, _is_off)):
+def _lasting_faults(reports: Mapping[BrokerId, Delays]) -> dict[BrokerId, Symptom]:
+    """Return the faults that are no delays, unless most brokers have one and so are no better."""
+    found: dict[BrokerId, Symptom] = {}
+    # Of a broker with both, the disk is named.
+    for cause, has_it in ((DemotionCause.CLOCK, _is_off), (DemotionCause.DISK, _is_unwritable)):
         affected = [key for key, each in reports.items() if has_it(each)]
-        if broker_id in affected and 2 * len(affected) <= len(reports):
-            return Symptom((broker_id,), cause, 0)
-    return None
+        if 2 * len(affected) <= len(reports):
+            found |= {key: Symptom((key,), cause, 0) for key in affected}
+    return found
 
 
 def _is_unwritable(report: Delays) -> bool:
@@ -251,19 +255,14 @@ def _is_off(report: Delays) -> bool:
     return abs(report.clock_ahead_ms) >= WRONG_CLOCK_MS
 
 
-def _may_demote(image: ClusterImage, more: Collection[BrokerId]) -> bool:
+def _limit_of_demotions(image: ClusterImage) -> MayDemote:
     """If more seem degraded, the fault is the cluster's, and the others could not replace them."""
     brokers = image.brokers
-    demoted = {*more, *(key for key, each in brokers.items() if each.demotion)}
+    demoted = {key for key, each in brokers.items() if each.demotion}
     if len({each.rack for each in brokers.values()} - {""}) > 1:
-        return len({brokers[each].rack for each in demoted}) == 1
-    return 2 * len(demoted) < len(brokers)
-
-
-def _suspicion(
-    broker_id: BrokerId, symptom: Symptom, reports: Mapping[BrokerId, Delays]
-) -> Demotion:
-    return Demotion(cause=symptom.cause, reason=_reason(broker_id, symptom, reports))
+        racks = {brokers[each].rack for each in demoted}
+        return lambda more: len(racks | {brokers[each].rack for each in more}) == 1
+    return lambda more: 2 * (len(demoted) + len(more)) < len(brokers)
 
 
 def _reason(broker_id: BrokerId, symptom: Symptom, reports: Mapping[BrokerId, Delays]) -> str:

@@ -15,10 +15,12 @@ from ottla.controller.degradation import (
     SUSPECT_MAX_MS,
     Degradation,
 )
+from ottla.controller.requests import SetDemotion
 from ottla.model.delays import Delays
-from ottla.model.demotion import DemotionCause
+from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.limits import MIB
 from ottla.model.replacing import replace
+from tests.client.call_count import CallCount
 from tests.controller.metadata import Metadata
 
 BEAT_MS = 500
@@ -413,3 +415,27 @@ def test_probation_begins_again_with_a_stall_or_a_second_bad_report(seed):
         healthy_ms = 0 if relapses else healthy_ms + BEAT_MS
 
     assert cluster.demoted == set()
+
+
+@pytest.mark.parametrize(("slow_share", "demoted_share"), [(0, 0), (1 / 3, 0), (1, 0), (1, 1 / 3)])
+def test_the_work_of_a_judgement_grows_in_proportion_to_the_brokers(slow_share, demoted_share):
+    def calls_among(size):
+        cluster = Cluster(size)
+        for each in range(int(size * demoted_share)):
+            cluster.metadata.submit(
+                SetDemotion(broker_id=each, demotion=Demotion(cause=DemotionCause.DISK, reason=""))
+            )
+        reports = {each: Delays(number=1) for each in range(size)} | {
+            each: Delays(number=1, disk_ms=200, links_ms={(each + 1) % size: 200})
+            for each in range(int(size * slow_share))
+        }
+        with CallCount("ottla/") as calls:
+            cluster.judge.step(cluster.image, reports, now_ms=cluster.now_ms)
+        return calls.total
+
+    assert calls_among(48) <= 4.4 * calls_among(12)
+
+
+def test_a_third_of_many_brokers_that_are_slow_together_are_all_demoted():
+    slow = {each: {"disk_ms": 200} for each in range(8)}
+    assert Cluster(24).reports(slow, for_ms=3 * STEADY_MS) == set(slow)
