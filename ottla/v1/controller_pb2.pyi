@@ -10,16 +10,18 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class SessionHeartbeat(_message.Message):
-    __slots__ = ("broker_id", "broker_epoch", "metadata_offset", "view")
+    __slots__ = ("broker_id", "broker_epoch", "metadata_offset", "view", "accepts_summary")
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     BROKER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     METADATA_OFFSET_FIELD_NUMBER: _ClassVar[int]
     VIEW_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTS_SUMMARY_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     broker_epoch: int
     metadata_offset: int
     view: BrokerView
-    def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., view: _Optional[_Union[BrokerView, _Mapping]] = ...) -> None: ...
+    accepts_summary: bool
+    def __init__(self, broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., view: _Optional[_Union[BrokerView, _Mapping]] = ..., accepts_summary: _Optional[bool] = ...) -> None: ...
 
 class BrokerView(_message.Message):
     __slots__ = ("broker_id", "clock_ms", "is_confirmed", "settings", "delays")
@@ -73,7 +75,7 @@ class BrokerView(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., is_confirmed: _Optional[bool] = ..., settings: _Optional[_Mapping[str, str]] = ..., delays: _Optional[_Union[BrokerView.Delays, _Mapping]] = ...) -> None: ...
 
 class SessionAnswer(_message.Message):
-    __slots__ = ("controller_epoch", "metadata_offset", "fenced", "error", "controller_id", "positions", "monotonic_ms", "views")
+    __slots__ = ("controller_epoch", "metadata_offset", "fenced", "error", "controller_id", "positions", "monotonic_ms", "views", "summary")
     class Position(_message.Message):
         __slots__ = ("broker_id", "metadata_offset", "heard_at_ms", "caught_up_at_ms")
         BROKER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -85,6 +87,29 @@ class SessionAnswer(_message.Message):
         heard_at_ms: int
         caught_up_at_ms: int
         def __init__(self, broker_id: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., heard_at_ms: _Optional[int] = ..., caught_up_at_ms: _Optional[int] = ...) -> None: ...
+    class Summary(_message.Message):
+        __slots__ = ("view_groups", "position_groups", "is_any_slow")
+        VIEW_GROUPS_FIELD_NUMBER: _ClassVar[int]
+        POSITION_GROUPS_FIELD_NUMBER: _ClassVar[int]
+        IS_ANY_SLOW_FIELD_NUMBER: _ClassVar[int]
+        view_groups: _containers.RepeatedCompositeFieldContainer[SessionAnswer.ViewGroup]
+        position_groups: _containers.RepeatedCompositeFieldContainer[SessionAnswer.PositionGroup]
+        is_any_slow: bool
+        def __init__(self, view_groups: _Optional[_Iterable[_Union[SessionAnswer.ViewGroup, _Mapping]]] = ..., position_groups: _Optional[_Iterable[_Union[SessionAnswer.PositionGroup, _Mapping]]] = ..., is_any_slow: _Optional[bool] = ...) -> None: ...
+    class ViewGroup(_message.Message):
+        __slots__ = ("id_ranges", "view")
+        ID_RANGES_FIELD_NUMBER: _ClassVar[int]
+        VIEW_FIELD_NUMBER: _ClassVar[int]
+        id_ranges: _containers.RepeatedScalarFieldContainer[int]
+        view: BrokerView
+        def __init__(self, id_ranges: _Optional[_Iterable[int]] = ..., view: _Optional[_Union[BrokerView, _Mapping]] = ...) -> None: ...
+    class PositionGroup(_message.Message):
+        __slots__ = ("id_ranges", "position")
+        ID_RANGES_FIELD_NUMBER: _ClassVar[int]
+        POSITION_FIELD_NUMBER: _ClassVar[int]
+        id_ranges: _containers.RepeatedScalarFieldContainer[int]
+        position: SessionAnswer.Position
+        def __init__(self, id_ranges: _Optional[_Iterable[int]] = ..., position: _Optional[_Union[SessionAnswer.Position, _Mapping]] = ...) -> None: ...
     CONTROLLER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     METADATA_OFFSET_FIELD_NUMBER: _ClassVar[int]
     FENCED_FIELD_NUMBER: _ClassVar[int]
@@ -93,6 +118,7 @@ class SessionAnswer(_message.Message):
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
     MONOTONIC_MS_FIELD_NUMBER: _ClassVar[int]
     VIEWS_FIELD_NUMBER: _ClassVar[int]
+    SUMMARY_FIELD_NUMBER: _ClassVar[int]
     controller_epoch: int
     metadata_offset: int
     fenced: bool
@@ -101,7 +127,8 @@ class SessionAnswer(_message.Message):
     positions: _containers.RepeatedCompositeFieldContainer[SessionAnswer.Position]
     monotonic_ms: int
     views: _containers.RepeatedCompositeFieldContainer[BrokerView]
-    def __init__(self, controller_epoch: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., fenced: _Optional[bool] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., controller_id: _Optional[int] = ..., positions: _Optional[_Iterable[_Union[SessionAnswer.Position, _Mapping]]] = ..., monotonic_ms: _Optional[int] = ..., views: _Optional[_Iterable[_Union[BrokerView, _Mapping]]] = ...) -> None: ...
+    summary: SessionAnswer.Summary
+    def __init__(self, controller_epoch: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., fenced: _Optional[bool] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., controller_id: _Optional[int] = ..., positions: _Optional[_Iterable[_Union[SessionAnswer.Position, _Mapping]]] = ..., monotonic_ms: _Optional[int] = ..., views: _Optional[_Iterable[_Union[BrokerView, _Mapping]]] = ..., summary: _Optional[_Union[SessionAnswer.Summary, _Mapping]] = ...) -> None: ...
 
 class ControllerRequest(_message.Message):
     __slots__ = ("timeout_ms", "sender_id", "create_topics", "delete_topics", "create_partitions", "alter_topic_configs", "alter_broker_configs", "register_broker", "fence_broker", "unfence_broker", "begin_shutdown", "unregister_broker", "allocate_producer_ids", "set_feature_level", "alter_partitions", "reassign", "elect_leaders", "set_draining", "readmit_voter", "establish_cluster", "alter_client_quotas", "report_logs", "list_reported_logs", "start_moves", "cancel_moves", "describe_moves", "advance_moves", "alter_group_configs", "create_acls", "delete_acls", "alter_user_credentials", "add_voter", "remove_voter", "register_schema", "delete_schema_versions", "configure_registry", "reserve_schema_ids", "catch_up", "change_archive", "advance_archive_start", "renew_archive_claim", "record_deletions", "set_demotion")

@@ -47,6 +47,7 @@ class Controlled:
             metadata=plane.metadata,
             clock=SystemClock(),
             linked=lambda: {OTHER},
+            voters=frozenset,
             new_sessions=lambda: BrokerSessions(
                 session_timeout_ms=LONG_MS, reconnect_grace_ms=150, takeover_grace_ms=250
             ),

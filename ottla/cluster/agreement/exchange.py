@@ -93,7 +93,7 @@ class ViewExchange:
             self._count_older_controller(answer, controller, answered_ms)
         else:
             self._controller_ahead_ms = answer.monotonic_ms - answered_ms
-            self._count(answer.views, self._controller_ahead_ms)
+            self._count(answer.all_views(), self._controller_ahead_ms)
         if self._clock.is_confirmed and self._settings.is_confirmed:
             self.confirmed.set()
 

@@ -4,8 +4,8 @@ The log grows between heartbeats, and a broker that was up to date most likely s
 counts is its *lag* at its last heartbeat, not its position. A broker that is fenced or has missed a
 heartbeat may have received nothing since, so its position stays unchanged.
 
-The controller includes all positions in its responses, so that every broker describes the quorum
-the same way.
+The controller includes all positions in its responses, or a summary of them, so that every broker
+can describe the quorum.
 """
 
 from __future__ import annotations

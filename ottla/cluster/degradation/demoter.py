@@ -17,7 +17,7 @@ from ottla.cluster.metadata_cache import MetadataCache
 from ottla.controller.degradation import Degradation
 from ottla.controller.elections import available_brokers
 from ottla.controller.requests import SetDemotion
-from ottla.controller.suspects import NOTICEABLE_MS
+from ottla.controller.suspects import is_noticeable
 from ottla.model.delays import Delays
 from ottla.model.demotion import DemotionCause
 from ottla.model.errors import OttlaError
@@ -70,7 +70,7 @@ class Demoter:
         return self._prober.report() if self._is_judging else None
 
     def answered(self, answer: SessionAnswer) -> None:
-        """Judge by the reports in the response to a heartbeat."""
+        """Judge by the reports in the response to a heartbeat. An observer only probes."""
         automatic = [
             key
             for key, each in self._applied.image.brokers.items()
@@ -78,11 +78,15 @@ class Demoter:
         ]
         self._due = None
         if self._is_judging:
-            reports = {each.broker_id: each.delays for each in answer.views if each.delays}
-            is_slow = any(map(_is_noticeable, reports.values()))
+            if answer.summary is None:
+                reports = {each.broker_id: each.delays for each in answer.views if each.delays}
+                is_slow = any(map(is_noticeable, reports.values()))
+                now_ms = self._clock.now_ms()
+                self._due = self._judge.step(self._applied.image, reports, now_ms=now_ms)
+            else:
+                is_slow = answer.summary.is_any_slow
             if automatic or is_slow:
                 self._prober.keep_probing(closely=is_slow)
-            self._due = self._judge.step(self._applied.image, reports, now_ms=self._clock.now_ms())
         elif automatic:
             self._due = SetDemotion(broker_id=automatic[0], demotion=None, is_automatic=True)
         if self._controller.is_active:
@@ -125,7 +129,3 @@ class Demoter:
             emit(REINSTATED, broker=change.broker_id)
         else:
             emit(DEMOTED, broker=change.broker_id, reason=change.demotion.reason)
-
-
-def _is_noticeable(delays: Delays) -> bool:
-    return max(delays.disk_ms, delays.loop_ms, *delays.links_ms.values()) > NOTICEABLE_MS

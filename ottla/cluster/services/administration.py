@@ -15,7 +15,7 @@ from concurrent.futures import Executor
 from functools import partial
 from typing import Final, Protocol, TypeVar
 
-from ottla.cluster.api.admin import DescribedQuorum, MetadataPosition
+from ottla.cluster.api.admin import DescribedQuorum
 from ottla.cluster.api.admin_requests import requirements_of
 from ottla.cluster.controller.broker_sessions import SessionAnswer
 from ottla.cluster.controller.client import ControllerClient
@@ -81,7 +81,7 @@ class QuorumState:
         self._links = links
         self._metadata = metadata
         self._role = RoleChanged(Role.FOLLOWER, 0, None)
-        self._positions: Sequence[MetadataPosition] = ()
+        self._answer: SessionAnswer | None = None
 
     def role_changed(self, change: RoleChanged) -> None:
         """Take the node's role in the quorum; see ``RaftObserver``."""
@@ -89,7 +89,7 @@ class QuorumState:
 
     def answered(self, answer: SessionAnswer) -> None:
         """Take an answer of the controller to this broker's heartbeat."""
-        self._positions = answer.positions
+        self._answer = answer
 
     def describe(self) -> DescribedQuorum:
         """See :class:`QuorumView`."""
@@ -110,7 +110,7 @@ class QuorumState:
                 )
                 for voter in sorted(self._links.committed_voters)
             ),
-            positions=self._positions,
+            positions=() if self._answer is None else self._answer.all_positions(),
         )
 
 

@@ -88,6 +88,10 @@ class Network:
         """How long the response to a heartbeat takes."""
         self.submitted: list[tuple[BrokerId, str]] = []
         """The requests over the network, with their targets."""
+        self.without_summaries: set[BrokerId] = set()
+        """These brokers, or their controller, are of 0.6.0."""
+        self.last_answers: dict[BrokerId, SessionAnswer] = {}
+        """The last response to each broker's heartbeats."""
         self._cut: dict[BrokerId, asyncio.Event] = {}
 
     def cut(self, broker: int) -> asyncio.Event:
@@ -149,6 +153,7 @@ class Node:
             metadata=self.metadata,
             clock=self.clock,
             linked=self.linked,
+            voters=cluster.voters.keys,
             resigned_term=lambda: self.resigned_term,
             new_sessions=lambda: BrokerSessions(
                 session_timeout_ms=SESSION_TIMEOUT_MS, reconnect_grace_ms=150, takeover_grace_ms=250
@@ -334,7 +339,10 @@ class RemoteSession:
             await asyncio.Event().wait()
         if self._session is None:
             self._session = self._node.shell.open(heartbeat)
+        if self._node.is_older or heartbeat.broker_id in self._network.without_summaries:
+            heartbeat = heartbeat._replace(accepts_summary=False)
         answer = await self._session.beat(heartbeat)
+        self._network.last_answers[heartbeat.broker_id] = answer
         if self._node.is_older:
             answer = answer._replace(monotonic_ms=None, views=())
         if self._network.response_delay_ms:
@@ -361,13 +369,15 @@ class RemoteSession:
 
 
 class Cluster:
-    """Several brokers, all of them voters."""
+    """Several brokers, of which the last ``observers`` do not vote."""
 
-    def __init__(self, brokers: int = 3, *, cluster_id: str = CLUSTER_ID) -> None:
+    def __init__(
+        self, brokers: int = 3, *, observers: int = 0, cluster_id: str = CLUSTER_ID
+    ) -> None:
         self.cluster_id = cluster_id
         self.log = Log()
         self.network = Network()
-        self.voters = {BrokerId(n): Address("host", n) for n in range(brokers)}
+        self.voters = {BrokerId(n): Address("host", n) for n in range(brokers - observers)}
         self._topics = 0
         self.nodes: dict[BrokerId, Node] = {}
         for broker in range(brokers):

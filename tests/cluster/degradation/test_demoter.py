@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import asyncio
 
+import pytest
+
 from ottla.cluster.controller.broker_sessions import SessionAnswer
+from ottla.cluster.controller.summary import Summary
 from ottla.cluster.degradation.demoter import RESIGN_INTERVAL_MS, Demoter
 from ottla.controller.agreement import BrokerView
 from ottla.controller.degradation import Degradation
@@ -112,6 +115,16 @@ def test_an_idle_broker_probes_once_another_reports_a_delay():
         return healthy, judge.prober.wakings
 
     assert judging(scenario) == (0, 1)
+
+
+@pytest.mark.parametrize("is_any_slow", [False, True])
+def test_an_observer_probes_closely_if_its_summary_says_that_a_broker_is_slow(is_any_slow):
+    async def scenario(judge):
+        summary = Summary((), (), is_any_slow)
+        judge.demoter.answered(SessionAnswer(1, 0, fenced=False, summary=summary))
+        return judge.prober.wakings
+
+    assert judging(scenario, broker=1) == is_any_slow
 
 
 def test_a_healthy_controller_does_not_resign_for_another_broker():
