@@ -9,6 +9,7 @@ from ottla.broker.wiring import address_of
 from ottla.cluster.degradation.demoter import Demoter
 from ottla.cluster.degradation.prober import Prober
 from ottla.cluster.partitions.data_directory import DataDirectory
+from ottla.cluster.replication.replica_fetcher import ReplicaFetcher
 from ottla.cluster.rounds.commit_waiters import CommitWaiters
 from ottla.cluster.rpc.probes import LinkProbes
 from ottla.config.broker_config import BrokerConfig
@@ -25,6 +26,7 @@ class DegradationParts:
         control: ControlParts,
         directory: DataDirectory,
         commits: CommitWaiters,
+        fetcher: ReplicaFetcher,
     ) -> None:
         surroundings, applied = control.surroundings, control.applied
         self._thread = surroundings.threads("ottla-disk-probe", 1)
@@ -37,6 +39,7 @@ class DegradationParts:
             applied=applied,
             clock=surroundings.clock,
             probe_link=lambda peer: links.probe(address_of(config, peer)),
+            leaders=fetcher.leaders,
             probe_disk=lambda: asyncio.get_running_loop().run_in_executor(self._thread, write),
             directory=directory,
             waiting_writers=commits.foremost,

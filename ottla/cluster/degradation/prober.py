@@ -7,14 +7,21 @@ probe can delay a write, they are rare until a broker reports a delay, or a writ
 tick. Then they are *close*: they begin at every tick.
 
 A link is compared with its own past, so a broker that has been far away from the start is not slow.
+
+Probes of all pairs would grow with the square of the brokers, and so would their connections. So in
+a large cluster, a broker probes only the leaders that it follows, a fixed sample of the others, and
+any link that was slow at its last probe.
 """
 
 from __future__ import annotations
 
 import asyncio
+import heapq
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from collections.abc import Set as AbstractSet
+from functools import partial
+from hashlib import sha256
 from typing import Final
 
 from msgspec import Struct, field
@@ -36,6 +43,9 @@ RARE_INTERVAL_MS: Final = 1_500
 
 LINKS_PER_CLOSE_TICK: Final = 4
 """In a large cluster, the links take turns. Slow ones are probed in addition."""
+
+SAMPLED_PEERS: Final = 12
+"""Up to this many peers, all are probed."""
 
 ACTIVE_MS: Final = 10_000
 """How long probes continue after the last reason for them."""
@@ -81,22 +91,30 @@ class Prober:
         applied: MetadataCache,
         clock: ClusterClock,
         probe_link: Callable[[BrokerImage], Awaitable[bool]],
+        leaders: Callable[[], Collection[BrokerId]],
         probe_disk: Callable[[], Awaitable[object]],
         directory: DataDirectory,
         waiting_writers: Callable[[], AbstractSet[object]],
         processor_times: Callable[[], ThreadTimes],
     ) -> None:
-        """``probe_link`` returns, within a bounded time, whether the peer has responded."""
+        """``probe_link`` returns, within a bounded time, whether the peer has responded.
+
+        ``leaders`` returns the brokers that this one replicates from.
+        """
         self._broker_id = broker_id
         self._applied = applied
         self._clock = clock
         self._probe_link = probe_link
+        self._leaders = leaders
         self._probe_disk = probe_disk
         self._directory = directory
         self._waiting_writers = waiting_writers
         self._processor_times = processor_times
         self._loop, self._disk = DelayMeter(), DelayMeter()
         self._links: dict[BrokerId, _Link] = {}
+        self._brokers: Mapping[BrokerId, BrokerImage] = {}
+        self._sample: frozenset[BrokerId] = frozenset()
+        self._probed: set[BrokerId] = set()
         self._turns: deque[BrokerId] = deque()
         self._totals = self._read_totals()
         self._active_until_ms = self._close_until_ms = 0
@@ -174,20 +192,26 @@ class Prober:
         return any(each.probes < FIRST_PROBES for each in self._serving_links().values())
 
     def _follow_brokers(self) -> None:
-        """Keep each link's past for as long as its peer has the same host."""
-        brokers = self._applied.image.brokers
+        """Choose the links. Each keeps its past for as long as its peer has the same host."""
+        brokers, me = self._applied.image.brokers, self._broker_id
+        if brokers is not self._brokers:
+            self._brokers, self._sample = brokers, _sample(me, brokers)
+        slow = {key for key, link in self._links.items() if link.delay_ms > NOTICEABLE_MS}
+        self._probed = (brokers.keys() & {*self._sample, *self._leaders(), *slow}) - {me}
         self._links = {
             key: link
             for key, link in self._links.items()
             if key in brokers and brokers[key].host == link.host
         }
-        for key in sorted(brokers.keys() - self._links.keys() - {self._broker_id}):
+        for key in sorted(self._probed - self._links.keys()):
             self._links[key] = _Link(brokers[key].host)
 
     def _serving_links(self) -> dict[BrokerId, _Link]:
         brokers = self._applied.image.brokers
         return {
-            k: link for k, link in self._links.items() if k in brokers and not brokers[k].fenced
+            key: link
+            for key, link in self._links.items()
+            if key in self._probed and key in brokers and not brokers[key].fenced
         }
 
     def _take_links(self, now_ms: int) -> dict[int, int]:
@@ -230,3 +254,14 @@ class Prober:
             )
             link.probes += 1
         link.is_probing = False
+
+
+def _sample(me: BrokerId, brokers: Collection[BrokerId]) -> frozenset[BrokerId]:
+    """Return peers from all over the cluster. A broker that joins or leaves changes at most one."""
+    peers = (each for each in brokers if each != me)
+    return frozenset(heapq.nsmallest(SAMPLED_PEERS, peers, key=partial(_rank, me)))
+
+
+def _rank(one: BrokerId, other: BrokerId) -> bytes:
+    """Both ends of a link rank it the same, so every broker is in about as many samples."""
+    return sha256(b"%d %d" % (min(one, other), max(one, other))).digest()

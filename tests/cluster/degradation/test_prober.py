@@ -8,7 +8,7 @@ from pathlib import Path
 
 from ottla.cluster.agreement.clock import ClusterClock
 from ottla.cluster.degradation.meter import DelayMeter
-from ottla.cluster.degradation.prober import ACTIVE_MS, Prober
+from ottla.cluster.degradation.prober import ACTIVE_MS, SAMPLED_PEERS, Prober
 from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.partitions.data_directory import DataDirectory
 from ottla.controller.agreement import AgreedTime
@@ -23,15 +23,16 @@ BEAT_MS = 500
 
 
 class Machine:
-    """That of broker 1, with links to brokers 2 and 3."""
+    """That of broker 1, with links to the brokers after it."""
 
-    def __init__(self):
-        self.metadata = Metadata(brokers=3)
+    def __init__(self, brokers):
+        self.metadata = Metadata(brokers=brokers)
         self.applied = MetadataCache(self.metadata.machine.image)
         self.clock = VirtualClock()
-        self.sync_ms, self.round_trips_ms = 2, {2: 1, 3: 1}
+        self.sync_ms, self.round_trips_ms = 2, dict.fromkeys(range(2, brokers + 1), 1)
         """A round trip of ``None`` fails."""
-        self.probes, self.writers = 0, set()
+        self.probes, self.writers, self.leaders = 0, set(), set()
+        self.probed = set()
         self.directory = DataDirectory(Path("data"))
         self.times = ThreadTimes(0, 0)
         self.prober = Prober(
@@ -39,6 +40,7 @@ class Machine:
             applied=self.applied,
             clock=ClusterClock(self.clock, AgreedTime(settle_ms=0, jump_delay_ms=0)),
             probe_link=self._probe_link,
+            leaders=lambda: self.leaders,
             probe_disk=lambda: let_pass(self.sync_ms),
             directory=self.directory,
             waiting_writers=lambda: self.writers,
@@ -47,6 +49,7 @@ class Machine:
 
     async def _probe_link(self, peer):
         self.probes += 1
+        self.probed.add(peer.broker_id)
         round_trip_ms = self.round_trips_ms[peer.broker_id]
         await let_pass(round_trip_ms or 1)
         return round_trip_ms is not None
@@ -63,9 +66,9 @@ class Machine:
         self.applied.publish(self.metadata.machine.image)
 
 
-def on_machine(scenario, **attributes):
+def on_machine(scenario, brokers=3, **attributes):
     async def run():
-        machine = Machine()
+        machine = Machine(brokers)
         vars(machine).update(attributes)
         task = asyncio.create_task(machine.prober.run())
         await machine.report_after(3_000)
@@ -193,6 +196,37 @@ def test_an_idle_broker_stops_probing_and_resumes_with_the_next_write():
         return idle, machine.probes > 0
 
     assert on_machine(scenario) == (0, True)
+
+
+def test_in_a_large_cluster_a_broker_probes_and_reports_only_a_sample():
+    async def scenario(machine):
+        await machine.report_after(3_000)
+        machine.round_trips_ms = dict.fromkeys(machine.round_trips_ms, 200)
+        machine.writers.add("a write")
+        report = await machine.report_after(10_000)
+        return len(machine.probed), len(report.links_ms)
+
+    assert on_machine(scenario, brokers=60) == (SAMPLED_PEERS, SAMPLED_PEERS)
+
+
+def test_a_link_to_a_leader_is_probed_and_stays_so_while_it_is_slow():
+    async def scenario(machine):
+        await machine.report_after(3_000)
+        leader = max(machine.round_trips_ms.keys() - machine.probed)
+        machine.leaders.add(leader)
+        machine.writers.add("a write")
+        await machine.report_after(6_000)
+        machine.round_trips_ms[leader] = 200
+        await machine.report_after(3_000)
+        machine.leaders.clear()
+        slow = await machine.report_after(5_000)
+        machine.round_trips_ms[leader] = 1
+        await machine.report_after(2_000)
+        machine.probed.clear()
+        await machine.report_after(3_000)
+        return slow.links_ms == {leader: 198}, leader in machine.probed
+
+    assert on_machine(scenario, brokers=60) == (True, False)
 
 
 def is_busy(*, running, waiting):
