@@ -121,13 +121,10 @@ class Elections:
         self._trial_won = False
         self._ballot = Ballot(0)
 
-    @property
-    def leader_is_active(self) -> bool:
-        """Whether the leader, which is another node, has spoken lately on a link that is there."""
+    def leader_active_within(self, milliseconds: int) -> bool:
+        """Whether the leader, another node, has spoken so recently on a link that is there."""
         heard_at_ms = self._leader_contact_ms
-        return heard_at_ms is not None and (
-            self._raft.now_ms() - heard_at_ms < self._leader_lease_ms
-        )
+        return heard_at_ms is not None and self._raft.now_ms() - heard_at_ms < milliseconds
 
     def connected(self) -> None:
         """Ask soon if no leader is known and a majority, this node included, is linked."""
@@ -194,7 +191,7 @@ class Elections:
         raft = self._raft
         if raft.role is Role.LEADER:
             return raft.majority_active_within(self._leader_lease_ms)
-        return raft.leader is not None and self.leader_is_active
+        return raft.leader is not None and self.leader_active_within(self._leader_lease_ms)
 
     def _may_campaign(self) -> bool:
         return self._raft.role in (Role.FOLLOWER, Role.CANDIDATE)

@@ -19,6 +19,7 @@ time, and then the entries after it. Meanwhile a part without data serves as the
 Only voters count for committing, which is pysyncobj's loop; observers get the same messages,
 but a change of the voters only once it is committed. A voter that had its own uncommitted removal
 would neither campaign nor vote for a shorter log, so the others could be left without a leader.
+Observers are many and never campaign, so one that has nothing to learn gets every second heartbeat.
 """
 
 from __future__ import annotations
@@ -57,6 +58,8 @@ class Progress(Struct):
     transfer: Transfer | None = None
     """Set while the peer gets a snapshot; then no entries are sent."""
     responded_at_ms: int | None = None
+    last_heartbeat: tuple[int, int] | None = None
+    """When it was sent, and with which commit index."""
 
     def restart_at(self, index: int) -> None:
         """Take nothing as under way any more."""
@@ -82,28 +85,43 @@ class Leading:
         self._settings = settings
         self._send = send
         self._peers: dict[BrokerId, Progress] = {}
+        self._offered: tuple[int, int, int] | None = None
+        """The log's base, commit index and end when all peers were last sent what they lack."""
+        self._moved: set[BrokerId] = set()
+        """The peers whose progress may have changed since then."""
 
     def begin(self) -> None:
         """Start a leadership: every peer is hoped to have our whole log."""
         self._peers = {peer: self._hopeful() for peer in self._raft.connected}
+        self._offered = None
 
     def connected(self, peer: BrokerId) -> None:
         """Start over with a peer on a new link; it refuses if something was lost with the old."""
         self._peers[peer] = self._hopeful()
+        self._moved.add(peer)
 
     def disconnected(self, peer: BrokerId) -> None:
         """Forget what is under way to a peer."""
         self._peers.pop(peer, None)
+        self._moved.discard(peer)
 
     def send_heartbeats(self) -> None:
-        """Send every peer one message at least: what it lacks, or the mere fact that we lead."""
+        """Send every peer what it lacks, or else the mere fact that we lead."""
         for peer in self._raft.connected:
-            if not self._send_what_it_lacks(peer, self._peers[peer]):
-                self._send_heartbeat(peer, self._peers[peer])
+            progress = self._peers[peer]
+            if not self._send_what_it_lacks(peer, progress) and not self._can_wait(peer, progress):
+                self._send_heartbeat(peer, progress)
 
     def send_entries(self) -> None:
-        """Send what peers lack, as far as their windows allow."""
-        for peer in self._raft.connected:
+        """Send what peers lack, as far as their windows allow.
+
+        Every response causes a call, so it looks at all peers only if the log has changed.
+        """
+        journal = self._journal
+        log = journal.base_index, journal.commit_index, journal.end_index
+        peers = sorted(self._moved) if log == self._offered else self._raft.connected
+        self._offered, self._moved = log, set()
+        for peer in peers:
             self._send_what_it_lacks(peer, self._peers[peer])
 
     def is_responsive(self, peer: BrokerId) -> bool:
@@ -166,6 +184,7 @@ class Leading:
         if raft.role is not Role.LEADER or term != raft.term or peer not in self._peers:
             return None
         raft.note_contact(peer)
+        self._moved.add(peer)
         self._peers[peer].responded_at_ms = raft.now_ms()
         return self._peers[peer]
 
@@ -217,7 +236,16 @@ class Leading:
         )
         self._send(peer, request)
 
+    def _can_wait(self, peer: BrokerId, progress: Progress) -> bool:
+        """Whether an observer got the previous heartbeat, and this one would say the same."""
+        if peer in self._raft.voters or progress.last_heartbeat is None:
+            return False
+        sent_ms, commit_index = progress.last_heartbeat
+        is_recent = self._raft.now_ms() - sent_ms < 1.25 * self._settings.heartbeat_interval_ms
+        return is_recent and commit_index == self._journal.commit_index
+
     def _send_heartbeat(self, peer: BrokerId, progress: Progress) -> None:
+        progress.last_heartbeat = self._raft.now_ms(), self._journal.commit_index
         if progress.transfer is not None:
             self._send(peer, self._part(progress.transfer, b""))
             return

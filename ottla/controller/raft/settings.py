@@ -53,7 +53,7 @@ class RaftSettings(Struct, frozen=True, kw_only=True):
     # --- Behaviour ---
 
     heartbeat_interval_ms: int = 250
-    """How often an idle leader sends heartbeats."""
+    """How often an idle leader sends heartbeats; to an observer, half as often."""
 
     election_timeout_min_ms: int = 1_000
     """A voter without a message from a leader for this long, or up to the maximum, campaigns. A
