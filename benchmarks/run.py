@@ -28,6 +28,7 @@ from benchmarks import (
     kafka_server,
     large_log,
     machine,
+    many_brokers,
     many_partitions,
     parts,
     pubsub,
@@ -69,6 +70,7 @@ SIZED: dict[str, tuple[str, Callable[[Path, Sizes], list[Figure]]]] = {
     "large-log": ("A large log", large_log.measure),
     "crowded": ("Many connections and partitions", crowded.measure),
     "scaling": ("One, two and four brokers", scaling.measure),
+    "brokers": ("The controller of many brokers", many_brokers.measure),
     "parts": ("Ordinary traffic without syncs or replication", parts.measure),
     "pubsub": ("Publish and Subscribe", pubsub.measure),
 }

@@ -12,6 +12,7 @@ class Sizes:
     log_gb: float = 20.0
     partitions: int = 5_000
     connections: int = 2_000
+    stand_ins: int = 200
     rounds: int = 3
     seconds: float = 3.0
     """Of a round."""
