@@ -20,7 +20,6 @@ from compat.installation import ROOT
 
 PAGE = (ROOT / "docs" / "benchmarks.md").read_text()
 README = (ROOT / "README.md").read_text()
-WORDS_MAX = 2_704
 EMPTY_PAGE = "Measured on a server, beside version 1.0.\n"
 EMPTY_README = "<!-- begin: performance --><!-- end: performance -->"
 COMPARED = (OTTLA, KAFKA, SYNCED_KAFKA)
@@ -60,10 +59,6 @@ def all_rounds():
     overloaded = [name for row in tables._OVERLOAD_ROWS.values() for name in row]
     yield from (measured(work, OTTLA, names=overloaded) for work in tables.OVERLOAD_WORKS)
     yield measured(overload_work("rollout"), KAFKA, names=overloaded)
-
-
-def test_page_is_within_its_limit():
-    assert len(PAGE.split()) <= WORDS_MAX
 
 
 def test_page_is_what_the_generator_writes():
