@@ -14,6 +14,9 @@ search on its result finds nothing.
 
 A broker that holds too much may have nothing that the emptiest broker is allowed to take. A *path*
 then leads through others: each takes one partition, and passes on another.
+
+Each measure first tries the transfers that keep a partition's replicas close to each other
+(:mod:`ottla.controller.rings`), and then those that reach further.
 """
 
 from __future__ import annotations
@@ -22,6 +25,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import islice
+from math import inf
 from typing import Final, NamedTuple, Protocol, TypeAlias
 
 from ottla.model.ids import BrokerId, TopicPartition
@@ -43,6 +47,10 @@ CANDIDATES_MAX: Final = 16
 """The partitions that are compared for one transfer. This keeps the search linear."""
 
 
+REACHES: Final = (2, 4, 8, inf)
+"""The distances on a ring that a measure allows, one after another."""
+
+
 class Transfer(NamedTuple):
     """One partition's replica, or its leadership, goes to another broker."""
 
@@ -59,6 +67,9 @@ class Transfers(Protocol):
 
     def cost(self, transfer: Transfer) -> int:
         """Return a number that is lower for transfers that disturb the cluster less."""
+
+    def distance(self, transfer: Transfer) -> int:
+        """Return how far the receiver is from the partition's other replicas."""
 
     def perform(self, transfer: Transfer) -> None:
         """Make the transfer, also in the :class:`Holdings`."""
@@ -122,9 +133,10 @@ def even_out(holdings: Holdings, brokers: Sequence[BrokerId], transfers: Transfe
     """Make transfers between ``brokers`` until none improves a measure."""
     if len(brokers) < _WORTH_A_TRANSFER:
         return
-    search = _Search(holdings, brokers, transfers)
-    # A transfer can make one possible that an earlier pass has ruled out. The list runs all three.
-    while any([search.spread_topics(), search.spread_weight(), search.spread_totals()]):
+    searches = [_Search(holdings, brokers, transfers, reach) for reach in REACHES]
+    measures = _Search.spread_topics, _Search.spread_weight, _Search.spread_totals
+    # A transfer can make one possible that an earlier pass has ruled out. The list runs them all.
+    while any([measure(search) for measure in measures for search in searches]):  # noqa: C419
         pass
 
 
@@ -139,8 +151,9 @@ class _Search:
     """One pass per measure. Each returns whether it has made a transfer."""
 
     def __init__(
-        self, holdings: Holdings, brokers: Sequence[BrokerId], transfers: Transfers
+        self, holdings: Holdings, brokers: Sequence[BrokerId], transfers: Transfers, reach: float
     ) -> None:
+        self._reach = reach
         self._holdings = holdings
         self._weights = holdings.weights
         self._weight = holdings.weight
@@ -188,9 +201,17 @@ class _Search:
                 exhausted.add((donor, receiver))
             return transfer
 
+        mean = sum(load(each)[0] for each in self._brokers) / len(self._brokers)
+
         def is_complete(path: _Path) -> bool:
             # The brokers in between take one and give one, so only the two ends change.
-            return load(path[0].donor)[0] - load(path[-1].receiver)[0] >= _WORTH_A_TRANSFER
+            most, least = load(path[0].donor)[0], load(path[-1].receiver)[0]
+            if most - least < _WORTH_A_TRANSFER:
+                return False
+            if self._reach == inf or (cost := sum(map(self._transfers.cost, path))) <= 0:
+                return True
+            # Staying close is worth no further copy, neither on the path nor to pass this one on.
+            return cost == 1 and least < mean <= most - 1
 
         donors, has_transferred = set(self._brokers), False
         while donors:
@@ -282,7 +303,8 @@ class _Search:
     def _allowed(
         self, names: Iterable[TopicPartition], donor: BrokerId, receiver: BrokerId
     ) -> Iterator[Transfer]:
-        return filter(self._transfers.allows, (Transfer(name, donor, receiver) for name in names))
+        allowed = filter(self._transfers.allows, (Transfer(n, donor, receiver) for n in names))
+        return (each for each in allowed if self._transfers.distance(each) <= self._reach)
 
     def _best(
         self, names: Iterable[TopicPartition], donor: BrokerId, receiver: BrokerId
@@ -295,7 +317,11 @@ class _Search:
         ideal = (self._weight[donor] - self._weight[receiver]) / excess
         return min(
             islice(self._allowed(names, donor, receiver), CANDIDATES_MAX),
-            key=lambda t: (self._transfers.cost(t), abs(self._weights[t.name] - ideal)),
+            key=lambda t: (
+                self._transfers.cost(t),
+                self._transfers.distance(t),
+                abs(self._weights[t.name] - ideal),
+            ),
             default=None,
         )
 

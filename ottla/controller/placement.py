@@ -8,40 +8,37 @@ Goals, in order of priority:
    possible, so that one failure does not take them all. A broker without a rack uses its host as
    its rack, so by default each machine is a rack.
 3. All serving brokers lead the same number of partitions, give or take one.
-4. Replicas are on serving brokers, and different partitions use different combinations of brokers,
-   so that a failed broker's load is spread over many.
+4. Replicas are on serving brokers.
 5. All serving brokers have the same number of the partitions' replicas, give or take one.
+6. A leader has few followers, and a failed machine's work goes to all others.
 
-Brokers are arranged in a *ring* in which neighbours differ in rack and machine where possible.
+The last goal is that of :mod:`ottla.controller.rings`. Partitions take the brokers of a ring in
+turn. If machines have several brokers, the next *cycle* gives each set another leader:
 
-    racks  a: 1 4 7    b: 2 5 8    c: 3 6 9          ring  1 2 3 4 5 6 7 8 9
+    ring  1 2 3 4 5 6 7 8 9
 
-    partition 0:  1  2 3         leaders go round the ring, one step per partition;
-    partition 1:  2  3 4         the followers come next on the ring, skipping brokers
-    partition 2:  3  4 5         whose rack or machine the partition already uses
-    ...
-    partition 9:  1  3 5         on the second lap, followers start one step further
+    partition 0:  1  2 3         partition 3:  2  3 1
+    partition 1:  4  5 6         partition 4:  5  6 4
+    partition 2:  7  8 9         ...
 
-``rotation`` is the ring position of the first partition. Callers vary it from topic to topic;
+A broker is skipped if it does not serve, or if the partition already uses its rack or machine.
+:mod:`ottla.controller.balancing` then moves followers from the brokers that have got too many.
+
+``rotation`` is the ring position of the first leader. Callers vary it from topic to topic;
 otherwise the same broker would lead every single-partition topic.
-
-An incomplete lap crowds one part of the ring. :mod:`ottla.controller.balancing` then moves
-followers to the other part.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
-from itertools import chain, zip_longest
+from math import gcd
 
 from ottla.controller.balancing import Holdings, Transfer, even_out
+from ottla.controller.rings import Machine, Rings, machine_of, rings_of
 from ottla.model.errors import InvalidReplicationFactorError
 from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.image import BrokerImage
-
-Machine = tuple[str, str]
-"""Rack and host; two racks may well use the same host names."""
 
 
 def place(
@@ -61,33 +58,38 @@ def place(
             or all of those are fenced.
     """
     registered = list(brokers)
-    ring = _Ring(broker for broker in registered if not broker.draining)
-    draining = len(registered) - len(ring.brokers)
+    usable = {broker.broker_id: broker for broker in registered if not broker.draining}
+    draining = len(registered) - len(usable)
     if replication_factor < 1:
         raise InvalidReplicationFactorError(
             f"a replication factor of {replication_factor} is invalid; it must be at least 1"
         )
-    if replication_factor > len(ring.brokers):
+    if replication_factor > len(usable):
         raise InvalidReplicationFactorError(
             f"a replication factor of {replication_factor} needs as many brokers, but only "
-            f"{len(ring.brokers)} are registered"
+            f"{len(usable)} are registered"
             + (f", not counting {draining} that are draining" if draining else "")
             + "; start more brokers or use fewer replicas"
         )
-    leaders = [position for position, broker in enumerate(ring.brokers) if _serves(broker)]
+    leaders = [each for each, broker in usable.items() if _serves(broker)]
     if not leaders and not any(map(_serves, registered)):  # as when all disks are full
-        leaders = [position for position, broker in enumerate(ring.brokers) if not broker.fenced]
+        leaders = [each for each, broker in usable.items() if not broker.fenced]
     if not leaders:
         raise InvalidReplicationFactorError(
-            f"all {len(ring.brokers)} registered brokers are fenced or stopping, so none can lead; "
+            f"all {len(usable)} registered brokers are fenced or stopping, so none can lead; "
             "retry when one has started"
         )
-    followers = _Followers(Racks(ring.brokers))
+    rings = rings_of(registered)
+    walks = [_Walk([usable[each] for each in order], set(leaders)) for order in rings.orders]
+    followers = _Followers(Racks(usable.values()), rings)
+    first_lap, first = divmod(rotation, len(leaders))
+    orders = replication_factor * max(1, replication_factor - 1)
     for number in partitions:
-        rounds, turn = divmod(rotation + number, len(leaders))
-        choice = _Choice(ring, first=leaders[turn], skip=rounds)
-        followers.add(choice.replicas(replication_factor))
-    even_out(followers.holdings, [ring.brokers[each].broker_id for each in leaders], followers)
+        # In a lap, each broker leads once. The second term lets each ring have every order.
+        lap = first_lap + number // len(leaders)
+        walk = walks[(lap + lap // orders) % len(walks)]
+        followers.add(walk.replicas(first, number % len(leaders), lap, replication_factor))
+    even_out(followers.holdings, sorted(leaders), followers)
     return list(map(tuple, followers.placed))
 
 
@@ -126,8 +128,9 @@ def _equal_pairs(places: Iterable[object]) -> int:
 class _Followers:
     """Moves the followers of new partitions; see :class:`~ottla.controller.balancing.Transfers`."""
 
-    def __init__(self, racks: Racks) -> None:
+    def __init__(self, racks: Racks, rings: Rings) -> None:
         self._racks = racks
+        self._rings = rings
         self.placed: list[list[BrokerId]] = []
         self.holdings = Holdings(Counter())
 
@@ -146,6 +149,10 @@ class _Followers:
         del transfer  # nothing is stored yet
         return 0
 
+    def distance(self, transfer: Transfer) -> int:
+        name, donor, receiver = transfer
+        return self._rings.distance(receiver, set(self.placed[name.partition]) - {donor})
+
     def perform(self, transfer: Transfer) -> None:
         name, donor, receiver = transfer
         replicas = self.placed[name.partition]
@@ -154,90 +161,84 @@ class _Followers:
         self.holdings.add(name, receiver)
 
 
-class _Ring:
-    """Brokers in an order in which neighbours differ in rack, and those of a rack in machine."""
+class _Walk:
+    """Chooses the replicas of partitions along one ring."""
 
-    def __init__(self, brokers: Iterable[BrokerImage]) -> None:
-        racks: dict[str, dict[str, list[BrokerImage]]] = {}
-        for broker in sorted(brokers, key=lambda broker: (machine_of(broker), broker.broker_id)):
-            rack, host = machine_of(broker)
-            racks.setdefault(rack, {}).setdefault(host, []).append(broker)
-        rows = [_interleaved(list(machines.values())) for machines in racks.values()]
-        self.brokers = _interleaved(rows)
-        self.machines = [machine_of(broker) for broker in self.brokers]
-        self.racks = len(racks)
-        self.machine_count = len(set(self.machines))
+    def __init__(self, ring: Sequence[BrokerImage], leaders: Collection[BrokerId]) -> None:
+        self._ring = ring
+        self._leaders = [place for place, each in enumerate(ring) if each.broker_id in leaders]
+        self._machine_count = len(set(map(machine_of, ring)))
+        self._has_fixed_sets = self._machine_count < len(ring)
+        """With one broker per machine, sets overlap, which spreads a failed broker's work."""
+        self._rack_count = len({rack for rack, _ in map(machine_of, ring)})
+
+    def replicas(self, first: int, number: int, lap: int, count: int) -> tuple[BrokerId, ...]:
+        """Return the replicas of a lap's partition; the first lap begins at leader ``first``."""
+        size = len(self._leaders)
+        # In a cycle, the partitions cover the ring evenly. A lap has this many cycles.
+        cycles = gcd(size, count)
+        cycle, start = number // (size // cycles), first + number * count
+        if self._has_fixed_sets:  # They begin at multiples of `cycles`, and take turns to lead.
+            start, position = start - first % cycles, first % cycles + lap * cycles + cycle
+        else:
+            start, position = start + cycle, lap
+        leader = self._ring[self._leaders[(start + position % count) % size]]
+        begin = self._leaders[start % size]
+        choice = _Choice(leader, self._rack_count, self._machine_count)
+        followers = choice.followers([*self._ring[begin:], *self._ring[:begin]], count - 1)
+        # The first follower takes over after a failure, so each one that serves gets its turn.
+        turn = lap % max(1, len(followers)) if all(map(_serves, followers)) else 0
+        return tuple(each.broker_id for each in (leader, *followers[turn:], *followers[:turn]))
 
 
 class _Choice:
-    """The replicas of one partition while they are chosen, counted by rack and by machine.
+    """The replicas of one partition while they are chosen, counted by rack and by machine."""
 
-    Brokers are positions on the ring.
-    """
-
-    def __init__(self, ring: _Ring, *, first: int, skip: int) -> None:
-        """Begin with the leader; the walk starts ``skip`` places after its neighbour."""
-        self._ring = ring
+    def __init__(self, leader: BrokerImage, rack_count: int, machine_count: int) -> None:
+        self._leader = leader
+        self._rack_count = rack_count
+        self._machine_count = machine_count
         self._in_rack: Counter[str] = Counter()
         self._on_machine: Counter[Machine] = Counter()
-        self._chosen: list[int] = []
-        size = len(ring.brokers)
-        others = size - 1
-        self._remaining = [(first + 1 + (skip + step) % others) % size for step in range(others)]
-        self._take(first)
+        self._take(leader)
 
-    def replicas(self, count: int) -> tuple[BrokerId, ...]:
-        """Choose until there are ``count``; each the first on the walk that fits."""
-        while len(self._chosen) < count:
-            best = self._best()
-            self._remaining.remove(best)
-            self._take(best)
-        return tuple(self._ring.brokers[position].broker_id for position in self._chosen)
-
-    def _best(self) -> int:
-        """Return the first broker that serves and keeps the spread even.
+    def followers(self, walk: Sequence[BrokerImage], count: int) -> list[BrokerImage]:
+        """Choose each as the first of ``walk`` that serves and keeps the spread even.
 
         Where no such broker is left, the one that disturbs it least.
         """
-        for position in self._remaining:
-            if _serves(self._ring.brokers[position]) and self._keeps_even(position):
-                return position
-        return min(self._remaining, key=self._disturbance)
+        remaining = {each.broker_id: each for each in walk if each is not self._leader}
+        chosen = []
+        for _ in range(count):
+            fitting = (each for each in remaining.values() if self._fits(each))
+            best = next(fitting, None) or min(remaining.values(), key=self._disturbance)
+            self._take(remaining.pop(best.broker_id))
+            chosen.append(best)
+        return chosen
 
-    def _keeps_even(self, position: int) -> bool:
-        """Whether the broker's rack and its machine have no more than the emptiest may.
+    def _fits(self, broker: BrokerImage) -> bool:
+        """Whether the broker serves, and its rack and machine have no more than the emptiest may.
 
         By the pigeonhole principle: of ``n`` replicas over ``r`` racks, the emptiest rack has at
         most ``n // r``.
         """
-        machine = self._ring.machines[position]
-        in_rack = self._in_rack[machine[0]]
+        machine, count = machine_of(broker), self._in_rack.total()
         return (
-            in_rack <= len(self._chosen) // self._ring.racks
-            and self._on_machine[machine] <= len(self._chosen) // self._ring.machine_count
+            _serves(broker)
+            and self._in_rack[machine[0]] <= count // self._rack_count
+            and self._on_machine[machine] <= count // self._machine_count
         )
 
-    def _disturbance(self, position: int) -> tuple[int, int, bool, bool]:
-        machine, broker = self._ring.machines[position], self._ring.brokers[position]
+    def _disturbance(self, broker: BrokerImage) -> tuple[int, int, bool, bool]:
+        machine = machine_of(broker)
         in_rack = self._in_rack[machine[0]]
         return self._on_machine[machine], in_rack, broker.fenced, broker.shutting_down
 
-    def _take(self, position: int) -> None:
-        machine = self._ring.machines[position]
+    def _take(self, broker: BrokerImage) -> None:
+        machine = machine_of(broker)
         self._in_rack[machine[0]] += 1
         self._on_machine[machine] += 1
-        self._chosen.append(position)
 
 
 def _serves(broker: BrokerImage) -> bool:
     return not broker.fenced and not broker.shutting_down
-
-
-def machine_of(broker: BrokerImage) -> Machine:
-    """Return where the broker is; what names no rack is in the rack that its host is."""
-    return broker.rack or broker.host, broker.host
-
-
-def _interleaved(rows: Sequence[Sequence[BrokerImage]]) -> list[BrokerImage]:
-    """Take one of each row in turn: ``[[a, b], [c]]`` gives ``[a, c, b]``."""
-    return [broker for broker in chain(*zip_longest(*rows)) if broker is not None]

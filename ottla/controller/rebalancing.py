@@ -11,6 +11,10 @@ these reasons for a move, in order:
 4. *Preferred leaders* are uneven, by the same measures. This is fixed by reordering replicas, which
    copies no data.
 
+All moves prefer brokers that are close to the partition's other replicas. If a rebalance or a fill
+would still leave leaders with many followers, it first *regroups* the partitions into the sets that
+new topics get (:mod:`ottla.controller.regrouping`), although that may copy more.
+
 The other goals even out only what they move, and the leaders of those topics:
 
 * A *drain* has the first reason. Internal topics lose a replica if the cluster becomes too small
@@ -29,7 +33,9 @@ and left alone.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
+from functools import partial
+from typing import Final
 
 from msgspec import Struct
 
@@ -37,11 +43,16 @@ from ottla.controller.balancing import Holdings, Transfer, even_out, weights_of
 from ottla.controller.disk_usage import Disks, partition_sizes
 from ottla.controller.elections import available_brokers
 from ottla.controller.placement import Racks
+from ottla.controller.regrouping import Regrouping, follower_count, is_scattered
+from ottla.controller.rings import rings_of
 from ottla.model.administration import PlannedMove
 from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.image import ClusterImage, PartitionImage
 from ottla.model.moves import MoveGoal, MoveGoalKind, added_replicas, removed_replicas
 from ottla.model.topic_names import INTERNAL_TOPICS
+
+REGROUPED_SHARE_MAX: Final = 0.8
+"""Regrouping is worth its copies if leaders keep at most this share of their followers."""
 
 
 def plan_rebalancing(image: ClusterImage, disks: Disks) -> list[PlannedMove]:
@@ -60,14 +71,35 @@ def plan_moves(
     fills = {goal: set(names) for goal, names in goals.items() if goal.kind is MoveGoalKind.FILL}
     for goal, left_alone in goals.items():
         if goal not in fills:
-            plan[goal] = _Plan(image, goal, disks, targets=targets, left_alone=left_alone).reach()
+            begin = partial(_Plan, image, goal, disks, targets=targets, left_alone=left_alone)
+            plan[goal] = _better_plan(begin, _Plan.reach).moves()
             targets |= {move.topic_partition: move.replicas for move in plan[goal]}
     if fills:
         # A partition that only some of the goals leave alone can still go to the other brokers.
         common = set.intersection(*fills.values())
-        plan |= _Plan(image, next(iter(fills)), disks, targets=targets, left_alone=common).fill(
-            fills
-        )
+        begin = partial(_Plan, image, next(iter(fills)), disks, targets=targets, left_alone=common)
+        plan |= _by_goal(_better_plan(begin, lambda each: each.fill(fills)).moves(), fills)
+    return plan
+
+
+def _better_plan(begin: Callable[..., _Plan], complete: Callable[[_Plan], None]) -> _Plan:
+    """Return the plan with the fewest copies, unless regrouping saves many followers."""
+    complete(plain := begin(regroups=False))
+    if not plain.is_worth_regrouping:
+        return plain
+    complete(regrouped := begin(regroups=True))
+    followers_max = REGROUPED_SHARE_MAX * follower_count(plain.layout)
+    return regrouped if follower_count(regrouped.layout) <= followers_max else plain
+
+
+def _by_goal(
+    moves: Iterable[PlannedMove], fills: Mapping[MoveGoal, Collection[TopicPartition]]
+) -> dict[MoveGoal, list[PlannedMove]]:
+    plan: dict[MoveGoal, list[PlannedMove]] = {goal: [] for goal in fills}
+    for move in moves:
+        possible = [goal for goal in fills if move.topic_partition not in fills[goal]]
+        # A move belongs to the goal of a broker that it fills. A mere reordering goes to any.
+        plan[max(possible, key=lambda g: g.broker_id in added_replicas(move))].append(move)
     return plan
 
 
@@ -91,11 +123,16 @@ class _Partition(Struct):
 class _Replicas:
     """The replicas as planned so far, and what they need of racks and disks."""
 
-    def __init__(self, image: ClusterImage, goal: MoveGoal, disks: Disks) -> None:
+    def __init__(
+        self, image: ClusterImage, goal: MoveGoal, disks: Disks, leaving: Collection[BrokerId]
+    ) -> None:
         self._goal = goal
         self._disks = disks
         self._incoming_bytes: Counter[BrokerId] = Counter()
         self.racks = Racks(image.brokers.values())
+        self.rings = rings_of(
+            each for each in image.brokers.values() if each.broker_id not in leaving
+        )
         self.sizes = partition_sizes(disks)
         self.partitions: dict[TopicPartition, _Partition] = {}
         self.holdings = Holdings(weights_of(self.sizes))
@@ -115,6 +152,15 @@ class _Replicas:
     def move(self, partition: _Partition, donor: BrokerId, receiver: BrokerId) -> None:
         self.add(partition, receiver, partition.replicas.index(donor))
         self.remove(partition, donor)
+
+    def replace(self, partition: _Partition, brokers: Iterable[BrokerId]) -> None:
+        for broker in tuple(partition.replicas):
+            self.remove(partition, broker)
+        for place, broker in enumerate(brokers):
+            self.add(partition, broker, place)
+
+    def distance(self, partition: _Partition, donor: BrokerId | None, receiver: BrokerId) -> int:
+        return self.rings.distance(receiver, set(partition.replicas) - {donor, receiver})
 
     def has_space(self, partition: _Partition, receiver: BrokerId) -> bool:
         """A disk that was not measured is measured again before a move starts."""
@@ -145,6 +191,10 @@ class _ReplicaTransfers(Struct):
         partition = self.replicas.partitions[transfer.name]
         return partition.is_new_on(transfer.receiver) - partition.is_new_on(transfer.donor)
 
+    def distance(self, transfer: Transfer) -> int:
+        name, donor, receiver = transfer
+        return self.replicas.distance(self.replicas.partitions[name], donor, receiver)
+
     def perform(self, transfer: Transfer) -> None:
         name, donor, receiver = transfer
         self.replicas.move(self.replicas.partitions[name], donor, receiver)
@@ -170,6 +220,10 @@ class _LeaderTransfers(Struct):
         partition = self.partitions[transfer.name]
         return -1 if transfer.receiver == partition.before.replicas[0] else not partition.is_changed
 
+    def distance(self, transfer: Transfer) -> int:
+        del transfer  # the replicas stay where they are
+        return 0
+
     def perform(self, transfer: Transfer) -> None:
         name, donor, receiver = transfer
         replicas = self.partitions[name].replicas
@@ -188,7 +242,9 @@ class _Plan:
         *,
         targets: Mapping[TopicPartition, tuple[int, ...]],
         left_alone: Collection[TopicPartition],
+        regroups: bool,
     ) -> None:
+        self._regroups = regroups
         self._image = image
         self._goal = goal
         self._serving = available_brokers(image).healthy
@@ -197,7 +253,7 @@ class _Plan:
             self._draining.update(map(BrokerId, goal.brokers))
         absent = set(goal.absent_brokers) - self._serving
         self._receivers = sorted(image.brokers.keys() - self._draining - absent)
-        self._replicas = replicas = _Replicas(image, goal, disks)
+        self._replicas = replicas = _Replicas(image, goal, disks, self._draining)
         for topic in sorted(image.topics):
             for number, before in enumerate(image.topics[topic].partitions):
                 name = TopicPartition(topic, number)
@@ -212,17 +268,50 @@ class _Plan:
             key=lambda partition: -replicas.holdings.weights[partition.name],
         )
 
+    @property
+    def layout(self) -> list[list[BrokerId]]:
+        """The replicas of all partitions, as planned so far."""
+        return [partition.replicas for partition in self._replicas.partitions.values()]
+
+    @property
+    def is_worth_regrouping(self) -> bool:
+        """Whether the replicas are scattered, the goal may change that, and all brokers serve."""
+        goal, staying = self._goal, self._image.brokers.keys() - self._draining
+        is_for_all = goal.kind is MoveGoalKind.REBALANCE and not goal.brokers
+        return (
+            (is_for_all or goal.kind is MoveGoalKind.FILL)
+            and staying <= self._serving
+            and is_scattered(self.layout, self._image.brokers.values())
+        )
+
     # --- Goals ---
 
-    def reach(self) -> list[PlannedMove]:
-        """Return the moves of any goal but filling."""
+    def reach(self) -> None:
+        """Plan the moves of any goal but filling."""
         goal = self._goal
         if goal.kind is MoveGoalKind.REBALANCE:
-            return self._rebalance()
-        if goal.kind is MoveGoalKind.DRAIN:
-            self._empty(goal.brokers)
-            self._drop_internal_replicas(BrokerId(goal.brokers[0]))
-        elif goal.kind is MoveGoalKind.GROW:
+            self._rebalance()
+        elif goal.kind is MoveGoalKind.DRAIN:
+            self._drain()
+        else:
+            self._change_replication_factor()
+
+    def _drain(self) -> None:
+        brokers = self._goal.brokers
+        others = [each for each in self._movable if set(brokers).isdisjoint(each.replicas)]
+        self._empty(self._movable, brokers)
+        # Other drains are foreseen, or each broker of a server would be spread over all the rest.
+        self._empty(others, self._draining)
+        self._drop_internal_replicas(BrokerId(brokers[0]))
+        self._even_out_replicas(self._redirects_a_copy)
+        for partition in others:
+            if partition.is_changed:
+                self._replicas.replace(partition, partition.before.replicas)
+        self._even_out_leaders(self._changed_topics())
+
+    def _change_replication_factor(self) -> None:
+        goal = self._goal
+        if goal.kind is MoveGoalKind.GROW:
             # A topic with a goal of its own gets that goal's replication factor instead.
             own = {other.topic for other in self._image.move_goals}
             for partition in self._movable:
@@ -235,26 +324,18 @@ class _Plan:
                     self._remove_replicas(partition)
         self._even_out_replicas(self._redirects_a_copy)
         # One topic keeps its leaders, unless the first broker would then coordinate everything.
-        if goal.kind is not MoveGoalKind.REPLICATION_FACTOR or goal.topic in INTERNAL_TOPICS:
+        if goal.kind is MoveGoalKind.GROW or goal.topic in INTERNAL_TOPICS:
             self._even_out_leaders(self._changed_topics())
-        return self._moves()
 
-    def _rebalance(self) -> list[PlannedMove]:
-        self._empty(self._draining)
+    def _rebalance(self) -> None:
+        self._empty(self._movable, self._draining)
         self._spread_over_racks()
+        self._regroup(lambda _: True)
         self._even_out_replicas(lambda _: True)
         self._even_out_leaders(self._image.topics)
-        listed = set(self._goal.brokers)
-        return [
-            move
-            for move in self._moves()
-            if not listed or listed & {*added_replicas(move), *removed_replicas(move)}
-        ]
 
-    def fill(
-        self, goals: Mapping[MoveGoal, Collection[TopicPartition]]
-    ) -> dict[MoveGoal, list[PlannedMove]]:
-        """Return the moves that fill brokers; see :func:`plan_moves`."""
+    def fill(self, goals: Mapping[MoveGoal, Collection[TopicPartition]]) -> None:
+        """Plan the moves that fill brokers; see :func:`plan_moves`."""
         left_alone = {goal.broker_id: names for goal, names in goals.items()}
 
         def fills_or_reverts(transfer: Transfer) -> bool:
@@ -263,17 +344,13 @@ class _Plan:
                 return True
             return receiver in left_alone and name not in left_alone[receiver]
 
+        self._regroup(fills_or_reverts)
         self._even_out_replicas(fills_or_reverts)
         self._even_out_leaders(self._changed_topics())
-        plan: dict[MoveGoal, list[PlannedMove]] = {goal: [] for goal in goals}
-        for move in self._moves():
-            possible = [goal for goal in goals if move.topic_partition not in goals[goal]]
-            # A move belongs to the goal of a broker that it fills. A mere reordering goes to any.
-            plan[max(possible, key=lambda g: g.broker_id in added_replicas(move))].append(move)
-        return plan
 
-    def _moves(self) -> list[PlannedMove]:
-        return [
+    def moves(self) -> list[PlannedMove]:
+        """Return what was planned. A rebalance that lists brokers has only their moves."""
+        moves = [
             PlannedMove(
                 topic_partition=partition.name,
                 replicas_before=partition.before.replicas,
@@ -282,11 +359,15 @@ class _Plan:
             for partition in self._replicas.partitions.values()
             if partition.is_changed
         ]
+        listed = set(self._goal.brokers)
+        if self._goal.kind is not MoveGoalKind.REBALANCE or not listed:
+            return moves
+        return [each for each in moves if listed & {*added_replicas(each), *removed_replicas(each)}]
 
     # --- Moves that must be made ---
 
-    def _empty(self, brokers: Collection[int]) -> None:
-        for partition in self._movable:
+    def _empty(self, partitions: Iterable[_Partition], brokers: Collection[int]) -> None:
+        for partition in partitions:
             for replica in tuple(partition.replicas):
                 if replica in brokers:
                     best = self._best_receiver(partition, replica)
@@ -345,12 +426,35 @@ class _Plan:
                 not replicas.has_space(partition, broker),
                 replicas.racks.crowding_with(partition.replicas, replica, broker),
                 broker not in self._serving,
+                replicas.distance(partition, replica, broker),
                 replicas.holdings.load(partition.name.topic, broker),
             ),
             default=None,
         )
 
     # --- Moves that even out ---
+
+    def _regroup(self, is_for_goal: Callable[[Transfer], bool]) -> None:
+        if not self._regroups:
+            return
+        replicas = self._replicas
+
+        def may_take(name: TopicPartition, brokers: Collection[BrokerId]) -> bool:
+            partition = replicas.partitions[name]
+            if partition.fixed:
+                return set(brokers) == set(partition.replicas)
+            return replicas.racks.crowding(brokers) <= replicas.racks.crowding(
+                partition.replicas
+            ) and all(
+                is_for_goal(Transfer(name, each, each)) and replicas.has_space(partition, each)
+                for each in brokers
+            )
+
+        layout = {name: partition.replicas for name, partition in replicas.partitions.items()}
+        regrouping = Regrouping(self._image.brokers.values(), replicas.holdings, may_take)
+        for name, brokers in regrouping.moves(layout):
+            if not (partition := replicas.partitions[name]).fixed:
+                replicas.replace(partition, brokers)
 
     def _redirects_a_copy(self, transfer: Transfer) -> bool:
         name, donor, receiver = transfer

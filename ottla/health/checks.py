@@ -66,6 +66,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     confirmation_checks.check_replaced_settings,
     cluster_checks.check_replication,
     load_checks.check_shared_machines,
+    load_checks.check_replica_sets,
     cluster_checks.check_retention,
     settings_checks.check_conflicts,
     settings_checks.check_retained_sizes,

@@ -5,9 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from ottla.client.admin.values import BrokerAddress
+from ottla.controller.regrouping import follower_count, is_scattered, usual_follower_count
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding, Severity, first_topics
 from ottla.model.demotion import DemotionCause
+from ottla.model.ids import BrokerEpoch, BrokerId
+from ottla.model.image import BrokerImage
 from ottla.model.load import BrokerLoad, ClientCost, applications_of
 from ottla.model.wording import counted, named, plural
 
@@ -97,4 +101,38 @@ def check_shared_machines(facts: Facts) -> Iterator[Finding]:
         else "Set broker.rack to the name of each broker's machine, then spread the replicas.",
         command="ottla cluster rebalance",
         topics=first_topics(name for name, _ in crowded),
+    )
+
+
+def check_replica_sets(facts: Facts) -> Iterator[Finding]:
+    """Find leaders with far more followers than a rebalance would leave them."""
+    partitions = [part for topic in facts.topics for part in topic.partitions]
+    is_changing = any(part.adding_replicas or part.removing_replicas for part in partitions)
+    if is_changing or any(each.is_fenced or each.demotion for each in facts.cluster.brokers):
+        return  # A rebalance regroups only while all brokers serve.
+    layout = [tuple(map(BrokerId, part.replicas)) for part in partitions]
+    brokers = list(map(_as_registered, facts.cluster.brokers))
+    if is_scattered(layout, brokers):
+        followers = follower_count(layout) / len(brokers)
+        usual = usual_follower_count(layout, brokers) / len(brokers)
+        yield Finding(
+            severity=Severity.NOTE,
+            check="load",
+            problem=f"A broker replicates to {followers:.0f} others on average, where {usual:.0f} "
+            "would be enough. Each further follower costs CPU time for small writes.",
+            remedy="Regroup the replicas, which may copy half of them.",
+            command="ottla cluster rebalance",
+        )
+
+
+def _as_registered(broker: BrokerAddress) -> BrokerImage:
+    return BrokerImage(
+        broker_id=BrokerId(broker.broker_id),
+        broker_epoch=BrokerEpoch(0),
+        host=broker.address.host,
+        grpc_port=broker.address.port,
+        rack=broker.rack,
+        incarnation_id=b"",
+        fenced=broker.is_fenced,
+        draining=broker.is_draining,
     )

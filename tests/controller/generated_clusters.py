@@ -10,7 +10,7 @@ from ottla.controller.placement import place
 from ottla.controller.rebalancing import plan_moves
 from ottla.model.ids import TopicPartition
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
-from ottla.model.moves import MoveGoal, added_replicas
+from ottla.model.moves import MoveGoal, MoveGoalKind, added_replicas
 from ottla.model.replacing import replace
 
 MB = 10**6
@@ -34,6 +34,7 @@ class Cluster:
     replicas: dict[TopicPartition, tuple[int, ...]] = field(default_factory=dict)
     sizes: dict[TopicPartition, int] = field(default_factory=dict)
     new_brokers: list[int] = field(default_factory=list)
+    draining: list[int] = field(default_factory=list)
 
     def create(self, topic, sizes, replication_factor, rotation=0):
         placed = place(
@@ -52,8 +53,10 @@ class Cluster:
     # --- Moves ---
 
     def plan(self, kind, *brokers):
-        """Return the moves of one goal, or of one goal per broker."""
-        goals = [MoveGoal(kind, brokers=(each,)) for each in brokers] or [MoveGoal(kind)]
+        """Return the moves of a rebalance, or of one goal per broker."""
+        goals = [MoveGoal(kind, brokers=(each,)) for each in brokers]
+        if kind is MoveGoalKind.REBALANCE:
+            goals = [MoveGoal(kind, brokers=brokers)]
         held = {name: ReplicaSize(size, size) for name, size in self.sizes.items()}
         disks = {0: DiskUsage(usable_bytes=-1, total_bytes=-1, replicas=held)}
         plan = plan_moves(self._image(), dict.fromkeys(goals, ()), disks)
@@ -80,7 +83,10 @@ class Cluster:
             )
         return ClusterImage(
             cluster_id="generated",
-            brokers={number: broker(number, rack) for number, rack in self.racks.items()},
+            brokers={
+                number: replace(broker(number, rack), draining=number in self.draining)
+                for number, rack in self.racks.items()
+            },
             topics={
                 name: TopicImage(
                     topic_id=UUID(int=n), name=name, partitions=tuple(each), configs={}
@@ -102,6 +108,11 @@ class Cluster:
                 amount = self.sizes[name] if in_bytes else 1
                 amounts.update(dict.fromkeys(replicas[:1] if led else replicas, amount))
         return amounts
+
+    def followers(self):
+        """Return the number of distinct followers of each preferred leader."""
+        links = {(each[0], follower) for each in self.replicas.values() for follower in each[1:]}
+        return Counter(leader for leader, _ in links)
 
     def racks_in_use(self):
         return {name: len({self.racks[r] for r in each}) for name, each in self.replicas.items()}

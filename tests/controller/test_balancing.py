@@ -156,7 +156,8 @@ def test_no_broker_gives_away_and_receives_the_same_topic(seed, kind):
     cluster = grown(seed, sized=False)
     before = cluster.copy()
 
-    copies = grow(cluster, kind)
+    # A rebalance that lists its brokers does not regroup, which would be worth further copies.
+    copies = cluster.reach(kind, *(cluster.new_brokers if kind is FILL else cluster.racks))
 
     assert copies == sum((cluster.held(t) - before.held(t)).total() for t in cluster.topics())
 

@@ -78,6 +78,9 @@ class PricedTransfers:
     def cost(self, transfer):
         return self.costs[transfer.name]
 
+    def distance(self, transfer):
+        return 0
+
     def perform(self, transfer):
         self.holdings.remove(transfer.name, transfer.donor)
         self.holdings.add(transfer.name, transfer.receiver)

@@ -64,14 +64,14 @@ clusters = st.lists(
 )
 
 
-def test_followers_come_next_on_the_ring_and_one_step_further_each_round() -> None:
+def test_replicas_are_neighbours_on_the_ring_and_lead_in_turn() -> None:
     brokers = [broker(number) for number in (1, 2, 3)]
 
-    assert placed(brokers, 6, 2) == [(1, 2), (2, 3), (3, 1), (1, 3), (2, 1), (3, 2)]
+    assert placed(brokers, 6, 2) == [(1, 2), (3, 1), (2, 3), (2, 1), (1, 3), (3, 2)]
 
 
 def test_ring_alternates_between_racks() -> None:
-    assert placed(in_racks(3, 3, 3), 9, 3)[:3] == [(1, 4, 7), (4, 7, 2), (7, 2, 5)]
+    assert placed(in_racks(3, 3, 3), 1, 3) == [(1, 4, 7)]
 
 
 def test_rotation_says_where_on_the_ring_the_first_partition_starts() -> None:

@@ -7,9 +7,9 @@ from collections import Counter
 
 import pytest
 
-from ottla.controller.placement import machine_of
 from ottla.controller.rebalancing import plan_rebalancing
 from ottla.controller.requests import Reassign, Reassignment
+from ottla.controller.rings import machine_of
 from ottla.model.image import PartitionImage
 from tests.controller.metadata import Metadata, codes
 

@@ -351,8 +351,9 @@ def test_changing_one_partition_of_many_shares_all_others() -> None:
         metadata.create(f"topic-{number}", partitions=100, replication_factor=3)
     before = metadata.machine.image
     topic = metadata.topic("topic-4")
+    replicas = topic.partitions[7].replicas
     moved = partition(
-        replicas=topic.partitions[7].replicas, in_sync=(1,), leader=1, partition_epoch=1
+        replicas=replicas, in_sync=replicas[:1], leader=replicas[0], partition_epoch=1
     )
 
     state = after(changed(7, moved, topic.topic_id), state=metadata.machine.state)

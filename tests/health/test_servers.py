@@ -1,12 +1,15 @@
 """``ottla doctor`` reports a fault of a server once, however many brokers run on it."""
 
 import random
+from itertools import product
 
 import pytest
 
 from ottla.client.addresses import Address
 from ottla.client.admin.servers import Server, are_groups, servers_of
 from ottla.health.checks import examine
+from ottla.health.finding import Severity
+from ottla.health.load_checks import check_replica_sets
 from ottla.model.load import CONSOLE_CLIENT_ID, BrokerLoad
 from ottla.model.replacing import replace
 from tests.health.servers import cluster_of, ids_on, without
@@ -105,3 +108,26 @@ def test_console_is_not_among_the_costliest_clients():
     load = replace(FULL, clients=(replace(SHOP, client_id=CONSOLE_CLIENT_ID), SHOP))
 
     assert "Costliest clients: 'shop" in only(replace(SOUND, loads={0: load})).problem
+
+
+def scattered(**options):
+    """Each of twelve brokers leads a partition with each broker of the other servers."""
+    facts = cluster_of((4, 4, 4), **options)
+    (topic,) = facts.topics
+    mixed = product(*(ids_on(facts, f"s{server}") for server in range(3)))
+    partitions = [
+        replace(topic.partitions[0], replicas=ids, in_sync_replicas=ids, leader=ids[0])
+        for ids in ((*each[n:], *each[:n]) for each in mixed for n in range(3))
+    ]
+    return replace(facts, topics=(replace(topic, partitions=tuple(partitions)),))
+
+
+def test_scattered_replicas_are_a_note_that_recommends_a_rebalance():
+    found = only(scattered())
+
+    assert "replicates to 8 others on average, where 2 would be enough" in found.problem
+    assert (found.severity, found.command) == (Severity.NOTE, "ottla cluster rebalance")
+
+
+def test_scattered_replicas_are_not_reported_while_a_rebalance_would_not_regroup_them():
+    assert list(check_replica_sets(scattered(dead=[4]))) == []

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from ottla.controller.elections import available_brokers
-from ottla.controller.placement import machine_of
+from ottla.controller.rings import machine_of
 from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import REPLICAS_FOR_FAILOVER, REPLICAS_IN_SYNC_FOR_FAILOVER
