@@ -86,7 +86,7 @@ def server() -> None:
     type=click.IntRange(1, BROKERS_PER_SERVER_MAX),
     metavar="N",
     help="Brokers on each named server, or else on all, and on those that you add later.  "
-    "[default: three per four cores, at most one per GiB]",
+    "[default: three per four cores, at most one per GiB, and at most 4]",
 )
 @click.option(
     "--shared-name",

@@ -143,7 +143,8 @@ def _installation(join: JoinFile, machine: Machine, known: Collection[int]) -> I
     least = max((each % IDS_PER_SERVER + 1 for each in known), default=1)
     if (wanted := join.server.brokers) is not None and wanted < least:
         say(f"{join.server_name} keeps its {least} brokers; to have fewer, replace the server")
-    brokers = max(wanted or 1, least) if known else wanted or machine.fitting_brokers()
+    fitting = min(machine.fitting_brokers(), join.cluster.fitting_brokers_max)
+    brokers = max(wanted or 1, least) if known else wanted or fitting
     return Installation(cluster=join.cluster, server_name=join.server_name, brokers=brokers)
 
 

@@ -76,7 +76,7 @@ def server_number(broker_id: int) -> int:
     return broker_id // IDS_PER_SERVER
 
 
-class Cluster(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class Cluster(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
     """The part of a plan that is not secret. Every server keeps it."""
 
     name: Annotated[str, Meta(pattern=PLAN_NAME)]
@@ -90,6 +90,9 @@ class Cluster(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Further names in the certificates of all brokers."""
     authorities: str
     """The trusted CAs as PEM; two or more while the CA is being replaced."""
+    fitting_brokers_max: Annotated[int, Meta(ge=1)] = BROKERS_PER_SERVER_MAX
+    """For a server without a number of its own. Plans of 0.6.0 have the default, which is not
+    written, so that servers of that version can still read them."""
 
     def __post_init__(self) -> None:
         for name in self.shared_names:

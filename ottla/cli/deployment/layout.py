@@ -115,7 +115,7 @@ class Layout:
 
 
 def brokers_that_fit(*, cores: int, memory_bytes: int) -> int:
-    """Return how many brokers a server runs unless the plan says otherwise."""
+    """Return how many brokers a server can run without being asked for more."""
     fitting = min(int(cores * BROKER_CORES_SHARE), memory_bytes // MEMORY_PER_BROKER_BYTES)
     return max(1, min(fitting, BROKERS_PER_SERVER_MAX))
 

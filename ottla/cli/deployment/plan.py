@@ -45,6 +45,9 @@ TRUSTING: Final = 1
 SWITCHING: Final = 2
 SETTLED: Final = 3
 
+FITTING_BROKERS_MAX: Final = 4
+"""Per server of a new plan, unless the user asks for more; docs/sizing.md has the reasons."""
+
 
 class Plan(Struct, frozen=True, kw_only=True):
     """A cluster with its secrets."""
@@ -78,6 +81,7 @@ def new_plan(name: str, hosts: Sequence[str], *, now_ms: int) -> Plan:
         revision=now_ms,
         servers=_numbered(hosts, after=0, brokers=None),
         authorities=authority.certificate.decode(),
+        fitting_brokers_max=FITTING_BROKERS_MAX,
     )
     return _signed_by(authority, cluster, password=new_password(), ca_round=SETTLED)
 

@@ -74,8 +74,10 @@ class LocalServer(Machine):
     def now_ms(self):
         return super().now_ms() + self.clock_ahead_ms
 
+    fitting = 1
+
     def fitting_brokers(self):
-        return 1
+        return self.fitting
 
     def addresses_of(self, name):
         return [] if name in self.unknown_names else [name]

@@ -1,13 +1,16 @@
 """``install`` says what is wrong before it starts anything, and founds only on request."""
 
+import json
 import shutil
 import socket
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from ottla.cli.deployment import checks
 from ottla.cli.deployment.install import print_files
+from ottla.cli.deployment.join_file import JoinFile
 from ottla.cli.deployment.layout import broker_settings, brokers_that_fit
 from ottla.cli.deployment.running import run_server
 from ottla.cli.deployment.unit import unit_text
@@ -244,6 +247,29 @@ def test_own_settings_add_super_users_but_cannot_name_voters(server):
 )
 def test_cores_and_memory_limit_the_brokers(cores, memory_bytes, brokers):
     assert brokers_that_fit(cores=cores, memory_bytes=memory_bytes) == brokers
+
+
+def test_new_plan_gives_a_large_server_four_brokers(tmp_path, names):
+    plan(*names)
+    server = InterruptedServer(tmp_path / "server", names[0])
+    server.fitting = 24
+
+    server.prepare("--new")
+
+    assert server.layout.installed().brokers == 4
+
+
+def test_plan_of_an_earlier_release_gives_a_large_server_all_brokers_that_fit(tmp_path, names):
+    plan(*names)
+    server = InterruptedServer(tmp_path / "server", names[0])
+    server.fitting = 6
+    content = json.loads(msgspec.json.encode(join_file_of(names[0])))
+    del content["cluster"]["fitting_brokers_max"]
+
+    server.prepare("--new", join=msgspec.convert(content, JoinFile))
+
+    assert server.layout.installed().brokers == 6
+    assert "fitting_brokers_max" not in server.layout.installation.read_text()
 
 
 def test_unit_has_the_limits_of_the_unit_of_one_broker():
