@@ -16,7 +16,7 @@ from benchmarks.hosts import degraded, distance
 from benchmarks.hosts import tables as host_tables
 from benchmarks.keys import rows as key_rows
 from benchmarks.load.tool import BenchmarkError
-from benchmarks.peers import ordinary_rows, queue_rows
+from benchmarks.peers import brokers, ordinary_rows, queue_rows
 from benchmarks.peers.bench import DISTURBED_SHARE
 from benchmarks.peers.curve import BUFFERED_RECORDS
 from benchmarks.peers.results import OTTLA, Round
@@ -103,6 +103,17 @@ WIDE: Final = Part(
     method="""\
 One broker. One franz-go producer with a linger of 5 ms sends 500-byte records with random keys, and
 one consumer reads all partitions. Latency counts from when a record was due.
+""",
+)
+BROKERS: Final = Part(
+    heading="More brokers, and more load",
+    command="make bench-peers ONLY=brokers,sizing",
+    sections=brokers.SECTIONS,
+    method=f"""\
+Brokers are in three racks, which stand for servers. For each broker, the topic has
+{brokers.PARTITIONS_PER_BROKER} partitions, and {brokers.CLIENTS_PER_BROKER} franz-go clients
+wait for each of their records. On three brokers, {brokers.PACED_CLIENTS} clients then send single
+records at rising rates. One consumer reads all records. All processes share the cores.
 """,
 )
 NEIGHBOURS: Final = Part(
@@ -196,6 +207,7 @@ PARTS: Final = (
     SECURED,
     CURVE,
     WIDE,
+    BROKERS,
     NEIGHBOURS,
     OVERLOAD,
     DEGRADED,

@@ -9,6 +9,7 @@ from typing import Final
 from benchmarks.hosts import degraded, distance
 from benchmarks.peers import (
     authorization,
+    brokers,
     curve,
     failover,
     latency,
@@ -26,6 +27,8 @@ SCENARIOS: Final = {
     **ordinary.SECURED_WORKS,
     "curve": curve.measure,
     "wide": ordinary.wide,
+    "brokers": brokers.on_three_servers,
+    "sizing": brokers.at_rising_rates,
     "neighbours": neighbours.measure,
     "overload": overload.measure,
     "secure": throughput.secured,

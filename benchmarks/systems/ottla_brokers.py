@@ -22,6 +22,8 @@ class Ottla(KafkaProtocolSystem):
     syncs = True
     has_replication_port = True
     """Whether this version has the setting."""
+    racks: Sequence[str] = ()
+    """The rack of each broker, if they have any; set it before the start."""
 
     @cached_property
     def http_ports(self) -> list[int]:
@@ -51,6 +53,8 @@ class Ottla(KafkaProtocolSystem):
             "grpc.listen": f"{self.hosts[broker]}:{self.peer_ports[broker]}",
             "http.listen": f"{self.hosts[broker]}:{self.http_ports[broker]}",
         }
+        if self.racks:
+            settings["broker.rack"] = self.racks[broker]
         if self.security:
             settings["authorizer.enable"] = "true"
         if self.security == "SASL_PLAINTEXT":
