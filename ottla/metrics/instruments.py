@@ -94,6 +94,10 @@ class Instruments:
         self._metrics.flushed_logs.inc(logs)
         self._metrics.flush_seconds.observe(seconds)
 
+    def journal_written(self, size_bytes: int) -> None:
+        """Count a round's entry in the journal."""
+        self._metrics.load.round_written(size_bytes)
+
     def archive_downloaded(self, size_bytes: int) -> None:
         """Count a chunk that was downloaded for readers."""
         self._metrics.archive.downloaded_bytes.inc(size_bytes)

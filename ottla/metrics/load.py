@@ -3,6 +3,10 @@
 The scheduler counts only work that takes turns. Replication, sessions and the network take none, so
 the loop's busy time comes from the kernel. It includes waiting for a processor, because a broker
 that gets a third of a core is full at a third of the processor time.
+
+A broker begins a round whenever it can, so a light load has many rounds of one record, and keeps
+it surprisingly busy. More load only makes those rounds larger. Their share of the busy time is
+estimated by counting them against the live turns.
 """
 
 from __future__ import annotations
@@ -18,6 +22,7 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 
 from ottla.metrics.counters import Counter, Gauge, Registry
+from ottla.model.limits import KIB
 from ottla.model.load import BrokerLoad, ClientCost
 from ottla.runtime.intervals import until_next_beat_s
 from ottla.runtime.scheduler import (
@@ -35,6 +40,12 @@ from ottla.runtime.scheduler import (
 LOAD_INTERVAL_MS: Final = 2_000
 LOAD_WINDOW_MS: Final = 10_000
 CLIENTS_MAX: Final = 10
+
+SMALL_ROUND_BYTES: Final = 16 * KIB
+"""A larger round costs more for its content than for being a round."""
+
+TURNS_PER_ROUND: Final = 2.5
+"""A small round costs a broker as much as this many single writes, on fast and slow machines."""
 
 
 class ThreadTimes(NamedTuple):
@@ -60,6 +71,7 @@ class _Sample(Struct, frozen=True, kw_only=True):
     thread: ThreadTimes
     used_s: float
     bulk_s: float
+    small_rounds: int
     live_turns: int
     live_waited_s: float
     costs_s: Mapping[Client, float]
@@ -70,6 +82,7 @@ class LoadMeter:
 
     def __init__(self, registry: Registry, times: Callable[[], ThreadTimes] = thread_times) -> None:
         self._times = times
+        self._small_rounds = 0
         self._samples: deque[_Sample] = deque(maxlen=LOAD_WINDOW_MS // LOAD_INTERVAL_MS + 1)
         self._busy = Counter(
             "ottla_event_loop_busy_seconds_total",
@@ -84,6 +97,12 @@ class LoadMeter:
         self._is_saturated = Gauge(
             "ottla_broker_is_saturated",
             "1 if live work filled the event loop, or waited long, in the last ten seconds.",
+            registry=registry,
+        ).labels()
+        self._needed = Gauge(
+            "ottla_broker_load_ratio",
+            "How near the broker was to its limit in the last ten seconds, from 0 to 1: its busy "
+            "time without bulk work, and without small rounds that more load would merge.",
             registry=registry,
         ).labels()
         self._turns = Counter(
@@ -113,6 +132,10 @@ class LoadMeter:
         """As of the latest sample."""
         return bool(self._is_saturated.value)
 
+    def round_written(self, size_bytes: int) -> None:
+        """Count a write to the journal."""
+        self._small_rounds += size_bytes <= SMALL_ROUND_BYTES
+
     async def run(self) -> None:
         """Take samples until cancelled."""
         while True:
@@ -134,6 +157,7 @@ class LoadMeter:
             thread=self._times(),
             used_s=sum(lane.used_s for lane in scheduler.lanes.values()),
             bulk_s=self._used.labels(WorkClass.BULK).value,
+            small_rounds=self._small_rounds,
             live_turns=int(self._turns.labels(WorkClass.LIVE).value),
             live_waited_s=self._waited.labels(WorkClass.LIVE).value,
             costs_s=scheduler.take_costs(),
@@ -142,7 +166,9 @@ class LoadMeter:
             self._busy.inc(_busy_s(self._samples[-1], sample))
             self._cpu_wait.inc(_cpu_wait_s(self._samples[-1], sample))
         self._samples.append(sample)
-        self._is_saturated.set(_load(self._samples).is_saturated)
+        load = _load(self._samples)
+        self._needed.set(load.needed_share)
+        self._is_saturated.set(load.is_saturated)
 
     async def describe(self) -> BrokerLoad:
         """Return the load up to the latest sample, with the costliest clients."""
@@ -165,6 +191,15 @@ def _busy_s(first: _Sample, last: _Sample) -> float:
     return min(max(by_kernel_s, last.used_s - first.used_s), last.at_s - first.at_s)
 
 
+def _rounds_s(first: _Sample, last: _Sample) -> float:
+    """Return the fixed price of the small rounds, which is paid outside all turns."""
+    busy_s = _busy_s(first, last)
+    rounds = TURNS_PER_ROUND * (last.small_rounds - first.small_rounds)
+    share = rounds / max(1, rounds + last.live_turns - first.live_turns)
+    outside_s = max(0, busy_s - (last.used_s - first.used_s))
+    return min(outside_s, share * max(0, busy_s - (last.bulk_s - first.bulk_s)))
+
+
 def _load(samples: Sequence[_Sample], clients: tuple[ClientCost, ...] = ()) -> BrokerLoad:
     first, last, elapsed_s = samples[0], samples[-1], _elapsed_s(samples)
     turns = max(1, last.live_turns - first.live_turns)
@@ -172,6 +207,7 @@ def _load(samples: Sequence[_Sample], clients: tuple[ClientCost, ...] = ()) -> B
         busy_share=_busy_s(first, last) / elapsed_s,
         cpu_wait_share=_cpu_wait_s(first, last) / elapsed_s,
         bulk_share=(last.bulk_s - first.bulk_s) / elapsed_s,
+        round_share=_rounds_s(first, last) / elapsed_s,
         live_wait_ms=(last.live_waited_s - first.live_waited_s) / turns * 1000,
         clients=clients,
     )

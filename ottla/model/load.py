@@ -41,15 +41,22 @@ class BrokerLoad:
     """The loop was waiting for a processor. Measured only on Linux."""
     bulk_share: float = 0
     """The loop did bulk work, which takes any time that is left."""
+    round_share: float = 0
+    """The loop paid the fixed price of small rounds, which more load would merge. An estimate."""
     live_wait_ms: float = 0
     """The mean wait for a turn of live work: writes, commits, reads of new records."""
     clients: tuple[ClientCost, ...] = ()
     """The costliest first. Empty unless the caller may alter the cluster."""
 
     @property
+    def needed_share(self) -> float:
+        """The time that grows with the load, and so shows how near the broker is to its limit."""
+        return max(0, self.busy_share - self.bulk_share - self.round_share)
+
+    @property
     def is_saturated(self) -> bool:
         """Whether live work fills the loop, or waits long. Bulk work alone never saturates it."""
-        return self.busy_share - self.bulk_share >= FULL_SHARE or (
+        return self.needed_share >= FULL_SHARE or (
             self.live_wait_ms >= LIVE_WAIT_MAX_MS and self.busy_share >= WAITING_BUSY_SHARE_MIN
         )
 

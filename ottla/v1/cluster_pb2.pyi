@@ -250,7 +250,7 @@ class Confirmation(_message.Message):
     def __init__(self, is_confirmed: _Optional[bool] = ..., clock_ahead_ms: _Optional[int] = ..., jumped_by_ms: _Optional[int] = ..., postponed_ms: _Optional[int] = ..., replaced_settings: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class BrokerLoad(_message.Message):
-    __slots__ = ("busy_share", "cpu_wait_share", "bulk_share", "live_wait_ms", "clients")
+    __slots__ = ("busy_share", "cpu_wait_share", "bulk_share", "live_wait_ms", "clients", "round_share")
     class ClientCost(_message.Message):
         __slots__ = ("principal", "client_id", "host", "hosts", "share")
         PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
@@ -269,12 +269,14 @@ class BrokerLoad(_message.Message):
     BULK_SHARE_FIELD_NUMBER: _ClassVar[int]
     LIVE_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
     CLIENTS_FIELD_NUMBER: _ClassVar[int]
+    ROUND_SHARE_FIELD_NUMBER: _ClassVar[int]
     busy_share: float
     cpu_wait_share: float
     bulk_share: float
     live_wait_ms: float
     clients: _containers.RepeatedCompositeFieldContainer[BrokerLoad.ClientCost]
-    def __init__(self, busy_share: _Optional[float] = ..., cpu_wait_share: _Optional[float] = ..., bulk_share: _Optional[float] = ..., live_wait_ms: _Optional[float] = ..., clients: _Optional[_Iterable[_Union[BrokerLoad.ClientCost, _Mapping]]] = ...) -> None: ...
+    round_share: float
+    def __init__(self, busy_share: _Optional[float] = ..., cpu_wait_share: _Optional[float] = ..., bulk_share: _Optional[float] = ..., live_wait_ms: _Optional[float] = ..., clients: _Optional[_Iterable[_Union[BrokerLoad.ClientCost, _Mapping]]] = ..., round_share: _Optional[float] = ...) -> None: ...
 
 class Machine(_message.Message):
     __slots__ = ("now_ms", "machine_id", "open_files", "open_files_max", "memory_bytes", "available_memory_bytes", "swap_bytes", "used_swap_bytes", "disk", "file_system", "disk_growth_bytes_per_hour", "disk_reserved_bytes", "disk_inodes", "free_disk_inodes")

@@ -54,6 +54,38 @@ async def test_description_and_metric_agree_on_saturation(seconds, load, expecte
     assert f"ottla_broker_is_saturated {expected:.1f}" in await loop.lines()
 
 
+@pytest.mark.parametrize(
+    ("writes", "round_bytes", "expected"),
+    [(1, 500, False), (50, 500, True), (1, 1_000_000, True)],
+    ids=["one record per round", "many records per round", "large rounds"],
+)
+async def test_full_loop_is_saturated_unless_more_load_would_merge_its_rounds(
+    writes, round_bytes, expected
+):
+    loop = Loop()
+    for _ in range(5):
+        loop.meter.round_written(round_bytes)
+        for _ in range(writes - 1):
+            loop.scheduler.lanes[Work.WRITE].run(int)
+        loop.worked_s += 1.6  # outside turns
+        loop.run(2, share=0.2)
+
+    load = await loop.meter.describe()
+
+    assert (load.busy_share, load.is_saturated) == (pytest.approx(1), expected)
+    assert f"ottla_broker_load_ratio {float(load.needed_share)}" in await loop.lines()
+
+
+async def test_small_rounds_do_not_hide_the_time_of_requests():
+    loop = Loop()
+    for _ in range(1_000):
+        loop.meter.round_written(500)
+
+    loop.run(10, share=0.9, work=Work.READ)
+
+    assert (await loop.meter.describe()).is_saturated
+
+
 @pytest.mark.slow
 async def test_saturated_broker_is_scraped_even_if_it_has_no_time_to_sample():
     metrics, loop = BrokerMetrics(version="", node_id=0), Loop()
