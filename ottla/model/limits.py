@@ -209,6 +209,7 @@ REPORTED_LOGS_MAX: Final = 3_000
 
 BROKERS_MAX: Final = 1_000
 """Brokers registered with one cluster. At worst, placement examines every broker for every replica.
+This bounds memory and work; ``docs/limitations.md`` has the smaller size that was measured.
 """
 
 BROKER_RACK_CHARACTERS_MAX: Final = 255
