@@ -402,7 +402,7 @@ class MetadataCache:
             # GetMetadata without names would describe every topic there is.
             described = await call(
                 cluster.DescribeCluster,
-                cluster_pb2.DescribeClusterRequest(),
+                cluster_pb2.DescribeClusterRequest(without_counts=True),
                 address=address,
                 timeout_ms=timeout_ms,
             )

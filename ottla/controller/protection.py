@@ -39,9 +39,12 @@ def check_protected_defaults(
     before: ClusterImage, after: ClusterImage, configured: Mapping[str, str]
 ) -> None:
     """Raise if a protected topic would keep less with the brokers' new defaults."""
+    changed = [(old, new) for old, new in _defaults(before, after, configured) if old != new]
+    if not changed:
+        return
     protected = [topic for _, topic in sorted(after.topics.items()) if is_protected(topic.configs)]
-    for old, new in _defaults(before, after, configured):
-        for topic in protected if old != new else ():
+    for old, new in changed:
+        for topic in protected:
             check_keeps_records(
                 topic.name, topic.configs, topic.configs, defaults_before=old, defaults_after=new
             )

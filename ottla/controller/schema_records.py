@@ -16,6 +16,7 @@ from ottla.model.registry import (
     StoredVersion,
     Subject,
 )
+from ottla.model.shared_map import with_members
 from ottla.v1 import metadata_record_pb2 as pb
 
 REGISTRY_KINDS: Final = (
@@ -111,6 +112,8 @@ class RegistryReplay:
         self._retired: dict[int, bytes | None] = {}
         self._ids: dict[bytes, tuple[int, ...] | None] = {}
         self._users: dict[int, list[str]] = {}
+        self._guids: dict[tuple[bytes, int], bool] = {}
+        self._importers: dict[tuple[str, int], bool] = {}
         self._versions: dict[str, list[StoredVersion]] = {}
         self._settings: dict[str, tuple[str, str]] = {}
         self._next_id = before.next_id
@@ -150,6 +153,8 @@ class RegistryReplay:
             users=before.users.changed(
                 {schema_id: tuple(names) or None for schema_id, names in self._users.items()}
             ),
+            guids=with_members(before.guids, self._guids),
+            importers=with_members(before.importers, self._importers),
             size_bytes=self._size_bytes,
             version_count=self._version_count,
         )
@@ -165,7 +170,7 @@ class RegistryReplay:
     def _add(self, record: pb.SchemaAdded) -> None:
         schema_id, fingerprint = record.schema_id, record.fingerprint
         assert self._schema(schema_id) is None, schema_id
-        self._schemas[schema_id] = SchemaContent(
+        self._schemas[schema_id] = schema = SchemaContent(
             sys.intern(record.schema_type),
             record.compressed_text,
             record.size_bytes,
@@ -174,11 +179,12 @@ class RegistryReplay:
             tuple([StoredReference(r.name, r.subject, r.version) for r in record.references]),
             record.imported_guid,
         )
-        if (retired := self._before.retired.find(schema_id)) is not None:
+        if (retired := self._before.retired.get(schema_id)) is not None:
             assert retired == fingerprint, f"id {schema_id} is reused"
             self._retired[schema_id] = None
         self._ids[fingerprint] = tuple(sorted((*self._ids_of(fingerprint), schema_id)))
         self._next_id = max(self._next_id, schema_id + 1)
+        self._index(schema_id, schema, is_present=True)
         self._size_bytes += record.size_bytes
 
     def _retire(self, record: pb.SchemaRetired) -> None:
@@ -190,7 +196,13 @@ class RegistryReplay:
         self._schemas[schema_id] = None
         others = tuple(each for each in self._ids_of(schema.fingerprint) if each != schema_id)
         self._ids[schema.fingerprint] = others or None
+        self._index(schema_id, schema, is_present=False)
         self._size_bytes -= schema.size_bytes
+
+    def _index(self, schema_id: int, schema: SchemaContent, *, is_present: bool) -> None:
+        self._guids[schema.guid_bytes, schema_id] = is_present
+        for reference in schema.references:
+            self._importers[reference.subject, schema_id] = is_present
 
     def _change_version(self, record: pb.SchemaVersionChanged) -> None:
         name, number, schema_id = record.subject, record.version, record.schema_id
@@ -222,14 +234,14 @@ class RegistryReplay:
     def _schema(self, schema_id: int) -> SchemaContent | None:
         if schema_id in self._schemas:
             return self._schemas[schema_id]
-        return self._before.schemas.find(schema_id)
+        return self._before.schemas.get(schema_id)
 
     def _ids_of(self, fingerprint: bytes) -> tuple[int, ...]:
         if fingerprint in self._ids:
             return self._ids[fingerprint] or ()
-        return self._before.ids.find(fingerprint) or ()
+        return self._before.ids.get(fingerprint) or ()
 
     def _users_of(self, schema_id: int) -> list[str]:
         if (users := self._users.get(schema_id)) is None:
-            users = self._users[schema_id] = list(self._before.users.find(schema_id) or ())
+            users = self._users[schema_id] = list(self._before.users.get(schema_id) or ())
         return users

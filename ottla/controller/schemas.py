@@ -147,7 +147,7 @@ def _register(registry: Registry, request: RegisterSchema) -> _Outcome:
     if _is_stale(registry, request):
         return RegistryResult(is_stale=True), ()
     if request.schema_id is None:
-        schema_id = (registry.ids.find(schema.fingerprint) or (_new_id(registry),))[0]
+        schema_id = (registry.ids.get(schema.fingerprint) or (_new_id(registry),))[0]
     else:
         schema_id = _imported_id(registry, request.schema_id, schema.fingerprint)
     number = _new_number(registry, request)
@@ -162,7 +162,7 @@ def _register(registry: Registry, request: RegisterSchema) -> _Outcome:
 
 def _registered(registry: Registry, request: RegisterSchema) -> StoredVersion | None:
     """Return the version that the request asks for, if it exists already."""
-    ids = registry.ids.find(request.schema.fingerprint) or ()
+    ids = registry.ids.get(request.schema.fingerprint) or ()
     # A repeated import must not restore what was deleted, nor fail because of it.
     is_exact = request.schema_id is not None and request.version is not None
     return next(
@@ -204,14 +204,14 @@ def _new_id(registry: Registry) -> int:
 
 
 def _imported_id(registry: Registry, schema_id: int, fingerprint: bytes) -> int:
-    if (present := registry.schemas.find(schema_id)) is not None:
+    if (present := registry.schemas.get(schema_id)) is not None:
         if present.fingerprint != fingerprint:
             raise RegistryError(
                 Code.NOT_PERMITTED,
                 f"id {schema_id} already belongs to a different schema, and records may carry it; "
                 "import into a cluster that has not used this id",
             )
-    elif schema_id < registry.retired_below or registry.retired.find(schema_id) not in (
+    elif schema_id < registry.retired_below or registry.retired.get(schema_id) not in (
         None,
         fingerprint,
     ):

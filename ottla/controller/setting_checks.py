@@ -42,8 +42,10 @@ def check_defaults(
     configured: Mapping[str, str],
 ) -> None:
     """Raise if the new defaults of the ``altered`` topic settings cause a conflict."""
+    if not (owners := _owners(after, altered)):
+        return
     topics = {"": {}, **{name: topic.configs for name, topic in sorted(after.topics.items())}}
-    for owner in _owners(after, altered):
+    for owner in owners:
         old, new = (image.settings_of_broker(owner, configured) for image in (before, after))
         for name, configs in topics.items():  # the first stands for future topics
             for conflict in _conflicts(after, name, configs, new):

@@ -3,8 +3,8 @@
 A :class:`MetadataState` is immutable, so any thread may hold one, decide on it, and compare it with
 a later one. :class:`Replay` builds the next state from a state and a batch of records. The two
 states share whatever the records do not touch: all other topics, and all brokers if none changed. A
-batch costs one shallow copy of each *index* that it touches (topics by name, partitions of one
-topic).
+batch copies the partitions of the topics that it touches, but none of the maps that grow with the
+cluster (:mod:`ottla.model.shared_map`).
 
 Replay rejects nothing. Decisions were validated on this very state (identified by its version, see
 :mod:`ottla.controller.state_machine`), so a record that does not fit is our bug: an assertion stops
@@ -20,6 +20,7 @@ from typing import Final
 from msgspec import Struct, field
 
 from ottla.controller.archive_records import archive_in, cluster_archive_in
+from ottla.controller.indexes import Indexes
 from ottla.controller.records import (
     acl_in,
     broker_in,
@@ -31,6 +32,7 @@ from ottla.controller.records import (
     topic_id_in,
 )
 from ottla.controller.schema_records import REGISTRY_KINDS, RegistryReplay
+from ottla.model.acls import Acl
 from ottla.model.deleted_topics import DeletedTopics
 from ottla.model.errors import UnsupportedVersionError
 from ottla.model.ids import (
@@ -50,6 +52,8 @@ from ottla.model.image import (
 )
 from ottla.model.metadata_levels import DELETED_TOPICS, FIRST_LEVEL, LATEST_LEVEL, METADATA_FEATURE
 from ottla.model.replacing import replace
+from ottla.model.shared_map import with_changes
+from ottla.model.users import ScramCredential, UserMechanism
 from ottla.v1 import metadata_record_pb2 as pb
 
 SUPPORTED_FEATURES: Final[Mapping[str, int]] = {METADATA_FEATURE: LATEST_LEVEL}
@@ -69,6 +73,7 @@ class MetadataState(Struct, frozen=True, kw_only=True):
     """The first producer id that is free."""
     feature_levels: Mapping[str, int] = field(default_factory=dict)
     """Features in use."""
+    indexes: Indexes = Indexes()
 
     def __repr__(self) -> str:
         image = self.image
@@ -104,12 +109,13 @@ class Replay:
         self._voters = state.image.voters
         self._voter_ids = state.image.voter_ids
         self._broker_configs = state.image.broker_configs
-        self._group_configs = state.image.group_configs
-        self._acls = state.image.acls
+        self._indexes = state.indexes
+        self._group_configs: dict[str, Mapping[str, str] | None] = {}
+        self._acls: dict[Acl, bool] = {}
         self._move_goals = state.image.move_goals
         self._archive = state.image.archive
-        self._user_credentials = state.image.user_credentials
-        self._client_quotas: dict[QuotaEntity, Mapping[str, float]] | None = None
+        self._user_credentials: dict[UserMechanism, ScramCredential | None] = {}
+        self._client_quotas: dict[QuotaEntity, Mapping[str, float] | None] = {}
         self._registry: RegistryReplay | None = None
 
     def record(self, record: pb.MetadataRecord) -> None:
@@ -147,14 +153,12 @@ class Replay:
             voters=self._voters,
             voter_ids=self._voter_ids,
             broker_configs=self._broker_configs,
-            group_configs=self._group_configs,
-            client_quotas=(
-                self._image.client_quotas if self._client_quotas is None else self._client_quotas
-            ),
-            acls=self._acls,
+            group_configs=with_changes(self._image.group_configs, self._group_configs),
+            client_quotas=with_changes(self._image.client_quotas, self._client_quotas),
+            acls=self._image.acls.changed(self._acls),
             move_goals=self._move_goals,
             archive=self._archive,
-            user_credentials=self._user_credentials,
+            user_credentials=with_changes(self._image.user_credentials, self._user_credentials),
             registry=self._image.registry if self._registry is None else self._registry.registry(),
             metadata_level=self._features.get(METADATA_FEATURE, FIRST_LEVEL),
         )
@@ -163,6 +167,7 @@ class Replay:
             version=version,
             next_producer_id=self._next_producer_id,
             feature_levels=self._features,
+            indexes=self._indexes.following(self._image, image),
         )
 
     # --- One method a kind of record ---
@@ -273,43 +278,31 @@ class Replay:
 
     def _group_config_changed(self, whole: pb.MetadataRecord) -> None:
         record = whole.group_config_changed
-        configs = dict(self._group_configs.get(record.group_id, {}))
+        stored = self._image.group_configs.get(record.group_id)
+        configs = dict(self._group_configs.get(record.group_id, stored) or {})
         if record.HasField("value"):
             configs[record.key] = record.value
         else:
             configs.pop(record.key, None)
-        groups = dict(self._group_configs)
-        groups.pop(record.group_id, None)
-        self._group_configs = groups | ({record.group_id: configs} if configs else {})
+        self._group_configs[record.group_id] = configs or None
 
     def _client_quota_changed(self, whole: pb.MetadataRecord) -> None:
         record = whole.client_quota_changed
         entity = quota_entity_in(record)
-        if self._client_quotas is None:
-            self._client_quotas = dict(self._image.client_quotas)
-        quotas = dict(self._client_quotas.get(entity, {}))
+        stored = self._image.client_quotas.get(entity)
+        quotas = dict(self._client_quotas.get(entity, stored) or {})
         if record.HasField("value"):
             quotas[record.key] = record.value
         else:
             quotas.pop(record.key, None)
-        if quotas:
-            self._client_quotas[entity] = quotas
-        else:
-            self._client_quotas.pop(entity, None)
+        self._client_quotas[entity] = quotas or None
 
     def _acl_changed(self, whole: pb.MetadataRecord) -> None:
-        changed = {acl_in(whole.acl_changed.acl)}
-        is_removed = whole.acl_changed.removed
-        self._acls = self._acls - changed if is_removed else self._acls | changed
+        self._acls[acl_in(whole.acl_changed.acl)] = not whole.acl_changed.removed
 
     def _scram_credential_changed(self, whole: pb.MetadataRecord) -> None:
         of, credential = credential_in(whole.scram_credential_changed)
-        credentials = dict(self._user_credentials)
-        if credential is None:
-            credentials.pop(of, None)
-        else:
-            credentials[of] = credential
-        self._user_credentials = credentials
+        self._user_credentials[of] = credential
 
     def _topic_created(self, whole: pb.MetadataRecord) -> None:
         record = whole.topic_created
@@ -417,22 +410,25 @@ class Replay:
         return name not in self._image.topics or name in self._deleted.values()
 
     def _topics(self) -> tuple[Mapping[str, TopicImage], Mapping[TopicId, str]]:
-        if not self._drafts and not self._deleted:
-            return self._image.topics, self._image.topic_names
-        topics, topic_names = dict(self._image.topics), dict(self._image.topic_names)
+        topics: dict[str, TopicImage | None] = {}
+        topic_names: dict[TopicId, str | None] = {}
         for topic_id, name in self._deleted.items():
             # A topic that was created by this same batch is in neither.
-            if topic_names.pop(topic_id, None) is not None:
-                del topics[name]
+            if topic_id in self._image.topic_names:
+                topics[name] = topic_names[topic_id] = None
         for topic_id, draft in self._drafts.items():
-            topic_names[topic_id] = draft.name
+            if topic_id not in self._image.topic_names:
+                topic_names[topic_id] = draft.name
             topics[draft.name] = TopicImage(
                 topic_id=topic_id,
                 name=draft.name,
                 partitions=tuple(draft.partitions),
                 configs=draft.configs,
             )
-        return topics, topic_names
+        return (
+            with_changes(self._image.topics, topics),
+            with_changes(self._image.topic_names, topic_names),
+        )
 
     _REPLAY_BY_KIND: Final[Mapping[str, Callable[[Replay, pb.MetadataRecord], None]]] = {
         "cluster_created": _cluster_created,

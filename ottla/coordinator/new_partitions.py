@@ -38,6 +38,7 @@ from ottla.coordinator.share.group import ShareGroup
 from ottla.model.ids import NO_OFFSET, Offset, TopicPartition
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.replacing import replace
+from ottla.model.shared_map import changed_keys
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.wire.group_records import read_record_value, write_record_key, write_record_value
 from ottla.wire.seen_partitions import SeenPartitionsKey, SeenPartitionsValue, Sighting
@@ -82,9 +83,9 @@ class TopicGrowth:
 def _new_partitions(
     before: Mapping[str, TopicImage], after: Mapping[str, TopicImage]
 ) -> Iterator[tuple[str, range]]:
-    for name, topic in after.items():
-        old = before.get(name)
-        if old is topic or name in INTERNAL_TOPICS:
+    for name in changed_keys(before, after):
+        old, topic = before.get(name), after.get(name)
+        if topic is None or name in INTERNAL_TOPICS:
             continue
         is_same = old is not None and old.topic_id == topic.topic_id
         known = len(old.partitions) if old is not None and is_same else 0
@@ -161,9 +162,10 @@ class NewPartitions:
         highest = max(image.topics[name].partitions[-1].creation_number for name in new)
         self._see(highest, timestamp_ms)
         self._unstored_checks += len(new) * len(self._groups)
-        for group in self._groups:
+        readers = {*self._groups.interested_in(new), *self._offsets.groups_of(new)}
+        for group in map(self._groups.get, sorted(readers)):
             for name, numbers in new.items():
-                if self._is_read(group, name):
+                if group is not None and self._is_read(group, name):
                     request = self._first_offsets(group.group_id, name, numbers, image)
                     self._offsets.commit(request, (), image, timestamp_ms, effects)
 

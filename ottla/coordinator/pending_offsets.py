@@ -26,6 +26,7 @@ from msgspec import Struct, field
 from ottla.coordinator.effects import GroupRecord
 from ottla.coordinator.records import StoredOffset, offset_record, offset_tombstone
 from ottla.model.ids import ProducerId, TopicId, TopicPartition
+from ottla.model.multimap import MultiMap
 from ottla.model.replacing import replace
 from ottla.model.transactions import ProducerIdentity
 
@@ -56,6 +57,8 @@ class PendingOffsets:
         self._transactions: dict[ProducerId, _Transaction] = {}
         self._writers: dict[Place, dict[ProducerId, None]] = {}
         """The producers that have an offset pending, the latest last."""
+        self._by_group: MultiMap[str, TopicPartition] = MultiMap()
+        self._by_topic: MultiMap[str, Place] = MultiMap()
         self._groups: Counter[str] = Counter()
         self._count = 0
 
@@ -77,18 +80,16 @@ class PendingOffsets:
 
     def of_group(self, group_id: str) -> list[TopicPartition]:
         """Return the partitions for which a group has any."""
-        if group_id not in self._groups:
-            return []
-        return [topic_partition for group, topic_partition in self._writers if group == group_id]
+        return self._by_group.of([group_id])
 
     def of_topics(self, deleted: Mapping[str, Iterable[TopicId]]) -> list[Place]:
         """Return those of deleted topics, given by name."""
         return [
             place
-            for transaction in self._transactions.values()
-            for place, stored in transaction.offsets.items()
-            if place[1].topic in deleted
-            and (stored.topic_id is None or stored.topic_id in deleted[place[1].topic])
+            for place in self._by_topic.of(deleted)
+            for producer_id in self._writers[place]
+            if self._transactions[producer_id].offsets[place].topic_id
+            in (None, *deleted[place[1].topic])
         ]
 
     # --- What happens to them ---
@@ -107,6 +108,8 @@ class PendingOffsets:
         transaction.producer = producer
         transaction.offsets[place] = stored
         self._writers.setdefault(place, {})[producer.producer_id] = None
+        self._by_group.add(group_id, topic_partition)
+        self._by_topic.add(topic_partition.topic, place)
         self._groups[group_id] += 1
         self._count += 1
 
@@ -169,9 +172,11 @@ class PendingOffsets:
             del self._transactions[producer_id]
         writers = self._writers[place]
         del writers[producer_id]
+        group_id, topic_partition = place
         if not writers:
             del self._writers[place]
-        group_id = place[0]
+            self._by_group.discard(group_id, topic_partition)
+            self._by_topic.discard(topic_partition.topic, place)
         self._groups[group_id] -= 1
         if not self._groups[group_id]:
             del self._groups[group_id]

@@ -28,11 +28,12 @@ nothing here may depend on the order of records with different keys.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from typing import Any
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, Final
 
 from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.classic.group import ClassicGroup
+from ottla.coordinator.consumer.group import ConsumerGroup
 from ottla.coordinator.effects import Effects, GroupRecord, Token
 from ottla.coordinator.expiry import EXPIRED_OFFSETS_PER_TICK_MAX, ExpirySweep, expiry_of
 from ottla.coordinator.group_table import GroupTable
@@ -58,8 +59,11 @@ from ottla.model.errors import OttlaError
 from ottla.model.ids import ProducerId, TopicId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.missed_records import Loss
+from ottla.model.shared_map import changed_keys, removed_keys
 from ottla.model.transactions import ProducerIdentity
 from ottla.wire.missed_records import MISSED_KEY_PREFIX
+
+_NO_IMAGE: Final = ClusterImage(cluster_id="")
 
 
 class GroupShard:
@@ -81,7 +85,7 @@ class GroupShard:
         """
         self._settings = settings
         self._confirmed_retention_ms = confirmed_retention_ms
-        self._image = ClusterImage(cluster_id="")
+        self._image = _NO_IMAGE
         self._offsets = CommittedOffsets(settings.offset_metadata_characters_max)
         self._groups = GroupTable(settings, self._offsets, new_member_id)
         self._losses = Losses(self._offsets)
@@ -134,7 +138,10 @@ class GroupShard:
         self._forget_deleted_topics(effects)
         if missed := self._new_partitions.loaded(self._image, now_ms):
             self._new_partitions.start(missed, self._image, now_ms, effects)
-            self._shares.image_changed(self._image, missed, now_ms, effects)
+            self._shares.image_changed(
+                self._image, self._groups.group_ids(), missed, now_ms, effects
+            )
+        self._release_images(self._groups.group_ids())
         self._sweep.begin(now_ms)
         return self._settled(effects)
 
@@ -157,23 +164,20 @@ class GroupShard:
         effects = Effects()
         before, self._image = self._image, image
         self._serving.image = self._losses.image = image
-        if before.topic_names is not image.topic_names:
-            for topic_id in before.topic_names.keys() - image.topic_names.keys():
-                name = before.topic_names[topic_id]
-                self._deleted_topics.setdefault(name, set()).add(topic_id)
+        for topic_id in removed_keys(before.topic_names, image.topic_names):
+            self._deleted_topics.setdefault(before.topic_names[topic_id], set()).add(topic_id)
         if self._loading is None:
             self._forget_deleted_topics(effects)
         new = self._growth.between(before, image) if self._loading is None else {}
         self._new_partitions.start(new, image, now_ms, effects)
-        self._shares.image_changed(image, new, now_ms, effects)
-        if (
-            before.topics is not image.topics
-            or before.group_configs is not image.group_configs
-            or before.brokers is not image.brokers
-        ):
-            for group in self._groups.consumers():
+        concerned = self._concerned_groups(before, image)
+        self._shares.image_changed(image, concerned, new, now_ms, effects)
+        for group in map(self._groups.consumer, concerned):
+            if group is not None:
                 group.image_changed(image, now_ms)
                 self._groups.check_timeouts(group.group_id, now_ms)
+        if self._loading is None:
+            self._release_images(concerned)
         return self._settled(effects)
 
     def request(self, token: Token, request: GroupRequest[Any], now_ms: int) -> Effects:
@@ -181,6 +185,7 @@ class GroupShard:
         assert self._loading is None, self
         assert token not in self._waiting, token
         effects = Effects()
+        self._catch_up(request.group_id)
         try:
             check_group_id(request)
             if isinstance(request, ShareRequest):
@@ -196,6 +201,7 @@ class GroupShard:
             effects.answer(token, error, after_commit=False)
         self._waiting[token] = request.group_id
         self._groups.check_timeouts(request.group_id, now_ms)
+        self._release_images([request.group_id])
         return self._settled(effects)
 
     def end_transaction(self, producer_id: ProducerId, *, commit: bool, now_ms: int) -> Effects:
@@ -240,6 +246,7 @@ class GroupShard:
             assert group is not None, group_id
             group.tick(now_ms, effects)
             self._groups.check_timeouts(group_id, now_ms)
+        self._release_images(due)
         if self._groups.time.is_correcting:
             self._correct_timestamps(effects)
             return self._settled(effects)
@@ -302,6 +309,26 @@ class GroupShard:
         return self._losses.of_group(group_id, self._groups.time.timestamp_ms(now_ms))
 
     # --- Inside ---
+
+    def _concerned_groups(self, before: ClusterImage, image: ClusterImage) -> list[str]:
+        """Return the groups that get a new image at once; the others get it with a request."""
+        if self._loading is not None or before.brokers is not image.brokers:
+            return self._groups.group_ids()
+        names = changed_keys(before.topics, image.topics)
+        ids = [before.topics[name].topic_id for name in names if name in before.topics]
+        configured = changed_keys(before.group_configs, image.group_configs)
+        return sorted({*self._groups.interested_in([*names, *ids]), *configured})
+
+    def _catch_up(self, group_id: str) -> None:
+        group = self._groups.get(group_id)
+        if isinstance(group, ConsumerGroup | ShareGroup):
+            group.catch_up(self._image)
+
+    def _release_images(self, group_ids: Iterable[str]) -> None:
+        """An abandoned group gets no request, and would keep an old image until it expires."""
+        for group in map(self._groups.get, group_ids):
+            if isinstance(group, ConsumerGroup | ShareGroup) and group.is_empty:
+                group.catch_up(_NO_IMAGE)
 
     def _expire_losses(self, group_id: str, now_ms: int, effects: Effects) -> None:
         self._losses.expire(group_id, self._groups.time.timestamp_ms(now_ms), effects)

@@ -2,7 +2,7 @@
 
 The controller's state machine produces a new image with each applied batch of records; all other
 code reads. An image is never changed, so it may be held across an ``await`` and compared with a
-later one to find out what happened.
+later one to find out what happened (:func:`~ottla.model.shared_map.changed_keys`).
 
 It is the whole cluster as the metadata log has it, the same on every broker that has applied the
 log up to ``metadata_offset``.
@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from ottla.model.acls import Acl
+from ottla.model.acl_set import AclSet
 from ottla.model.archive import Archive, ClusterArchive
 from ottla.model.deleted_topics import DeletedTopics
 from ottla.model.demotion import Demotion
@@ -252,7 +252,7 @@ class ClusterImage:
     """Settings of single consumer groups, by their ids."""
     client_quotas: Mapping[QuotaEntity, Mapping[str, float]] = field(default_factory=dict)
     """By entity, and then by key: see :mod:`ottla.model.quotas`."""
-    acls: frozenset[Acl] = frozenset()
+    acls: AclSet = field(default_factory=AclSet)
     """The rules of access control."""
     user_credentials: Mapping[UserMechanism, ScramCredential] = field(default_factory=dict)
     """How users prove their passwords."""

@@ -182,12 +182,16 @@ class Registry(Struct, frozen=True, kw_only=True):
     """By fingerprint, ascending. Only an import gives one schema several ids."""
     users: SharedMap[int, tuple[str, ...]] = SharedMap()
     """For each schema, the subject of each of its versions, sorted."""
+    guids: SharedMap[bytes, frozenset[int]] = SharedMap()
+    """The ids by GUID."""
+    importers: SharedMap[str, frozenset[int]] = SharedMap()
+    """For each subject, the schemas that reference one of its versions."""
     size_bytes: int = 0
     version_count: int = 0
 
     def subject(self, name: str) -> Subject:
         """Return a subject; an empty one if it does not exist."""
-        return self.subjects.find(name) or NO_SUBJECT
+        return self.subjects.get(name) or NO_SUBJECT
 
     def compatibility_of(self, subject: str | None) -> str:
         """Return the level in force for a subject, or the registry's."""
@@ -224,7 +228,7 @@ class Registry(Struct, frozen=True, kw_only=True):
         wanted = set(schema_ids)
         return [
             (name, version)
-            for name in sorted({name for each in wanted for name in self.users.find(each) or ()})
+            for name in sorted({name for each in wanted for name in self.users.get(each) or ()})
             for version in self.subjects[name].versions
             if version.schema_id in wanted
         ]
@@ -233,8 +237,8 @@ class Registry(Struct, frozen=True, kw_only=True):
         """Return the versions, also soft-deleted ones, that reference these of a subject."""
         ids = {
             schema_id
-            for schema_id, schema in self.schemas.pairs()
-            for reference in schema.references
+            for schema_id in self.importers.get(name, ())
+            for reference in self.schemas[schema_id].references
             if reference.subject == name and reference.version in numbers
         }
         return self.versions_of(*ids)

@@ -64,7 +64,7 @@ class _Subject:
 
     def _has(self, schema_id: SchemaId) -> bool:
         if isinstance(schema_id, int):
-            return self._name in (self._registry.users.find(schema_id) or ())
+            return self._name in (self._registry.users.get(schema_id) or ())
         return schema_id.bytes in self._guids
 
     @cached_property

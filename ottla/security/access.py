@@ -15,10 +15,11 @@ new :class:`AccessRules`.
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable
+from itertools import chain
 from typing import Final, NamedTuple
 
+from ottla.model.acl_set import AclSet
 from ottla.model.acls import (
     EVERY,
     EVERY_USER,
@@ -42,6 +43,9 @@ _IMPLIED_BY: Final = {
     ),
     Operation.DESCRIBE_CONFIGS: frozenset({Operation.ALTER_CONFIGS}),
 }
+
+_ANY_SUFFIX: Final = "\0"
+"""After a prefix, it makes a name that no more specific rule covers."""
 
 _SCHEDULED_RECORDS: Final = Resource(ResourceType.TOPIC, SCHEDULED_RECORDS)
 _RESERVED: Final = frozenset(
@@ -76,20 +80,7 @@ class AccessRules:
         """``super_users`` are principals; ``allow_without_rule`` is for resources without rules."""
         self._super_users = frozenset(super_users)
         self._allow_without_rule = allow_without_rule
-        self._literal: dict[Resource, list[Acl]] = defaultdict(list)
-        self._prefixed: dict[Resource, list[Acl]] = defaultdict(list)
-        lengths: dict[ResourceType, set[int]] = defaultdict(set)
-        self._hosts: dict[str, str] = {}
-        for acl in acls:
-            if acl.host not in self._hosts:
-                self._hosts[acl.host] = canonical_host(acl.host)
-            resource = Resource(acl.resource_type, acl.name)
-            if acl.pattern_type is PatternType.PREFIXED:
-                self._prefixed[resource].append(acl)
-                lengths[acl.resource_type].add(len(acl.name))
-            else:
-                self._literal[resource].append(acl)
-        self._prefix_lengths = {kind: sorted(found) for kind, found in lengths.items()}
+        self._acls = AclSet.of(acls)
         self._remembered: Memo[tuple[str, str, Operation, Resource], bool] = Memo(
             ACCESS_DECISIONS_REMEMBERED_MAX
         )
@@ -118,14 +109,13 @@ class AccessRules:
     def _decide_by_rules(
         self, spellings: Collection[str], host: str, operation: Operation, resource: Resource
     ) -> Verdict:
-        is_known = False
+        covering = self._acls.covering(resource)
         allowing: Acl | None = None
         implied_by = _IMPLIED_BY.get(operation, frozenset())
-        for acl in self._about(resource):
-            is_known = True
-            if acl.principal not in (*spellings, EVERY_USER):
-                continue
-            if acl.host != EVERY and self._hosts[acl.host] != canonical_host(host):
+        principals = dict.fromkeys((*spellings, EVERY_USER))
+        own = (acl for rules in covering for each in principals for acl in rules.get(each, ()))
+        for acl in own:
+            if acl.host not in (EVERY, host) and canonical_host(acl.host) != canonical_host(host):
                 continue
             is_exact = acl.operation in (operation, Operation.ALL)
             if acl.permission is Permission.DENY:
@@ -135,7 +125,7 @@ class AccessRules:
                 allowing = acl
         if allowing is not None:
             return Verdict(is_allowed=True, reason=f"a rule allows it: {allowing}", acl=allowing)
-        if is_known or not self._allow_without_rule:
+        if covering or not self._allow_without_rule:
             return Verdict(is_allowed=False, reason="no rule allows it")
         return Verdict(
             is_allowed=True,
@@ -146,12 +136,18 @@ class AccessRules:
         self, principal: str, host: str, operation: Operation, resource_type: ResourceType
     ) -> bool:
         """Whether it is allowed with at least one resource of a type, as far as rules can say."""
-        if not self._super_users.isdisjoint(spellings_of(principal)):
+        spellings = spellings_of(principal)
+        if not self._super_users.isdisjoint(spellings):
             return True
-        named = {each for each in (*self._literal, *self._prefixed) if each.type is resource_type}
+        names = (
+            pattern.name + _ANY_SUFFIX * (pattern.pattern_type is PatternType.PREFIXED)
+            for each in (*spellings, EVERY_USER)
+            for pattern in self._acls.of_principal(each)
+            if pattern.resource_type is resource_type
+        )
         return any(
-            self.decide(principal, host, operation, resource).is_allowed
-            for resource in (Resource(resource_type, ""), *named)
+            self.decide(principal, host, operation, Resource(resource_type, name)).is_allowed
+            for name in chain([""], names)
         )
 
     def operations(self, principal: str, host: str, resource: Resource) -> frozenset[Operation]:
@@ -161,13 +157,3 @@ class AccessRules:
             for operation in OPERATIONS[resource.type]
             if self.allows(principal, host, operation, resource)
         )
-
-    def _about(self, resource: Resource) -> Iterator[Acl]:
-        kind, name = resource
-        yield from self._literal.get(resource, ())
-        if name != EVERY:
-            yield from self._literal.get(Resource(kind, EVERY), ())
-        for length in self._prefix_lengths.get(kind, ()):
-            if length > len(name):
-                break
-            yield from self._prefixed.get(Resource(kind, name[:length]), ())

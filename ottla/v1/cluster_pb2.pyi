@@ -88,10 +88,12 @@ class GetMetadataResponse(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., controller_id: _Optional[int] = ..., brokers: _Optional[_Iterable[_Union[Broker, _Mapping]]] = ..., topics: _Optional[_Iterable[_Union[_topics_pb2.DescribeTopicsResponse.Topic, _Mapping]]] = ..., metadata_offset: _Optional[int] = ..., now_ms: _Optional[int] = ..., has_controller: _Optional[bool] = ...) -> None: ...
 
 class DescribeClusterRequest(_message.Message):
-    __slots__ = ("only_cluster_id",)
+    __slots__ = ("only_cluster_id", "without_counts")
     ONLY_CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    WITHOUT_COUNTS_FIELD_NUMBER: _ClassVar[int]
     only_cluster_id: bool
-    def __init__(self, only_cluster_id: _Optional[bool] = ...) -> None: ...
+    without_counts: bool
+    def __init__(self, only_cluster_id: _Optional[bool] = ..., without_counts: _Optional[bool] = ...) -> None: ...
 
 class DescribeClusterResponse(_message.Message):
     __slots__ = ("cluster_id", "controller_id", "brokers", "topics", "partitions", "under_replicated_partitions", "offline_partitions", "metadata_offset", "metadata_level", "latest_metadata_level", "now_ms", "has_controller")

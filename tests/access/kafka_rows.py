@@ -162,11 +162,11 @@ async def creates_by_metadata(broker: SecuredBroker) -> bool:
 
 async def deletes_by_id(broker: SecuredBroker) -> bool:
     name = f"{TOPIC}-to-delete"
-    if name not in await broker.admin.list_topics():
+    if not await broker.has_topic(name):
         await broker.create_topic(name)
     (topic,) = await broker.admin.describe_topics([name])
     await send(broker, "DELETE_TOPICS", 6, name=None, topic_id=topic.topic_id)
-    return name not in await broker.admin.list_topics()
+    return not await broker.has_topic(name)
 
 
 def config_rows(key: str, operation: str) -> list[Row]:

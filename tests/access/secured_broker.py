@@ -18,6 +18,7 @@ from ottla.cli.server.console import console_of
 from ottla.client import Admin, NewTopic, Producer
 from ottla.config.broker_config import broker_config
 from ottla.model.acls import Acl, AclFilter, Operation, PatternType, Permission, ResourceType
+from ottla.model.errors import UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
 from ottla.wire.messages.alter_share_group_offsets import (
     AlterShareGroupOffsetsRequest,
@@ -188,10 +189,17 @@ class SecuredBroker:
         await self.admin.create_topics([NewTopic(name, partitions=1, configs=configs or {})])
         return (await self.admin.describe_topics([name]))[0].topic_id
 
+    async def has_topic(self, name: str) -> bool:
+        try:
+            await self.admin.describe_topics([name])
+        except UnknownTopicOrPartitionError:
+            return False
+        return True
+
     async def topic_like(self, name: str, configs: Mapping[str, str]) -> str:
         """Return a topic with the rights of ``name``. If it is indexed, ``KEY`` has the secret."""
         name = "-".join([name, *configs])
-        if name not in await self.admin.list_topics():
+        if not await self.has_topic(name):
             await self.create_topic(name, configs)
             if configs == INDEXED:
                 await self.store(name, SECRET.encode(), key=KEY)
@@ -199,12 +207,12 @@ class SecuredBroker:
 
     async def create_doomed_topic(self) -> None:
         """Create ``DOOMED_TOPIC`` unless it exists."""
-        if DOOMED_TOPIC not in await self.admin.list_topics():
+        if not await self.has_topic(DOOMED_TOPIC):
             await self.create_topic(DOOMED_TOPIC)
 
     async def was_created(self, name: str) -> bool:
         """Return whether a topic exists, and delete it."""
-        exists = name in await self.admin.list_topics()
+        exists = await self.has_topic(name)
         if exists:
             await self.admin.delete_topics([name])
         return exists

@@ -204,7 +204,7 @@ class FetchStream:
             try:
                 await call(
                     self._connection.cluster.DescribeCluster,
-                    cluster_pb2.DescribeClusterRequest(),
+                    cluster_pb2.DescribeClusterRequest(without_counts=True),
                     address=self._connection.address,
                     timeout_ms=interval_ms,
                 )

@@ -355,9 +355,11 @@ class AuthorizedClusterService:
     def offline_partitions(self) -> int:
         return self._inner.offline_partitions()
 
-    async def describe_broker(self, *, with_partitions: bool = True) -> BrokerDescription:
+    async def describe_broker(
+        self, *, with_partitions: bool = True, only: Collection[TopicPartition] | None = None
+    ) -> BrokerDescription:
         self._authorizer.check(Operation.DESCRIBE, CLUSTER)
-        broker = await self._inner.describe_broker(with_partitions=with_partitions)
+        broker = await self._inner.describe_broker(with_partitions=with_partitions, only=only)
         if self._authorizer.allows(Operation.ALTER, CLUSTER):
             return broker
         return replace(

@@ -12,7 +12,8 @@ from typing import Final, NamedTuple, TypeVar
 
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.cluster.metadata_cache import MetadataCache
-from ottla.model.acls import Acl, Operation, Resource, ResourceType, word
+from ottla.model.acl_set import AclSet
+from ottla.model.acls import Operation, Resource, ResourceType, word
 from ottla.model.errors import (
     ClusterAuthorizationError,
     GroupAuthorizationError,
@@ -75,7 +76,7 @@ class Authorizer:
         self._metadata = metadata
         self._super_users = super_users
         self._allow_without_rule = allow_without_rule
-        self._acls: frozenset[Acl] | None = None
+        self._acls: AclSet | None = None
         self._rules = AccessRules()
         self._refused: set[tuple[Caller, Operation, Resource]] = set()
         """What is in the log already."""

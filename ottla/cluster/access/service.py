@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import TypeVar
 
 from ottla.cluster.access.administration import (
@@ -45,7 +45,7 @@ from ottla.model.image import ClusterImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
 from ottla.model.replacing import replace
 from ottla.model.unmatchable import unsupported_rule_problem
-from ottla.model.users import ScramMechanism
+from ottla.model.users import ScramMechanism, UserMechanism
 from ottla.record.batch import RecordBatch
 from ottla.record.builder import Headers
 from ottla.security.access import Verdict
@@ -96,7 +96,7 @@ class BrokerAccessService:
 
     def list_acls(self, which: AclFilter) -> list[Acl]:
         self._enforced(Operation.DESCRIBE)
-        return sorted(acl for acl in self._metadata.image.acls if which.matches(acl))
+        return self._metadata.image.acls.matching(which)
 
     async def create_acls(
         self, acls: Sequence[Acl], *, like_kafka: bool = False
@@ -121,11 +121,14 @@ class BrokerAccessService:
             record_change(f"deleted the rule: {acl}")
         return results
 
-    def list_users(self) -> dict[str, dict[ScramMechanism, int]]:
+    def list_users(self, names: Collection[str] = ()) -> dict[str, dict[ScramMechanism, int]]:
         self.check(Operation.DESCRIBE, CLUSTER)
+        credentials = self._metadata.image.user_credentials
+        named = [UserMechanism(name, mechanism) for name in names for mechanism in ScramMechanism]
         users: dict[str, dict[ScramMechanism, int]] = {}
-        for (user, mechanism), found in sorted(self._metadata.image.user_credentials.items()):
-            users.setdefault(user, {})[mechanism] = found.iterations
+        for each in sorted(named or credentials):
+            if (found := credentials.get(each)) is not None:
+                users.setdefault(each.user, {})[each.mechanism] = found.iterations
         return users
 
     async def alter_users(self, changes: Sequence[CredentialChange]) -> Sequence[AclResult]:

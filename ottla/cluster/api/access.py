@@ -6,7 +6,7 @@ methods need no parameter for it, and tasks inherit their caller.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextvars import ContextVar
 from typing import Final, NamedTuple, Protocol
 
@@ -74,7 +74,7 @@ class AccessService(Protocol):
     async def delete_acls(self, filters: Sequence[AclFilter]) -> Sequence[AclResult]:
         """Delete what each filter selects."""
 
-    def list_users(self) -> dict[str, dict[ScramMechanism, int]]:
+    def list_users(self, names: Collection[str] = ()) -> dict[str, dict[ScramMechanism, int]]:
         """Return who has passwords, with the iterations of each mechanism."""
 
     async def alter_users(self, changes: Sequence[CredentialChange]) -> Sequence[AclResult]:

@@ -570,8 +570,10 @@ class ClusterService(Protocol):
         Those that have no leader, and those whose log this broker should have and cannot open.
         """
 
-    async def describe_broker(self, *, with_partitions: bool = True) -> BrokerDescription:
-        """This broker, its directories and, if wanted, the partitions in them."""
+    async def describe_broker(
+        self, *, with_partitions: bool = True, only: Collection[TopicPartition] | None = None
+    ) -> BrokerDescription:
+        """This broker, its directories and, if wanted, the partitions in them or ``only`` some."""
 
     def recent_changes(self) -> Sequence[RecentChange]:
         """What changed in the cluster lately, the newest first."""

@@ -22,6 +22,7 @@ from ottla.model.ids import ControllerEpoch, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, PARTITIONS_PER_REQUEST_MAX
 from ottla.model.metadata_levels import MOVE_GOALS
+from ottla.model.shared_map import changed_keys
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.waiting import wait_for_event
@@ -144,9 +145,9 @@ class ReplicaMoves:
 def _has_reassignment(image: ClusterImage, since: ClusterImage | None) -> bool:
     """Return whether a topic that has changed ``since`` an image is being reassigned."""
     before = {} if since is None else since.topics
-    return image.topics is not before and any(
+    return any(
         partition.is_reassigning
-        for name, topic in image.topics.items()
-        if topic is not before.get(name)
-        for partition in topic.partitions
+        for name in changed_keys(before, image.topics)
+        if name in image.topics
+        for partition in image.topics[name].partitions
     )

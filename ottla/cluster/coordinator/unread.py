@@ -55,7 +55,8 @@ async def unread_here(
     answered: dict[int, Mapping[TopicPartition, int]] = {}
     for number, shard in list(shards.items()):
         with suppress(OttlaError):
-            answered[number] = await _unread_in(shard, set(topics) & image.topics.keys(), image)
+            existing = {name for name in topics if name in image.topics}
+            answered[number] = await _unread_in(shard, existing, image)
     return Unread(list(answered), _lowest(one for its in answered.values() for one in its.items()))
 
 

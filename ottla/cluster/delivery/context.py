@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Mapping
 from concurrent.futures import Executor
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from ottla.cluster.api.forwarding import Forwarder
 from ottla.cluster.api.services import OffsetsService
@@ -42,4 +43,6 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
     """Replaces that of :attr:`settings`, and changes when peers confirm it."""
     copy_refusal: Callable[[Mapping[str, str], str, str], OttlaError | None] | None = None
     """See :func:`ottla.cluster.access.dead_letters.copy_refusal`; ``None`` without ACLs."""
+    dead_letter_retries: dict[asyncio.Event, None] = field(default_factory=dict)
+    """One for each partition that is writing dead letters; set to end its pause after a failure."""
     machine: type[DeliveryMachine] = DeliveryMachine

@@ -110,6 +110,7 @@ class DeadLetterWriter:
         """Write the dead letters that are due, unless that is under way."""
         if not self._is_running:
             self._is_running = True
+            self._context.dead_letter_retries[self._retry] = None
             self._group.tasks.run("dead letters", self._run())
 
     def retry_now(self) -> None:
@@ -131,6 +132,7 @@ class DeadLetterWriter:
             self._failed(error)
             await wait_for_event(self._retry, backoff.next_delay_ms())
         self.error, self._is_running = "", False
+        del self._context.dead_letter_retries[self._retry]
 
     def _failed(self, error: OttlaError) -> None:
         self.error = str(error)

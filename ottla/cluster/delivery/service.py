@@ -37,6 +37,8 @@ from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.jobs import MinuteCounts
 from ottla.model.limits import GROUP_STRING_BYTES_MAX
+from ottla.model.multimap import MultiMap
+from ottla.model.shared_map import changed_keys
 from ottla.runtime.scheduler import paced
 from ottla.runtime.tasks import TaskSupervisor
 from ottla.runtime.waiting import wait_for_event
@@ -61,6 +63,9 @@ class BrokerDeliveryService:
         self._gate = gate
         self._groups: dict[str, DeliveryGroup] = {}
         self._partitions: dict[tuple[str, TopicPartition], SharePartition] = {}
+        self._by_topic: MultiMap[str, SharePartition] = MultiMap()
+        self._by_group: MultiMap[str, SharePartition] = MultiMap()
+        self._image = context.metadata.image
         self._history = AttemptHistory()
         self._session_count = 0
         self._tasks = TaskSupervisor(self._fail)
@@ -197,15 +202,34 @@ class BrokerDeliveryService:
                 )
             partition = SharePartition(group, hosted, self._ended)
             self._partitions[group.group_id, topic_partition] = partition
+            self._by_topic.add(topic_partition.topic, partition)
+            self._by_group.add(group.group_id, partition)
             group.partition_count += 1
         return partition
 
     def _ended(self, partition: SharePartition) -> None:
         del self._partitions[partition.group.group_id, partition.topic_partition]
+        self._by_topic.discard(partition.topic_partition.topic, partition)
+        self._by_group.discard(partition.group.group_id, partition)
         partition.group.partition_count -= 1
         self._count_attempts(partition)
 
-    def _metadata_changed(self, _image: ClusterImage) -> None:
+    def _metadata_changed(self, image: ClusterImage) -> None:
+        before, self._image = self._image, image
+        for retry in self.context.dead_letter_retries:
+            retry.set()
+        if before.brokers is not image.brokers or before.broker_configs is not image.broker_configs:
+            self._refresh_all()
+            return
+        group_ids = changed_keys(before.group_configs, image.group_configs)
+        for group_id in group_ids:
+            if group_id in self._groups:
+                self._groups[group_id].refresh_settings()
+        topics = changed_keys(before.topics, image.topics)
+        for partition in (*self._by_group.of(group_ids), *self._by_topic.of(topics)):
+            partition.metadata_changed()
+
+    def _refresh_all(self) -> None:
         for group in self._groups.values():
             group.refresh_settings()
         for partition in self.partitions():
@@ -233,7 +257,7 @@ class BrokerDeliveryService:
         now_ms = self.context.clock.now_ms()
         # Peers confirm a broker's settings without a change of the metadata.
         if any(group.refresh_settings() for group in self._groups.values()):
-            self._metadata_changed(self.context.metadata.image)
+            self._refresh_all()
         queues = dict.fromkeys(self._queue_partitions())
         for partition in self.partitions():
             partition.changed()

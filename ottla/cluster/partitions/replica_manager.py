@@ -73,6 +73,7 @@ from ottla.model.ids import NO_BROKER, BrokerId, Offset, TopicId, TopicPartition
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
 from ottla.model.limits import KIB
 from ottla.model.log_condition import StoppedLog
+from ottla.model.shared_map import removed_keys
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.replication.leader import IsrMember
 from ottla.runtime.logging import Event, Severity, emit
@@ -264,7 +265,7 @@ class ReplicaManager:
             return
         if self._is_first and self._latest is not None:
             # Only images that are skipped still have the topics deleted while this broker was down.
-            self._deleted_earlier |= self._latest.topic_names.keys() - image.topic_names.keys()
+            self._deleted_earlier |= {*removed_keys(self._latest.topic_names, image.topic_names)}
         self._latest = image
         self._arrived.set()
 

@@ -163,7 +163,7 @@ class BrokerSchemaService:
         registry, may_read = self._registry, self._rights.readable()
         return [
             _described(registry, name, version)
-            async for name in paced(dict.fromkeys(registry.users.find(schema_id) or ()))
+            async for name in paced(dict.fromkeys(registry.users.get(schema_id) or ()))
             if may_read(name)
             for version in registry.subjects[name].listed(deleted=deleted)
             if version.schema_id == schema_id
@@ -389,7 +389,7 @@ class BrokerSchemaService:
         (number,) = result.versions
         unchecked = " without a compatibility check" * force
         _log(subject, f"registered version {number} with id {result.schema_id}{unchecked}")
-        stored = self._registry.schemas.find(result.schema_id) or content
+        stored = self._registry.schemas.get(result.schema_id) or content
         return SubjectVersion(subject, number, RegisteredSchema(result.schema_id, stored))
 
     def _check_references(self, *schemas: Schema) -> None:
@@ -460,15 +460,12 @@ def _described(registry: Registry, subject: str, version: StoredVersion) -> Subj
 
 
 def _ids_for(registry: Registry, keys: Collection[int | UUID]) -> list[tuple[int | UUID, int]]:
-    """Return the keys with the ids of their schemas, lowest first. GUIDs need one search."""
+    """Return the keys with the ids of their schemas, lowest first."""
     found: list[tuple[int | UUID, int]] = [
-        (key, key)
-        for key in keys
-        if isinstance(key, int) and registry.schemas.find(key) is not None
+        (key, key) for key in keys if isinstance(key, int) and registry.schemas.get(key) is not None
     ]
-    if guids := {key.bytes: key for key in keys if isinstance(key, UUID)}:
-        pairs = registry.schemas.pairs()
-        found += [(guids[each.guid_bytes], n) for n, each in pairs if each.guid_bytes in guids]
+    for guid in {key for key in keys if isinstance(key, UUID)}:
+        found += [(guid, schema_id) for schema_id in registry.guids.get(guid.bytes, ())]
     return sorted(found, key=lambda pair: pair[1])
 
 

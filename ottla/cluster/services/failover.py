@@ -102,7 +102,7 @@ class Failover:
 
 
 def _replaceable_leaders(names: Sequence[str], image: ClusterImage) -> Iterator[BrokerId]:
-    for name in image.topics.keys() & names:
+    for name in filter(image.topics.__contains__, set(names)):
         for part in image.topics[name].partitions:
             if part.leader != NO_BROKER and len(part.in_sync_replicas) > 1:
                 yield part.leader

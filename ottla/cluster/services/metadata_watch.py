@@ -27,6 +27,7 @@ from ottla.cluster.services.replica_description import WhyOffline, described_els
 from ottla.model.errors import Result, UnknownTopicOrPartitionError
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.replacing import replace
+from ottla.model.shared_map import changed_keys
 from ottla.model.topic_names import INTERNAL_TOPICS
 
 METADATA_WATCH_INTERVAL_MS: Final = 20
@@ -142,15 +143,13 @@ def _shown(image: ClusterImage) -> tuple[object, ...]:
 
 def _changed_topics(before: ClusterImage, now: ClusterImage) -> set[str]:
     """Return the topics that are new, gone, or look different to a client."""
-    if before.topics is now.topics:
-        return set()
-    changed = {name for name in before.topics if name not in now.topics}
-    for name, topic in now.topics.items():
-        old = before.topics.get(name)
-        # Images share what did not change, so that this is all there is to do for most.
-        if old is not topic and (old is None or not _look_alike(old, topic)):
-            changed.add(name)
-    return changed
+    return {
+        name
+        for name in changed_keys(before.topics, now.topics)
+        if name not in before.topics
+        or name not in now.topics
+        or not _look_alike(before.topics[name], now.topics[name])
+    }
 
 
 def _look_alike(old: TopicImage, new: TopicImage) -> bool:

@@ -23,8 +23,9 @@ match, the longest applies. Clients that may not write to a topic cannot use up 
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Final
+from typing import Final, TypeVar
 
 from ottla.cluster.api.services import ClientByteRate, ClientRate
 from ottla.cluster.metadata_cache import MetadataCache
@@ -41,12 +42,15 @@ from ottla.model.quotas import (
     PRODUCER_BYTE_RATE,
     REQUEST_PERCENTAGE,
 )
+from ottla.model.shared_map import changed_keys
 from ottla.runtime.clock import Clock
 from ottla.security.peer import spellings_of
 
 _MICROSECONDS_PER_PERCENT: Final = 10_000
 """In a second."""
 
+K = TypeVar("K")
+V = TypeVar("V")
 Quotas = Mapping[QuotaEntity, Mapping[str, float]]
 
 
@@ -60,23 +64,43 @@ def quota_for(quotas: Quotas, user: str, client_id: str, key: str) -> Quota | No
 
 
 class _KnownQuotas:
-    """What was looked up in the quotas of one moment."""
+    """Indexes of the quotas, and what was looked up since their last change."""
 
-    def __init__(self, quotas: Quotas) -> None:
-        self.quotas = quotas
+    def __init__(self) -> None:
+        self.quotas: Quotas = {}
+        self.is_empty = True
+        self.limit_time = False
         self._of_clients: dict[tuple[str, str, str], Quota | None] = {}
-        prefixes = [entity.topic_prefix for entity in quotas if entity.topic_prefix is not None]
-        self._prefixes = sorted(prefixes, key=len, reverse=True)
-        self._of_addresses: dict[str, float] = {}
-        for entity, values in quotas.items():
-            if entity.ip is not None and (rate := values.get(CONNECTION_CREATION_RATE)) is not None:
+        self._prefixes: dict[str, QuotaEntity] = {}
+        self._prefix_counts: Counter[int] = Counter()
+        self._prefix_lengths: list[int] = []
+        """The longest first."""
+        self._of_addresses: dict[str, dict[QuotaEntity, float]] = {}
+        """By canonical address, the rate of each of its spellings."""
+        self._time_limit_count = 0
+
+    def follow(self, quotas: Quotas) -> None:
+        """Use these quotas from now on."""
+        before, self.quotas = self.quotas, quotas
+        for entity in changed_keys(before, quotas):
+            old, new = before.get(entity, {}), quotas.get(entity, {})
+            self._time_limit_count += (REQUEST_PERCENTAGE in new) - (REQUEST_PERCENTAGE in old)
+            if entity.topic_prefix is not None:
+                self._prefix_counts[len(entity.topic_prefix)] += bool(new) - bool(old)
+                _put(self._prefixes, entity.topic_prefix, entity if new else None)
+            if entity.ip is not None:
                 address = canonical_host(entity.ip)
-                self._of_addresses[address] = min(rate, self._of_addresses.get(address, rate))
-        self.limit_time = any(REQUEST_PERCENTAGE in of_entity for of_entity in quotas.values())
+                rates = self._of_addresses.get(address, {})
+                _put(rates, entity, new.get(CONNECTION_CREATION_RATE))
+                _put(self._of_addresses, address, rates or None)
+        self._prefix_lengths = sorted(+self._prefix_counts, reverse=True)
+        self.is_empty = not quotas
+        self.limit_time = self._time_limit_count > 0
+        self._of_clients.clear()
 
     def of_client(self, user: str, client_id: str, key: str) -> Quota | None:
         """Return a client's quota; quick for those that were asked for before."""
-        if not self.quotas:
+        if self.is_empty:
             return None
         # A longer one has no quota by its own name, and would take memory wherever it is counted.
         asked = user, client_id[:QUOTA_NAME_CHARACTERS_MAX], key
@@ -100,16 +124,22 @@ class _KnownQuotas:
         if not self._of_addresses:
             return None
         address = canonical_host(host)
-        rate = self._of_addresses.get(address, self._of_addresses.get(DEFAULT_ENTITY))
-        return None if rate is None else Quota(rate, QuotaEntity(ip=address))
+        rates = self._of_addresses.get(address, self._of_addresses.get(DEFAULT_ENTITY))
+        return None if rates is None else Quota(min(rates.values()), QuotaEntity(ip=address))
 
     def _of_topic(self, topic: str, key: str) -> Quota | None:
-        for prefix in self._prefixes:
-            if topic.startswith(prefix):
-                entity = QuotaEntity(topic_prefix=prefix)
+        for length in self._prefix_lengths:
+            if (entity := self._prefixes.get(topic[:length])) is not None:
                 rate = self.quotas[entity].get(key)
                 return None if rate is None else Quota(rate, entity)
         return None
+
+
+def _put(items: dict[K, V], key: K, value: V | None) -> None:
+    if value is None:
+        items.pop(key, None)
+    else:
+        items[key] = value
 
 
 class BrokerQuotasService:
@@ -128,7 +158,7 @@ class BrokerQuotasService:
         self._may_write = may_write
         self._clock = clock
         self._window_ms = windows.size_ms
-        self._known = _KnownQuotas({})
+        self._known = _KnownQuotas()
         self._produced = ClientRates(windows)
         self._consumed = ClientRates(windows)
         self._worked = ClientRates(windows)
@@ -179,7 +209,7 @@ class BrokerQuotasService:
         self, user: str, client_id: str, topics: Iterable[str], key: str, rates: ClientRates
     ) -> ClientByteRate | None:
         known = self._known_quotas()
-        if not known.quotas:
+        if known.is_empty:
             return None
         quota = known.of_client(user, client_id, key)
         of_topics = known.of_topics(topics, key)
@@ -191,7 +221,7 @@ class BrokerQuotasService:
         """Return the quotas that hold now."""
         quotas = self._metadata.image.client_quotas
         if quotas is not self._known.quotas:
-            self._known = _KnownQuotas(quotas)
+            self._known.follow(quotas)
         return self._known
 
 

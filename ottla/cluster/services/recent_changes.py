@@ -16,6 +16,7 @@ from ottla.cluster.metadata_cache import MetadataCache
 from ottla.model.administration import ChangeKind, RecentChange
 from ottla.model.ids import NO_BROKER, NO_METADATA
 from ottla.model.image import ClusterImage, PartitionImage, TopicImage
+from ottla.model.shared_map import changed_keys
 
 RECENT_CHANGES_INTERVAL_MS: Final = 1_000
 """Metadata changes within this interval are recorded as one, because a broker failure moves the
@@ -109,12 +110,10 @@ def _changes_of_topics(
     before: Mapping[str, TopicImage], after: Mapping[str, TopicImage], at_ms: int
 ) -> Iterator[RecentChange]:
     counted: _Counted = {}
-    for name in before:
-        if name not in after:
+    for name in changed_keys(before, after):
+        old, topic = before.get(name), after.get(name)
+        if topic is None:
             _count(counted, ChangeKind.TOPICS_DELETED, name, len(before[name].partitions))
-    for name, topic in after.items():
-        old = before.get(name)
-        if old is topic:  # images share what did not change: so it is for most
             continue
         if old is None or old.topic_id != topic.topic_id:
             _count(counted, ChangeKind.TOPICS_CREATED, name, len(topic.partitions))

@@ -97,13 +97,13 @@ class ReplicaDescription:
         return self._replicas.partitions_max
 
     async def describe_log_directories(
-        self, *, with_partitions: bool = True
+        self, *, with_partitions: bool = True, only: Collection[TopicPartition] | None = None
     ) -> tuple[LogDirectory, ...]:
-        """Describe the directory with all partitions in it, or without them."""
+        """Describe the directory with all partitions in it, with ``only`` some, or without them."""
         partitions, contents = [], None
         if with_partitions:
             contents = await self._contents()
-            partitions = [self._describe(each) async for each in self._hosted()]
+            partitions = [self._describe(each) async for each in self._hosted(only)]
         usable_bytes, total_bytes = self._space()
         return (
             LogDirectory(
@@ -163,10 +163,12 @@ class ReplicaDescription:
         archive = self._archive_of(partition)
         return _described(partition, self._directory.compaction, archive, size_limit)
 
-    async def _hosted(self) -> AsyncIterator[Partition]:
+    async def _hosted(
+        self, only: Collection[TopicPartition] | None = None
+    ) -> AsyncIterator[Partition]:
         """Yield the partitions by name and in turns, except those that are removed meanwhile."""
         await give_way()
-        async for name in paced(sorted(self._replicas.partitions)):
+        async for name in paced(sorted(self._replicas.partitions if only is None else only)):
             if (partition := self._replicas.partitions.get(name)) is not None:
                 yield partition
 

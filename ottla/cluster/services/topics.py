@@ -48,6 +48,7 @@ from ottla.model.limits import (
     PARTITIONS_PER_TOPIC_MAX,
     TOPICS_PER_REQUEST_MAX,
 )
+from ottla.model.shared_map import changed_keys
 from ottla.model.topic_names import INTERNAL_TOPICS, check_topic_name
 from ottla.runtime.computed import Computed
 
@@ -69,6 +70,10 @@ class BrokerTopicsService:
         self._metadata = metadata
         self._hosted = hosted
         self._describe_deletion = describe_deletion
+        self._counted: Mapping[str, TopicImage] = {}
+        self._replica_count = 0
+        """The replicas of all partitions of the topics that were counted."""
+        metadata.subscribe(self._count_replicas)
 
     async def create_topics(
         self, topics: Sequence[NewTopic], *, validate_only: bool, timeout_ms: int
@@ -186,7 +191,8 @@ class BrokerTopicsService:
         image = self._metadata.image
         brokers = max(1, len(image.brokers))
         most = brokers * self._hosted.partitions_max
-        held = sum(len(p.replicas) for topic in image.topics.values() for p in topic.partitions)
+        self._count_replicas(image)
+        held = self._replica_count
         if held + new <= most:
             return None
         return PolicyViolationError(
@@ -194,6 +200,11 @@ class BrokerTopicsService:
             f"brokers ({brokers}) can hold only {most}; add a broker, delete topics, or raise the "
             "limit of open files (`ulimit -n`) if it is low"
         )
+
+    def _count_replicas(self, image: ClusterImage) -> None:
+        before, self._counted = self._counted, image.topics
+        for name in changed_keys(before, image.topics):
+            self._replica_count += _replicas(image.topics.get(name)) - _replicas(before.get(name))
 
     def _new_replicas(self, topics: Sequence[NewPartitions]) -> int:
         """Count the replicas that come when topics grow."""
@@ -270,6 +281,10 @@ def why_unknown(name: str) -> InvalidTopicError | UnknownTopicOrPartitionError:
     return UnknownTopicOrPartitionError(
         f"there is no topic {name!r}; `ottla topic list` shows the existing topics"
     )
+
+
+def _replicas(topic: TopicImage | None) -> int:
+    return 0 if topic is None else sum(len(partition.replicas) for partition in topic.partitions)
 
 
 def _replicas_at_least(topic: NewTopic) -> int:

@@ -46,7 +46,9 @@ from ottla.model.acls import Operation, Resource, ResourceType
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.metadata_levels import COMMIT_EPOCHS
+from ottla.model.multimap import MultiMap
 from ottla.model.share_delivery import AcknowledgeType
+from ottla.model.shared_map import changed_keys
 from ottla.record import subscription_ids as ids
 from ottla.record.records import Record
 from ottla.runtime.deadline_timer import DeadlineTimer
@@ -98,6 +100,7 @@ class BrokerSubscribeService:
         """``shared`` gets the function that subscriptions call when they end."""
         self._host = host
         self._shared = shared(self._ended)
+        self._by_topic: MultiMap[str, BaseSubscription] = MultiMap()
         self._open: dict[BaseSubscription, int] = {}
         self._partition_count = 0
         self._grouped: dict[str, GroupSubscription[Any]] = {}
@@ -157,6 +160,7 @@ class BrokerSubscribeService:
             )
         subscription = self._of_kind(request, topic)
         self._open[subscription], self._partition_count = len(topic.partitions), count
+        self._by_topic.add(topic.name, subscription)
         self._timer.ring_by(subscription.opened_at_ms + _CHECK_INTERVAL_MS)
         return subscription
 
@@ -176,6 +180,7 @@ class BrokerSubscribeService:
 
     def _ended(self, subscription: BaseSubscription) -> None:
         self._partition_count -= self._open.pop(subscription)
+        self._by_topic.discard(subscription.topic.name, subscription)
         if isinstance(subscription, GroupSubscription):
             del self._grouped[subscription.id]
 
@@ -193,9 +198,11 @@ class BrokerSubscribeService:
         if _is_fenced(before, self._host.broker_id) or _is_fenced(image, self._host.broker_id):
             for member in list(self._grouped.values()):
                 member.end(_isolated())
-        if image.acls is before.acls and image.topics is before.topics:
-            return
-        for subscription in list(self._open):
+        if image.acls is before.acls:
+            concerned = self._by_topic.of(changed_keys(before.topics, image.topics))
+        else:
+            concerned = list(self._open)
+        for subscription in concerned:
             known = subscription.topic
             topic = image.topics.get(known.name)
             try:

@@ -48,6 +48,7 @@ from ottla.coordinator.classic.member import PER_MEMBER_BYTES, ClassicMember
 from ottla.coordinator.classic.members import ClassicMembers
 from ottla.coordinator.classic.subscription import CONSUMER_PROTOCOL_TYPE, subscribed_topics
 from ottla.coordinator.effects import Effects, GroupRecord, Token
+from ottla.coordinator.interests import NO_INTERESTS, Interests
 from ottla.coordinator.records import StoredGroup, group_record, group_tombstone, read_group
 from ottla.coordinator.requests import Joined, JoinedMember, Synced
 from ottla.coordinator.stored_time import Correction, StoredTime
@@ -148,6 +149,11 @@ class ClassicGroup:
         expected = len(self.members.pending) * PER_MEMBER_BYTES
         stored = 0 if self.stored is None else len(self.stored.value or b"")
         return self.members.bytes_held + expected + stored
+
+    @property
+    def interests(self) -> Interests:
+        """The topics that its members subscribe to, as far as they are known."""
+        return self.topics or NO_INTERESTS
 
     @property
     def is_of_consumers(self) -> bool:

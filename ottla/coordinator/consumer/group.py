@@ -45,6 +45,7 @@ from ottla.coordinator.consumer.records import ReplayedGroup, group_tombstones
 from ottla.coordinator.consumer.state import ConsumerGroupState
 from ottla.coordinator.consumer.subscriptions import check_expression
 from ottla.coordinator.effects import Effects, GroupRecord
+from ottla.coordinator.interests import Interests
 from ottla.coordinator.requests import (
     NO_GENERATION,
     CommitOffsets,
@@ -281,6 +282,11 @@ class ConsumerGroup:
         """Return whether a member subscribes to a topic."""
         return self._state.subscriptions.is_subscribed_to(topic)
 
+    @property
+    def interests(self) -> Interests:
+        """The topics whose changes concern the group."""
+        return self._state.subscriptions.interests
+
     def means(self, topic: str) -> bool:
         """Return the same for a topic that the group may not have looked at yet."""
         return self._state.subscriptions.means(topic, self._members)
@@ -308,6 +314,10 @@ class ConsumerGroup:
     def image_changed(self, image: ClusterImage, now_ms: int) -> None:
         """Note a later image. It is looked at a moment later, once for many changes."""
         self._state.image_changed(image, now_ms)
+
+    def catch_up(self, image: ClusterImage) -> None:
+        """Take an image whose differences do not concern the group."""
+        self._state.catch_up(image)
 
     def deadline_ms(self) -> int | None:
         """Return when :meth:`tick` has something to do."""

@@ -23,6 +23,7 @@ from ottla.coordinator.consumer.members import ConsumerMembers
 from ottla.coordinator.consumer.subscriptions import Subscriptions, TopicExpression
 from ottla.coordinator.consumer.target_assignment import divide
 from ottla.coordinator.effects import Effects, GroupRecord
+from ottla.coordinator.interests import EVERY_TOPIC
 from ottla.coordinator.requests import ConsumerJoin, TopicAccess
 from ottla.coordinator.subscription_members import is_orphaned
 from ottla.coordinator.timers import Timers
@@ -311,6 +312,13 @@ class ConsumerGroupState:
             self.subscriptions.move_to(image)
         elif changed and self.topics_due_ms is None:
             self.topics_due_ms = now_ms + CONSUMER_TOPIC_CHANGES_DELAY_MS
+
+    def catch_up(self, image: ClusterImage) -> None:
+        """Take an image whose differences do not concern the group."""
+        if image is not self._image:
+            self._image = image
+            if self.topics_due_ms is None and EVERY_TOPIC not in self.subscriptions.interests:
+                self.subscriptions.move_to(image)
 
     def _expire_orphans(self, now_ms: int) -> None:
         for member in self.members:

@@ -24,10 +24,12 @@ from msgspec import Struct
 
 from ottla.coordinator.consumer.member import ConsumerMember, MemberProfile
 from ottla.coordinator.consumer.topic_expressions import TopicPattern
+from ottla.coordinator.interests import EVERY_TOPIC, Interests
 from ottla.model.errors import InvalidRegularExpressionError
 from ottla.model.ids import TopicId
 from ottla.model.image import ClusterImage
 from ottla.model.limits import TOPIC_EXPRESSIONS_PER_GROUP_MAX
+from ottla.model.shared_map import changed_keys
 from ottla.model.topic_names import INTERNAL_TOPICS
 
 _INTERNAL_PREFIX: Final = "__"
@@ -90,14 +92,23 @@ class Subscriptions:
         self._expressions: dict[str, _Subscribed] = {}
         self._topic_ids: dict[tuple[frozenset[str], str, frozenset[str]], frozenset[TopicId]] = {}
         """By names, expression and hidden topics: many members subscribe to the same."""
+        self._interests: Interests | None = None
 
     @property
     def image(self) -> ClusterImage:
         """What everything here is as of."""
         return self._image
 
+    @property
+    def interests(self) -> Interests:
+        """The topics whose changes concern the group."""
+        if self._interests is None:
+            self._interests = frozenset([*self._names, *[EVERY_TOPIC] * bool(self._expressions)])
+        return self._interests
+
     def add(self, profile: MemberProfile) -> TopicExpression | None:
         """Count a member's subscription; return its expression if it is new to the group."""
+        self._interests = None
         self._names.update(profile.topic_names)
         pattern = profile.topic_expression
         if not pattern:
@@ -112,6 +123,7 @@ class Subscriptions:
 
     def remove(self, profile: MemberProfile) -> str | None:
         """Do not count a subscription any more; return its expression if no member has it now."""
+        self._interests = None
         for name in profile.topic_names:
             self._names[name] -= 1
             if not self._names[name]:
@@ -140,8 +152,9 @@ class Subscriptions:
         self._topic_ids = {}
         if not self._expressions:
             return []
-        new = image.topics.keys() - before.topics.keys()
-        gone = frozenset(before.topics.keys() - image.topics.keys())
+        changed = changed_keys(before.topics, image.topics)
+        new = [name for name in changed if name not in before.topics]
+        gone = frozenset(name for name in changed if name not in image.topics)
         if not new and not gone:
             return []
         return [

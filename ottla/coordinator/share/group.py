@@ -18,6 +18,7 @@ from msgspec import Struct
 
 from ottla.config.share_settings import ShareSettings
 from ottla.coordinator.effects import Effects, GroupRecord
+from ottla.coordinator.interests import NO_INTERESTS, Interests
 from ottla.coordinator.requests import ConsumerHeartbeatResult, ConsumerJoin
 from ottla.coordinator.share.partition_state import PartitionState
 from ottla.coordinator.share.requests import (
@@ -71,11 +72,13 @@ class ShareGroup:
         self.partitions: Final[dict[SharePartitionId, PartitionState]] = {}
         self._broker_settings = settings
         self._image = image
-        self._settings = settings.of_group(image.group_configs.get(group_id, {}))
+        self._own_configs = image.group_configs.get(group_id, {})
+        self._settings = settings.of_group(self._own_configs)
         self._epoch = 0
         self._members: dict[str, ShareMember] = {}
         self._member_bytes = 0
         self._sessions: Timers[str] = Timers()
+        self._interests: Interests | None = None
 
     def __repr__(self) -> str:
         return f"<ShareGroup {self.group_id!r}, {len(self._members)} members>"
@@ -95,7 +98,7 @@ class ShareGroup:
         """Whether it has no members, progress or settings, so that removing it loses nothing."""
         return (
             self.is_empty
-            and self.group_id not in self._image.group_configs
+            and not self._own_configs
             and not any(each.has_started for each in self.partitions.values())
         )
 
@@ -118,6 +121,14 @@ class ShareGroup:
     def bytes_per_partition(self) -> int:
         """The approximate memory that state in one more partition takes."""
         return _PARTITION_BYTES + len(self.group_id)
+
+    @property
+    def interests(self) -> Interests:
+        """The topics that its members subscribe to, and those in which it has state."""
+        if self._interests is None:
+            names = (member.profile.subscribed_topic_names for member in self._members.values())
+            self._interests = NO_INTERESTS.union(*names, (one.topic_id for one in self.partitions))
+        return self._interests
 
     def is_subscribed_to(self, topic: str) -> bool:
         """Return whether a member subscribes to a topic."""
@@ -177,6 +188,8 @@ class ShareGroup:
             check_room(more)
             self._member_bytes += more
             member.profile = profile
+            if known is not None or not self.interests.issuperset(profile.subscribed_topic_names):
+                self._interests = None
             self._members[member_id] = member
             effects.records.append(self._profile_record(member_id, member))
         counts = self._partition_counts(member)
@@ -202,9 +215,12 @@ class ShareGroup:
 
     def image_changed(self, image: ClusterImage) -> None:
         """Use the topics and group settings of ``image`` from now on."""
-        if image.group_configs is not self._image.group_configs:
-            own = image.group_configs.get(self.group_id, {})
-            self._settings = self._broker_settings.of_group(own)
+        self._own_configs = image.group_configs.get(self.group_id, {})
+        self._settings = self._broker_settings.of_group(self._own_configs)
+        self._image = image
+
+    def catch_up(self, image: ClusterImage) -> None:
+        """Take an image whose differences do not concern the group."""
         self._image = image
 
     def deadline_ms(self) -> int | None:
@@ -244,6 +260,7 @@ class ShareGroup:
 
     def _remove(self, member_id: str, effects: Effects) -> None:
         member = self._members.pop(member_id)
+        self._interests = None
         self._member_bytes -= _bytes_of(member_id, member.profile)
         self._sessions.cancel(member_id)
         effects.records += member_tombstones(self.group_id, member_id)
@@ -255,10 +272,17 @@ class ShareGroup:
 
     # --- Partitions ---
 
+    def put(self, partition: SharePartitionId, state: PartitionState) -> None:
+        """Keep the state of a partition."""
+        if self._interests is not None and partition.topic_id not in self._interests:
+            self._interests = None
+        self.partitions[partition] = state
+
     def discard(self, partitions: Iterable[SharePartitionId], effects: Effects) -> None:
         """Delete the state of partitions."""
         for partition in list(partitions):
             effects.records += self.partitions.pop(partition).tombstones()
+            self._interests = None
 
     # --- The log ---
 
@@ -266,6 +290,7 @@ class ShareGroup:
         """Take over the stored members, whose sessions start again."""
         self._epoch = epoch
         self._members = dict(members)
+        self._interests = None
         for member_id, member in members.items():
             self._member_bytes += _bytes_of(member_id, member.profile)
             self._sessions.set(member_id, now_ms + self._settings.session_timeout_ms)

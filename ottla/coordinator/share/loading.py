@@ -92,7 +92,7 @@ class ShareLoading:
             for partition, slots in stored.slots.items():
                 state = PartitionState(group_id, partition)
                 if state.restore(slots) and stored.epoch:
-                    group.partitions[partition] = state
+                    group.put(partition, state)
                 elif slots:
                     effects.records += state.tombstones()
             if stored.epoch:

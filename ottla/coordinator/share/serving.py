@@ -13,7 +13,7 @@ A new partition of a topic that a group reads starts at offset 0, for the reason
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any, Final
 
@@ -124,11 +124,18 @@ class ShareServing:
             yield self._epoch_record()
 
     def image_changed(
-        self, image: ClusterImage, new: Mapping[str, range], now_ms: int, effects: Effects
+        self,
+        image: ClusterImage,
+        concerned: Iterable[str],
+        new: Mapping[str, range],
+        now_ms: int,
+        effects: Effects,
     ) -> None:
-        """Follow the cluster; ``new`` has the new partitions by topic."""
+        """Follow the cluster in the ``concerned`` groups; ``new`` has new partitions by topic."""
         before, self._image = self._image, image
-        for group in self._groups.shares():
+        for group in map(self._groups.share, concerned):
+            if group is None:
+                continue
             group.image_changed(image)
             if before.topic_names is not image.topic_names:
                 self._forget_deleted_topics(group, effects)
@@ -219,7 +226,7 @@ class ShareServing:
             if state.is_new_read(read.leader_epoch, *reader):
                 state_epoch = self._next_state_epoch(effects)
                 effects.records.append(state.fence(state_epoch, read, *reader))
-                group.partitions[read.partition] = state
+                group.put(read.partition, state)
         except OttlaError as error:
             return error
         return replace(state.state(), members=group.subscribers(name))
@@ -290,7 +297,7 @@ class ShareServing:
         state_epoch = self._next_state_epoch(effects)
         partition = self._image.topics[topic_partition.topic].partitions[topic_partition.partition]
         effects.records.append(state.reset(state_epoch, offset, partition.leader_epoch))
-        group.partitions[self._id_of(topic_partition)] = state
+        group.put(self._id_of(topic_partition), state)
         return None
 
     def _delete_offsets(self, group: ShareGroup, name: str, effects: Effects) -> OttlaError | None:

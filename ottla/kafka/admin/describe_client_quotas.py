@@ -6,7 +6,7 @@ mode, a matching entity has these types and no others.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from ottla.cluster.api.services import Services
@@ -14,6 +14,9 @@ from ottla.kafka.admin.quota_entities import IP, KINDS, pairs_of
 from ottla.kafka.handling import Api, RequestContext
 from ottla.model.acls import CLUSTER, Operation
 from ottla.model.errors import InvalidRequestError, OttlaError, UnsupportedVersionError
+from ottla.model.image import QuotaEntity
+from ottla.model.multimap import MultiMap
+from ottla.model.shared_map import changed_keys
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.describe_client_quotas import (
     ComponentData,
@@ -37,6 +40,9 @@ class DescribeClientQuotasHandler:
     def __init__(self, services: Services) -> None:
         self._access = services.access
         self._cluster = services.cluster
+        self._quotas: Mapping[QuotaEntity, Mapping[str, float]] = {}
+        self._entities: MultiMap[tuple[str, str | None], QuotaEntity] = MultiMap()
+        """Those of ``_quotas``, by each of their pairs of a type and a name."""
 
     async def __call__(
         self, _context: RequestContext, request: DescribeClientQuotasRequest
@@ -47,6 +53,7 @@ class DescribeClientQuotasHandler:
             _check_filter(request.components)
         except OttlaError as error:
             return DescribeClientQuotasResponse(error_code=error.code, error_message=str(error))
+        quotas = self._cluster.image.client_quotas
         return DescribeClientQuotasResponse(
             entries=[
                 EntryData(
@@ -54,12 +61,29 @@ class DescribeClientQuotasHandler:
                         EntityData(entity_type=kind, entity_name=name)
                         for kind, name in pairs_of(entity)
                     ],
-                    values=[ValueData(key=key, value=value) for key, value in quotas.items()],
+                    values=[
+                        ValueData(key=key, value=value) for key, value in quotas[entity].items()
+                    ],
                 )
-                for entity, quotas in self._cluster.image.client_quotas.items()
+                for entity in self._candidates(quotas, request.components)
                 if _passes(dict(pairs_of(entity)), request)
             ]
         )
+
+    def _candidates(
+        self, quotas: Mapping[QuotaEntity, Mapping[str, float]], components: list[ComponentData]
+    ) -> Iterable[QuotaEntity]:
+        named = [(each.entity_type, each.match) for each in components if each.match_type != _ANY]
+        if not named:
+            return quotas
+        before, self._quotas = self._quotas, quotas
+        for entity in changed_keys(before, quotas):
+            for pair in pairs_of(entity):
+                if entity in quotas:
+                    self._entities.add(pair, entity)
+                else:
+                    self._entities.discard(pair, entity)
+        return min((self._entities.of([pair]) for pair in named), key=len)
 
 
 def _passes(names: _Names, request: DescribeClientQuotasRequest) -> bool:

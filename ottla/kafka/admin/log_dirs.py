@@ -57,12 +57,8 @@ class DescribeLogDirsHandler:
                 for topic in request.topics
                 for partition in topic.partitions
             }
-        return DescribeLogDirsResponse(
-            results=[
-                _directory(directory, wanted)
-                for directory in (await self._cluster.describe_broker()).log_directories
-            ]
-        )
+        broker = await self._cluster.describe_broker(only=wanted)
+        return DescribeLogDirsResponse(results=list(map(_directory, broker.log_directories)))
 
 
 class AlterReplicaLogDirsHandler:
@@ -76,16 +72,17 @@ class AlterReplicaLogDirsHandler:
         self, _context: RequestContext, request: AlterReplicaLogDirsRequest
     ) -> AlterReplicaLogDirsResponse:
         """Move nothing, and say of each partition whether it is where it is asked to be."""
+        named = [
+            TopicPartition(topic.name, partition)
+            for requested in request.dirs
+            for topic in requested.topics
+            for partition in topic.partitions
+        ]
         try:
             self._access.check(Operation.ALTER, CLUSTER)
-            broker = await self._cluster.describe_broker()
+            broker = await self._cluster.describe_broker(only=set(named))
         except ClusterAuthorizationError as error:
-            return _response(
-                (TopicPartition(topic.name, partition), error.code)
-                for requested in request.dirs
-                for topic in requested.topics
-                for partition in topic.partitions
-            )
+            return _response((each, error.code) for each in named)
         directories = {directory.path: directory for directory in broker.log_directories}
         here = {
             partition.topic_partition
@@ -136,9 +133,7 @@ def _code_of_move(
     return 0 if topic_partition in here else ReplicaNotAvailableError.code
 
 
-def _directory(
-    directory: LogDirectory, wanted: Collection[TopicPartition] | None
-) -> DescribeLogDirsResult:
+def _directory(directory: LogDirectory) -> DescribeLogDirsResult:
     result = DescribeLogDirsResult(
         log_dir=directory.path,
         total_bytes=directory.total_bytes,
@@ -149,22 +144,21 @@ def _directory(
         return result
     result.topics = [
         DescribeLogDirsTopic(name=name, partitions=[partition for _, partition in of_topic])
-        for name, of_topic in by_topic(_partitions(directory, wanted)).items()
+        for name, of_topic in by_topic(_partitions(directory)).items()
     ]
     return result
 
 
 def _partitions(
-    directory: LogDirectory, wanted: Collection[TopicPartition] | None
+    directory: LogDirectory,
 ) -> Iterator[tuple[TopicPartition, DescribeLogDirsPartition]]:
     for hosted in directory.partitions:
         name = hosted.topic_partition
-        if wanted is None or name in wanted:
-            yield (
-                name,
-                DescribeLogDirsPartition(
-                    partition_index=name.partition,
-                    partition_size=hosted.size_bytes,
-                    offset_lag=max(0, hosted.high_watermark - hosted.log_end_offset),
-                ),
-            )
+        yield (
+            name,
+            DescribeLogDirsPartition(
+                partition_index=name.partition,
+                partition_size=hosted.size_bytes,
+                offset_lag=max(0, hosted.high_watermark - hosted.log_end_offset),
+            ),
+        )

@@ -12,8 +12,9 @@ from typing import Final, NamedTuple
 
 from ottla.kafka.metadata.reachable_brokers import ReachableBrokers
 from ottla.model.errors import LeaderNotAvailableError, ReplicaNotAvailableError
-from ottla.model.ids import NO_BROKER, BrokerId
+from ottla.model.ids import NO_BROKER, BrokerId, TopicId
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
+from ottla.model.shared_map import removed_keys
 from ottla.wire.messages.metadata import MetadataResponsePartition
 from ottla.wire.writer import ConstantList
 
@@ -33,7 +34,8 @@ class TopicPartitions:
 
     def __init__(self) -> None:
         self._brokers: Mapping[BrokerId, BrokerImage] = {}
-        self._topics: Mapping[str, TopicImage] = {}
+        self._topic_names: Mapping[TopicId, str] = {}
+        """Of all topics; an image's ``topics`` are only those that its caller may see."""
         self._kept: dict[_View, dict[str, tuple[TopicImage, list[MetadataResponsePartition]]]] = {}
 
     def of(
@@ -58,11 +60,11 @@ class TopicPartitions:
         if image.brokers is not self._brokers:
             self._kept.clear()
             self._brokers = image.brokers
-        elif image.topics is not self._topics:
-            for kept in self._kept.values():
-                for name in kept.keys() - image.topics.keys():
-                    del kept[name]
-        self._topics = image.topics
+        elif self._kept:
+            for topic_id in removed_keys(self._topic_names, image.topic_names):
+                for kept in self._kept.values():
+                    kept.pop(self._topic_names[topic_id], None)
+        self._topic_names = image.topic_names
 
 
 def _answered_like(version: int) -> int:

@@ -48,7 +48,7 @@ class DescribeUserScramCredentialsHandler:
     ) -> DescribeUserScramCredentialsResponse:
         """Describe the users named, or all that have passwords."""
         try:
-            users = self._access.list_users()
+            users = self._access.list_users({each.name for each in request.users or ()})
         except OttlaError as error:
             return DescribeUserScramCredentialsResponse(
                 error_code=error.code,

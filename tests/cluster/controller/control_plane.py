@@ -260,7 +260,9 @@ class Hosted:
     def transferred(self) -> tuple[int, int]:
         return 0, 0
 
-    async def describe_log_directories(self, *, with_partitions: bool = True) -> list[LogDirectory]:
+    async def describe_log_directories(
+        self, *, with_partitions: bool = True, only=None
+    ) -> list[LogDirectory]:
         return self.directories
 
 

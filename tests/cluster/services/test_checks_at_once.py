@@ -73,7 +73,7 @@ async def test_batch_that_has_the_codec_of_its_topic_is_appended_at_once(world):
 
 async def test_only_an_unknown_schema_id_needs_a_task(world):
     await world.alter_topic("web", schema_id_required="value")
-    users = SimpleNamespace(find=lambda schema_id: {"web-value"} if schema_id == 1 else None)
+    users = SimpleNamespace(get=lambda schema_id: {"web-value"} if schema_id == 1 else None)
     image = replace(world.image, registry=SimpleNamespace(users=users))
     service = service_of(world, catch_up=SimpleNamespace(image=image))
 

@@ -108,7 +108,7 @@ async def test_unknown_schema_id_is_checked_again_with_the_latest_metadata(
         if outcome == "no controller":
             raise RequestTimedOutError
         if outcome == "registered":
-            users = SimpleNamespace(find=lambda _: {"web-value"})
+            users = SimpleNamespace(get=lambda _: {"web-value"})
             catch_up.image = replace(world.image, registry=SimpleNamespace(users=users))
 
     await world.alter_topic("web", schema_id_required="value")
