@@ -466,6 +466,7 @@ ROWS: Final = {
                 demoted_for("processor"),
             ),
         ),
+        Signal("Load", "ottla_broker_load_ratio{$job}", unit="percentunit"),
         Signal(
             "Event loop busy",
             _rate("ottla_event_loop_busy_seconds_total{$job}", "instance"),
