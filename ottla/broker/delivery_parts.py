@@ -40,6 +40,7 @@ def wire_delivery(parts: BrokerParts, config: BrokerConfig, gate: Gate) -> Broke
             remove_later=parts.maintenance.remove_later,
         ),
         windows=WindowCache(memory_budget().share_cache_bytes),
+        unfinished_bytes_max=memory_budget().unfinished_bytes,
         threads=parts.readers,
         store=parts.coordinators.share_state,
         forwarder=parts.forwarding.forwarder,

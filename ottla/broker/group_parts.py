@@ -33,6 +33,7 @@ from ottla.cluster.rpc.unread import UnreadRecordsServicer, find_unread_remotely
 from ottla.cluster.services.transaction_verification import TransactionVerifier
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
+from ottla.coordinator.memory import CoordinatorMemory
 from ottla.coordinator.new_partitions import TopicGrowth
 from ottla.coordinator.shard import GroupShard
 from ottla.model.ids import BrokerId
@@ -52,6 +53,7 @@ def wire_groups(
     lease: Lease,
     catch_up: MetadataCatchUp,
     confirmed: ConfirmedSettings,
+    memory: CoordinatorMemory,
     machine: type[GroupShard] = GroupShard,
 ) -> GroupShards:
     """Make what coordinates groups while it runs."""
@@ -68,6 +70,7 @@ def wire_groups(
                 settings,
                 new_member_id=new_member_id,
                 growth=TopicGrowth(),
+                memory=memory,
                 confirmed_retention_ms=lambda: (
                     60_000 * confirmed.number("offsets.retention.minutes")
                 ),

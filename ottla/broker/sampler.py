@@ -75,6 +75,7 @@ class BrokerSampler:
         )
         return replace(
             await parts.description.sample(image),
+            coordinator_memory_share=parts.coordinators.memory.used_share,
             failed_compactions=parts.compactor.failed_count,
             cluster=self._cluster(image),
             groups=groups,

@@ -41,6 +41,7 @@ from ottla.cluster.transactions.service import BrokerTransactionsService
 from ottla.cluster.transactions.shard import HostedTransactions
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
+from ottla.coordinator.memory import CoordinatorMemory
 from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.model.ids import BrokerId
 from ottla.model.image import BrokerImage
@@ -74,6 +75,7 @@ def wire_transactions(
     producer_ids: ProducerIdsService,
     log_context: GroupLogContext,
     address_of: Callable[[BrokerImage], Address],
+    memory: CoordinatorMemory,
     machine: type[TransactionShard] = TransactionShard,
 ) -> TransactionParts:
     """Make what coordinates transactions, and what ends them in this broker's partitions."""
@@ -106,7 +108,7 @@ def wire_transactions(
 
     writer = MarkerWriter(metadata, markers_at=markers_at, clock=clock)
     expiration_ms = partial(control.settings.number, "transactional.id.expiration.ms")
-    new_machine = partial(machine, config.transactions.coordinator, expiration_ms)
+    new_machine = partial(machine, config.transactions.coordinator, expiration_ms, memory)
     shards = _shards(config, control, replicas, log_context, writer, new_machine=new_machine)
     service = BrokerTransactionsService(
         shards,

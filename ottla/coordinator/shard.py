@@ -39,6 +39,7 @@ from ottla.coordinator.expiry import EXPIRED_OFFSETS_PER_TICK_MAX, ExpirySweep, 
 from ottla.coordinator.group_table import GroupTable
 from ottla.coordinator.loading import ShardLoading
 from ottla.coordinator.losses import Losses, UpdateLosses
+from ottla.coordinator.memory import CoordinatorMemory
 from ottla.coordinator.new_partitions import SEEN_KEY, NewPartitions, TopicGrowth
 from ottla.coordinator.offsets import CommittedOffsets
 from ottla.coordinator.request_rules import check_group_id
@@ -76,6 +77,7 @@ class GroupShard:
         new_member_id: Callable[[str], str],
         growth: TopicGrowth | None = None,
         confirmed_retention_ms: Callable[[], int] = int,
+        memory: CoordinatorMemory | None = None,
     ) -> None:
         """Make a shard that is to be loaded.
 
@@ -86,8 +88,9 @@ class GroupShard:
         self._settings = settings
         self._confirmed_retention_ms = confirmed_retention_ms
         self._image = _NO_IMAGE
-        self._offsets = CommittedOffsets(settings.offset_metadata_characters_max)
-        self._groups = GroupTable(settings, self._offsets, new_member_id)
+        self._memory = memory or CoordinatorMemory()
+        self._offsets = CommittedOffsets(settings.offset_metadata_characters_max, self._memory)
+        self._groups = GroupTable(settings, self._offsets, new_member_id, self._memory)
         self._losses = Losses(self._offsets)
         self._growth = growth or TopicGrowth()
         self._new_partitions = NewPartitions(self._groups, self._offsets)
@@ -101,6 +104,11 @@ class GroupShard:
 
     def __repr__(self) -> str:
         return f"<GroupShard {len(self._groups)} groups, {len(self._offsets)} offsets>"
+
+    @property
+    def memory_bytes(self) -> int:
+        """The approximate memory of the groups and their offsets."""
+        return self._groups.memory_bytes + self._offsets.memory_bytes
 
     # --- The log ---
 
@@ -143,6 +151,7 @@ class GroupShard:
             )
         self._release_images(self._groups.group_ids())
         self._sweep.begin(now_ms)
+        self._memory.shards.add(self)
         return self._settled(effects)
 
     def live_records(self) -> Iterator[GroupRecord]:
@@ -256,6 +265,7 @@ class GroupShard:
 
     def resign(self, error: OttlaError) -> Effects:
         """Coordinate no more: waiting requests fail."""
+        self._memory.shards.discard(self)
         effects = Effects()
         for group_id in set(self._waiting.values()):
             group = self._groups.classic(group_id)

@@ -36,6 +36,7 @@ from ottla.model.ids import Offset
 from ottla.model.jobs import DeliveryState, JobRange
 from ottla.model.share_delivery import (
     CAUSE_CHARACTERS_MAX,
+    FAILURE_BYTES_MAX,
     TRACEBACK_SEPARATOR,
     Acknowledgement,
     AcknowledgeType,
@@ -48,6 +49,9 @@ RETRYING_RECORDS_MAX: Final = 20_000
 """Records of a group in one partition that wait for another attempt. Beyond that, no new records
 are delivered. Each may need a span in memory, and a range in the stored state.
 """
+
+_SPAN_BYTES: Final = 400
+"""The memory of a span with a short cause."""
 
 ARCHIVING_RECORDS_MAX: Final = 2_000
 """Unwritten dead letters of a group in one partition, beyond which delivery pauses. Their causes
@@ -106,6 +110,8 @@ class DeliveryMachine:
         assert state.start_offset >= 0, state
         self.settings = settings
         """The shell replaces them when the group's settings change."""
+        self.bytes_max: int | None = None
+        """From this :attr:`memory_bytes` on, no new records are delivered. The shell sets it."""
         self.fresh_offset: int = state.start_offset
         """No record from this offset on was ever delivered."""
         self.dead_records = state.dead_records
@@ -184,6 +190,11 @@ class DeliveryMachine:
         return self._spans.records[ARCHIVING]
 
     @property
+    def memory_bytes(self) -> int:
+        """The approximate memory of the unfinished records."""
+        return _SPAN_BYTES * len(self._spans.all) + FAILURE_BYTES_MAX * len(self._spans.archiving)
+
+    @property
     def holders(self) -> list[Holder]:
         """Those that hold records of this partition."""
         return list(self._spans.locked)
@@ -214,6 +225,8 @@ class DeliveryMachine:
             return Offer(span.first, end, halvings > 0)
         first = self.fresh_offset
         if first >= end_offset or records[READY] + records[RETRYING] >= RETRYING_RECORDS_MAX:
+            return None
+        if self.bytes_max is not None and self.memory_bytes >= self.bytes_max:
             return None
         return Offer(first, min(first + free_locks, end_offset))
 

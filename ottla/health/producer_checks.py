@@ -30,17 +30,19 @@ def check_evictions(facts: Facts) -> Iterator[Finding]:
         f"{plural(count, 'has', 'have')} too many idempotent producers, and forgot some after "
         f"{duration(idle_ms)} without a write; a later retry would be appended twice."
     )
-    remedy = "Reuse producers and publisher names instead of creating one per job or request."
+    remedy = (
+        "Reuse producers and publisher names instead of creating one per job or request, or give "
+        "the brokers more memory."
+    )
     if clients := _clients(each for memory in reported.values() for each in memory.creators):
         problem += f" Most are created by {'; '.join(clients)}."
     else:
-        remedy += " Only users who may alter the cluster see which clients create them."
+        remedy += " Users who may alter the cluster see the clients that have created any lately."
     yield Finding(
         severity=Severity.WARNING if idle_ms < RETRY_WINDOW_MS else Severity.NOTE,
         check="producers",
         problem=problem,
-        remedy=f"{remedy} Or give the brokers more memory. This finding ends at most four hours "
-        "after the last eviction.",
+        remedy=f"{remedy} This finding ends at most four hours after the last eviction.",
     )
 
 

@@ -154,6 +154,7 @@ class BrokerSample(Struct, frozen=True, kw_only=True):
     partitions: Sequence[PartitionSample] = ()
     directories: Sequence[DirectorySample] = ()
     failed_compactions: int = 0
+    coordinator_memory_share: float = 0
     cluster: ClusterSample = field(default_factory=ClusterSample)
     groups: GroupsSample = field(default_factory=GroupsSample)
     delivery: DeliverySample = field(default_factory=DeliverySample)

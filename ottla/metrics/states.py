@@ -45,6 +45,12 @@ def state_gauges(sample: BrokerSample) -> Iterable[Metric]:
         "compaction.failed and compaction.waiting_for_space say why.",
         sample.failed_compactions,
     )
+    yield single(
+        "ottla_coordinator_memory_ratio",
+        "Memory of groups, offsets and transactional ids, of the size at which the broker rejects "
+        "new groups and ids.",
+        sample.coordinator_memory_share,
+    )
     yield from _cluster_gauges(sample.cluster)
     yield from _confirmation_gauges(sample.confirmation)
     yield from degradation_metrics(sample.degradation)

@@ -1,7 +1,9 @@
 """How a broker divides the memory that it may use; every such bound is derived here.
 
-The shares leave about half of the limit for the interpreter, metadata, indexes, groups and
-replication, and for the one request and the one batch that may exceed their share.
+The shares for requests, responses and caches take about half of the limit. Those for lasting state,
+such as producers and groups, bound one kind of growth each, and are rarely full together. The rest
+is for the interpreter, metadata, partitions and replication, and for the one request and the one
+batch that may exceed their share.
 """
 
 from __future__ import annotations
@@ -130,6 +132,26 @@ class MemoryBudget(Struct, frozen=True):
     def producer_bytes(self) -> int:
         """For what all partitions remember of their idempotent producers."""
         return self.limit_bytes // 8
+
+    @property
+    def coordinator_bytes(self) -> int:
+        """For the groups, offsets and transactional ids that this broker coordinates."""
+        return self.limit_bytes // 4
+
+    @property
+    def unfinished_bytes(self) -> int:
+        """For the delivery state of records that share groups have not finished."""
+        return self.limit_bytes // 16
+
+    @property
+    def stream_partitions(self) -> int:
+        """The partitions of all fetch streams and share sessions, at about 300 bytes each."""
+        return self.limit_bytes // 8 // 300
+
+    @property
+    def rejected_batches(self) -> int:
+        """The rejected batches that all Kafka connections remember, at about 500 bytes each."""
+        return self.limit_bytes // 32 // 500
 
     @property
     def kept_bytes(self) -> int:

@@ -1,9 +1,9 @@
 """Memory for requests, shared by all connections of a broker.
 
 Every request buffer counts from its first byte until its handling ends. Small requests are only
-counted, because a connection holds few of them (:mod:`ottla.kafka.network.pipeline`). A large
-request reserves memory before its buffer grows; if none is free, its connection is not read until
-some is.
+counted, and while they exceed the limit, a connection holds few of them
+(:mod:`ottla.kafka.network.pipeline`). A large request reserves memory before its buffer grows; if
+none is free, its connection is not read until some is.
 
 One waiting request may always proceed, or half-received requests could deadlock. The next one
 proceeds only after that one has been served, so the limit is exceeded by at most one request.
@@ -36,6 +36,11 @@ class RequestMemory:
     def is_awaited(self) -> bool:
         """Whether a request waits for memory."""
         return bool(self._waiting)
+
+    @property
+    def is_exceeded(self) -> bool:
+        """Whether more than the limit is in use."""
+        return self._bytes_max is not None and self.used_bytes > self._bytes_max
 
     def claim(self, resume: Callable[[], None]) -> Claim:
         """Return what one connection holds, nothing so far; ``resume`` after it had to wait."""

@@ -32,7 +32,7 @@ from ottla.model.acls import (
     ResourceType,
 )
 from ottla.model.ip_addresses import canonical_host
-from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX
+from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX, TOPIC_NAME_CHARACTERS_MAX
 from ottla.model.topic_names import SCHEDULED_RECORDS
 from ottla.runtime.cache import Memo
 from ottla.security.peer import spellings_of
@@ -91,7 +91,8 @@ class AccessRules:
         found = self._remembered.get(requested)
         if found is None:
             found = self.decide(*requested).is_allowed
-            self._remembered.put(requested, found)
+            if len(resource.name) <= TOPIC_NAME_CHARACTERS_MAX:  # Others can have 32 KiB each.
+                self._remembered.put(requested, found)
         return found
 
     def decide(

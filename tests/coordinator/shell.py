@@ -44,7 +44,8 @@ NOBODY_LEADS = PartitionImage(
 class Shell:
     """What a broker is to a shard: everything is committed as soon as it is appended."""
 
-    def __init__(self, settings: GroupSettings | None = None) -> None:
+    def __init__(self, settings: GroupSettings | None = None, memory=None) -> None:
+        self.memory = memory
         self.settings = settings or GroupSettings(initial_rebalance_delay_ms=0)
         self.now_ms = 1_700_000_000_000
         self.log: list[tuple[bytes, bytes | None, int]] = []
@@ -128,7 +129,7 @@ class Shell:
             self.answers[answer.token] = answer.value
 
     def _new_shard(self) -> GroupShard:
-        shard = GroupShard(self.settings, new_member_id=self.new_member_id)
+        shard = GroupShard(self.settings, new_member_id=self.new_member_id, memory=self.memory)
         shard.image_changed(self.image, self.now_ms)
         return shard
 

@@ -157,3 +157,10 @@ def test_filter_for_what_matches_a_name_finds_literal_prefixed_and_every() -> No
     found = AclFilter(name="web", pattern_type=PatternType.MATCH)
 
     assert [acl.name for acl in rules if found.matches(acl)] == ["web", "we", EVERY]
+
+
+def test_decisions_about_very_long_names_are_not_cached() -> None:
+    rules, long = AccessRules([rule(EVERY)]), Resource(ResourceType.TOPIC, "x" * 30_000)
+
+    assert rules.allows(ANN, HOST, Operation.READ, long)
+    assert not rules._remembered

@@ -23,7 +23,7 @@ from ottla.model.errors import (
     TransactionalIdAuthorizationError,
 )
 from ottla.model.ids import TopicPartition
-from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX
+from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX, TOPIC_NAME_CHARACTERS_MAX
 from ottla.runtime.cache import Memo
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.security.access import AccessRules, is_reserved
@@ -117,7 +117,8 @@ class Authorizer:
             return True
         if not rules.allows(*asked[0], Operation.WRITE, Resource(ResourceType.TOPIC, topic)):
             return False
-        self._writers.put(asked, None)
+        if len(topic) <= TOPIC_NAME_CHARACTERS_MAX:
+            self._writers.put(asked, None)
         return True
 
     def refusal(self, operation: Operation, resource: Resource) -> OttlaError | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections.abc import Callable, Mapping
 from concurrent.futures import Executor
 
@@ -45,4 +46,6 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
     """See :func:`ottla.cluster.access.dead_letters.copy_refusal`; ``None`` without ACLs."""
     dead_letter_retries: dict[asyncio.Event, None] = field(default_factory=dict)
     """One for each partition that is writing dead letters; set to end its pause after a failure."""
+    unfinished_bytes_max: int = sys.maxsize
+    """For the delivery state of all partitions together."""
     machine: type[DeliveryMachine] = DeliveryMachine

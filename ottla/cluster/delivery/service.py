@@ -259,6 +259,7 @@ class BrokerDeliveryService:
         if any(group.refresh_settings() for group in self._groups.values()):
             self._refresh_all()
         queues = dict.fromkeys(self._queue_partitions())
+        self._share_memory()
         for partition in self.partitions():
             partition.changed()
             machine = partition.state.machine
@@ -283,6 +284,15 @@ class BrokerDeliveryService:
                     self._load(group, PartitionToShare(topic_partition)).state.request()
         for group in list(self._groups.values()):
             self._forget_if_unused(group)
+
+    def _share_memory(self) -> None:
+        """While unfinished records exceed their budget, limit each partition to an equal share."""
+        machines = [each.state.machine for each in self.partitions() if each.state.machine]
+        sizes = [size for each in machines if (size := each.memory_bytes)]
+        bytes_max = self.context.unfinished_bytes_max
+        share_bytes = max(1, bytes_max // len(sizes)) if sum(sizes) > bytes_max else None
+        for machine in machines:
+            machine.bytes_max = share_bytes
 
     def _queue_partitions(self) -> Iterator[tuple[str, TopicPartition]]:
         """Yield the partitions of queues that this broker leads."""

@@ -31,6 +31,7 @@ from ottla.model.errors import (
     InvalidRecordStateError,
     InvalidRequestError,
     OttlaError,
+    ShareSessionLimitReachedError,
     ThrottlingQuotaExceededError,
 )
 from ottla.model.ids import TopicPartition
@@ -58,6 +59,7 @@ class BrokerShareSession(Member):
         self._group = group
         self._gate = gate
         self._clock = group.context.clock
+        self._reads = group.context.reads
         self._load = load
         self._closed = closed
         self._attached: dict[TopicPartition, SharePartition] = {}
@@ -88,6 +90,10 @@ class BrokerShareSession(Member):
             return
         for requested in added:
             self._check_room(requested.topic_partition)
+            is_new = requested.topic_partition not in self._attached
+            if (rejection := self._reads.stream_rejection(int(is_new))) is not None:
+                self.drop(requested.topic_partition, ShareSessionLimitReachedError(str(rejection)))
+                continue
             try:
                 partition = self._load(requested)
             except OttlaError as error:
@@ -96,6 +102,7 @@ class BrokerShareSession(Member):
             if self not in partition.members:
                 self._errors.pop(requested.topic_partition, None)
                 self._attached[requested.topic_partition] = partition
+                self._reads.stream_partitions += 1
                 partition.attach(self)
             if partition not in self._reading:
                 self._reading[partition] = self._due[partition] = None
@@ -133,6 +140,7 @@ class BrokerShareSession(Member):
 
     def _detach(self, partition: SharePartition, *, counts_as_attempt: bool) -> None:
         del self._attached[partition.topic_partition]
+        self._reads.stream_partitions -= 1
         self._reading.pop(partition, None)
         self._due.pop(partition, None)
         suspects = self.suspects

@@ -30,6 +30,7 @@ from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import WAITERS_MAX
 from ottla.runtime.clock import Clock
 from ottla.runtime.deadline_timer import DeadlineTimer
+from ottla.runtime.memory import memory_budget
 from ottla.storage.log.log import PartitionLog
 
 _ENDED_WAITS_MIN: Final = 64
@@ -77,9 +78,22 @@ class Readers:
         self._timer = DeadlineTimer(clock, self.expire_due)
         self.armed: dict[TopicPartition, dict[Watch, None]] = {}
         """The armed watches by partition. Only this module changes them."""
+        self.stream_partitions = 0
+        """The partitions of all fetch streams and share sessions, which keep this count."""
+        self.stream_partitions_max = memory_budget().stream_partitions
 
     def __len__(self) -> int:
         return self._waiters
+
+    def stream_rejection(self, count: int) -> ThrottlingQuotaExceededError | None:
+        """Return the error if streams and sessions cannot have ``count`` more partitions."""
+        if not count or self.stream_partitions + count <= self.stream_partitions_max:
+            return None
+        return ThrottlingQuotaExceededError(
+            f"the consumers and workers of this broker read {self.stream_partitions} partitions in "
+            f"all, and its memory allows {self.stream_partitions_max}; stop unused consumers, or "
+            "give the brokers more memory"
+        )
 
     def begin_wait(self, deadline_ms: int, weight: int) -> asyncio.Future[None]:
         """Return a future for :meth:`end_wait`; see :meth:`Watchlist.wait`."""

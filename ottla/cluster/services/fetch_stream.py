@@ -55,6 +55,7 @@ class BrokerFetchStream:
         """The caller releases the reservation after each response, before it asks for the next."""
         self._reservation = limits.reservation
         self._reader = reader
+        self._reads = reads
         self._limits = limits
         self._watchlist: Watchlist[Cursor] = Watchlist(reads)
         self._clock = clock
@@ -80,16 +81,23 @@ class BrokerFetchStream:
 
         Raises:
             InvalidRequestError: too many in all, one named twice, a size below 0; nothing changed.
+            ThrottlingQuotaExceededError: all streams together have too many; nothing changed.
         """
+        if self._closed:
+            return
         named = [requested.topic_partition for requested in partitions]
         check_partitions(named)
-        if len(self._cursors.keys() | set(named)) > PARTITIONS_PER_REQUEST_MAX:
+        new_count = sum(each not in self._cursors for each in named)
+        if len(self._cursors) + new_count > PARTITIONS_PER_REQUEST_MAX:
             raise InvalidRequestError(
                 f"a stream can read at most {PARTITIONS_PER_REQUEST_MAX} partitions; open another "
                 "stream"
             )
+        if (rejection := self._reads.stream_rejection(new_count)) is not None:
+            raise rejection
         cursors = [Cursor(requested, self._watchlist) for requested in partitions]
         self.remove(named)
+        self._reads.stream_partitions += len(cursors)
         for cursor in cursors:
             self._cursors[cursor.topic_partition] = cursor
             self._watchlist.due[cursor] = None
@@ -262,4 +270,5 @@ class BrokerFetchStream:
     def _drop(self, cursor: Cursor) -> None:
         cursor.is_removed = True
         del self._cursors[cursor.topic_partition]
+        self._reads.stream_partitions -= 1
         self._watchlist.remove((cursor,))

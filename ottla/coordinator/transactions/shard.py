@@ -25,11 +25,12 @@ derived from a timestamp acts only once the clock confirms it.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
-from itertools import islice, takewhile
+from itertools import islice, starmap, takewhile
 from typing import Any, Final
 
 from ottla.config.transaction_settings import TransactionSettings
 from ottla.coordinator.effects import Effects, GroupRecord, Token
+from ottla.coordinator.memory import CoordinatorMemory
 from ottla.coordinator.stored_time import ClockReading, StoredTime
 from ottla.coordinator.timers import Timers
 from ottla.coordinator.transactions.decisions import (
@@ -79,6 +80,10 @@ TRANSACTIONAL_IDS_PER_SHARD_MAX: Final = 200_000
 million ids with the usual fifty partitions.
 """
 
+_ID_BYTES: Final = 500
+_PARTITION_BYTES: Final = 150
+"""The memory of a transactional id without its text, and of a partition in its transaction."""
+
 TRANSACTION_STEPS_PER_TICK_MAX: Final = 500
 """Transactions aborted, or ids expired, before yielding to the event loop: a few milliseconds."""
 
@@ -106,11 +111,17 @@ class TransactionShard:
     """The transactional ids of one partition of ``__transaction_state``."""
 
     def __init__(
-        self, settings: TransactionSettings, confirmed_expiration_ms: Callable[[], int] = int
+        self,
+        settings: TransactionSettings,
+        confirmed_expiration_ms: Callable[[], int] = int,
+        memory: CoordinatorMemory | None = None,
     ) -> None:
         """Ids are kept for ``confirmed_expiration_ms``, if that is longer than the setting."""
         self._settings = settings
         self._confirmed_expiration_ms = confirmed_expiration_ms
+        self._memory = memory or CoordinatorMemory()
+        self.memory_bytes = 0
+        """The approximate memory of the ids and their transactions, once the log has been read."""
         self._known: dict[str, TransactionMetadata] = {}
         self._timers: Timers[str] = Timers()
         """When each is aborted or forgotten, whichever its state allows."""
@@ -138,6 +149,8 @@ class TransactionShard:
     def loaded(self, now_ms: int) -> Effects:
         """Begin to coordinate, now that the log has been read to its end."""
         self._time.loaded(now_ms)
+        self.memory_bytes = sum(starmap(_memory_bytes, self._known.items()))
+        self._memory.shards.add(self)
         # The clock of the last coordinator may have been ahead of this one.
         self._known |= {
             transactional_id: replace(metadata, started_at_ms=now_ms)
@@ -225,6 +238,7 @@ class TransactionShard:
 
     def resign(self, error: OttlaError) -> Effects:
         """Coordinate no more: waiting requests fail."""
+        self._memory.shards.discard(self)
         effects = Effects()
         for token in (*self._resumes_prepared, *self._resumes_ended):
             effects.answer(token, error, after_commit=False)
@@ -281,7 +295,7 @@ class TransactionShard:
             at_ms = max(self._expires_ms(metadata, now_ms), now_ms + UNCONFIRMED_RETRY_MS)
             self._timers.set(transactional_id, at_ms)
             return
-        del self._known[transactional_id]
+        self.memory_bytes -= _memory_bytes(transactional_id, self._known.pop(transactional_id))
         effects.records.append(transaction_tombstone(transactional_id))
 
     def _expires_ms(self, metadata: TransactionMetadata, now_ms: int) -> int:
@@ -352,6 +366,11 @@ class TransactionShard:
                 f"the limit of {len(self._known)} transactional ids is reached; reuse the same id "
                 "when a producer restarts"
             )
+        if known is None and self._memory.free_bytes(for_newcomer=True) <= 0:
+            raise PolicyViolationError(
+                f"transactional id {request.transactional_id!r} cannot be created: "
+                f"{self._memory.shortage()}"
+            )
         begun = init_producer(known, request, self._time.timestamp_ms(now_ms))
         self._change(request.transactional_id, begun, now_ms, effects)
         if begun is None:
@@ -378,11 +397,14 @@ class TransactionShard:
         effects: Effects,
     ) -> None:
         """Apply a decision, if there is one, and write it to the log."""
-        if metadata is None or metadata is self._known.get(transactional_id):
+        before = self._known.get(transactional_id)
+        if metadata is None or metadata is before:
             return
         if metadata.is_prepared and not metadata.partitions:
             metadata = metadata.completed(now_ms=self._time.timestamp_ms(now_ms))
         self._known[transactional_id] = metadata
+        self.memory_bytes += _memory_bytes(transactional_id, metadata)
+        self.memory_bytes -= _memory_bytes(transactional_id, before)
         effects.records.append(transaction_record(transactional_id, metadata))
         self._set_timer(transactional_id, metadata, now_ms)
         if metadata.is_prepared:
@@ -445,6 +467,12 @@ def _aborted(
             f"{known.state.value}"
         )
     return known.fenced(now_ms=now_ms)
+
+
+def _memory_bytes(transactional_id: str, metadata: TransactionMetadata | None) -> int:
+    if metadata is None:
+        return 0
+    return _ID_BYTES + len(transactional_id) + _PARTITION_BYTES * len(metadata.partitions)
 
 
 def _described(

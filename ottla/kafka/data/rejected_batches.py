@@ -11,6 +11,7 @@ The rejected batch itself is never masked, so a real gap is reported when that b
 
 from __future__ import annotations
 
+from collections import deque
 from typing import Final
 
 from ottla.kafka.handling import RejectedBatches
@@ -23,9 +24,13 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import SEQUENCE_MAX, TOPIC_NAME_CHARACTERS_MAX
 from ottla.record.batch import BatchHeader
+from ottla.runtime.memory import memory_budget
 
 REJECTED_PARTITIONS_MAX: Final = 1_000
 """Per connection; the oldest is forgotten first."""
+
+_NOTED: Final[deque[tuple[RejectedBatches, TopicPartition, BatchHeader]]] = deque()
+"""The latest rejections of all connections, which bounds their sum."""
 
 
 def note_accepted(rejected: RejectedBatches, partition: TopicPartition, batch: BatchHeader) -> None:
@@ -52,7 +57,15 @@ def code_to_report(
         if len(rejected) == REJECTED_PARTITIONS_MAX:
             del rejected[next(iter(rejected))]
         rejected[partition] = batch, code
+        _NOTED.append((rejected, partition, batch))
+        while len(_NOTED) > memory_budget().rejected_batches:
+            _forget(*_NOTED.popleft())
     return code
+
+
+def _forget(rejected: RejectedBatches, partition: TopicPartition, batch: BatchHeader) -> None:
+    if partition in rejected and rejected[partition][0] is batch:
+        del rejected[partition]
 
 
 def _follows(later: BatchHeader, earlier: BatchHeader) -> bool:

@@ -61,6 +61,9 @@ KAFKA_REQUESTS_BEGUN_MAX: Final = 64
 default, clients have five in flight.
 """
 
+KAFKA_REQUESTS_BEGUN_CROWDED_MAX: Final = 5
+"""The same while the requests of all connections exceed their memory. None are read ahead then."""
+
 KAFKA_BYTES_BEGUN_MAX: Final = 32 * MIB
 """Bytes of requests in progress on a Kafka connection: appends that wait for followers and the
 disk. One second of a fast disk; by default, clients have five requests in flight.
@@ -83,6 +86,9 @@ class Outlet(Protocol):
 
     def may_begin(self) -> bool:
         """Whether the client reads its responses; if not, :meth:`Pipeline.resume` follows later."""
+
+    def is_crowded(self) -> bool:
+        """Whether the requests of all connections exceed their memory."""
 
     def identified(self, principal: str) -> None:
         """Note the authenticated principal; raises :exc:`DisconnectError` if it is over quota."""
@@ -155,6 +161,7 @@ class Pipeline:
         is_full = (
             len(self._waiting) >= KAFKA_REQUESTS_READ_AHEAD_MAX
             or sum(frame.size for frame in self._waiting) >= KAFKA_BYTES_READ_AHEAD_MAX
+            or (bool(self._waiting) and self._outlet.is_crowded())
         )
         if is_full != self._is_full:
             self._is_full = is_full
@@ -251,6 +258,9 @@ class Pipeline:
             self._worker is None
             and self._mute is None
             and len(self._line) < KAFKA_REQUESTS_BEGUN_MAX
+            and (
+                len(self._line) < KAFKA_REQUESTS_BEGUN_CROWDED_MAX or not self._outlet.is_crowded()
+            )
             and self._line_bytes < KAFKA_BYTES_BEGUN_MAX
             and self._outlet.may_begin()
         )

@@ -16,6 +16,7 @@ damage retries.
 from __future__ import annotations
 
 from bisect import bisect_right
+from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -62,27 +63,49 @@ class CountedRun(NamedTuple):
     """No record is before it; ``None`` if there are no records."""
 
 
+GROWN_POSITIONS_MAX: Final = 2_000
+"""Segments of the process that know more than a few positions: at most 24 MB."""
+
+_GROWN: Final[deque[KnownPositions]] = deque()
+
+
 class KnownPositions:
     """Where some batches begin: the last hundred or so that were appended or read up to.
 
     Two generations of bounded size; the older is dropped when the younger is full. Every
     operation is a single one on a dictionary, so any number of threads may use it. A log has
-    one of these for each segment, so they are small.
+    one of these for each segment, so only those that have grown most recently keep more than a few.
     """
 
-    __slots__ = ("_older", "_younger")
+    __slots__ = ("_generation", "_older", "_younger")
 
+    _FEW: Final = 4
     _GENERATION: Final = 64
 
     def __init__(self) -> None:
+        self._generation: int = self._FEW
         self._younger: dict[int, int] = {}
         self._older: dict[int, int] = {}
 
     def note(self, offset: int, position: int) -> None:
         """Remember that the batch with base offset ``offset`` is, or will be, at ``position``."""
-        if len(self._younger) >= self._GENERATION:
-            self._older, self._younger = self._younger, {}
+        if len(self._younger) >= self._generation:
+            self._make_room()
         self._younger[offset] = position
+
+    def _make_room(self) -> None:
+        if self._generation == self._GENERATION:
+            self._older, self._younger = self._younger, {}
+            return
+        self._generation = self._GENERATION
+        _GROWN.append(self)
+        if len(_GROWN) > GROWN_POSITIONS_MAX:
+            _GROWN.popleft().shrink()
+
+    def shrink(self) -> None:
+        """Keep only the latest few positions."""
+        latest = dict(list(self._younger.copy().items())[-self._FEW // 2 :])
+        self._generation, self._older, self._younger = self._FEW, {}, latest
 
     def find(self, offset: int) -> int | None:
         """Return the position of the batch with base offset ``offset`` if it is remembered."""

@@ -422,3 +422,19 @@ async def test_cold_read_of_a_partition_that_moved_meanwhile_is_thrown_away(
     busy.end()
 
     assert await reader.offsets() == {"web-0": [2]}
+
+
+async def test_partitions_of_all_streams_are_bounded_until_one_closes(world: World) -> None:
+    world.waiters.reads.stream_partitions_max = 1
+    limits = FetchLimits(max_wait_ms=0, min_bytes=0, max_bytes=0)
+    first, second = world.fetch.open_stream(limits), world.fetch.open_stream(limits)
+    wanted = [PartitionToFetch(TopicPartition("web", 0), Offset(0))]
+    first.add(wanted)
+    first.add(wanted)
+
+    with pytest.raises(ThrottlingQuotaExceededError, match="stop unused consumers"):
+        second.add(wanted)
+    first.close()
+    second.add(wanted)
+
+    assert world.waiters.reads.stream_partitions == 1

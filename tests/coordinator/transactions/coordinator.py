@@ -32,14 +32,14 @@ PAY = TopicPartition("pay", 3)
 class Coordinator:
     """What a broker is to the machine: all is committed as soon as it is appended."""
 
-    def __init__(self, settings: TransactionSettings | None = None) -> None:
+    def __init__(self, settings: TransactionSettings | None = None, memory=None) -> None:
         self.settings = settings or TransactionSettings()
         self.now_ms = 1_700_000_000_000
         self.log: list[tuple[bytes, bytes | None]] = []
         self.answers: dict[Token, Any] = {}
         self._tokens = 0
         self._next_id = FIRST_ID
-        self.shard = TransactionShard(self.settings)
+        self.shard = TransactionShard(self.settings, memory=memory)
         self.perform(self.shard.loaded(self.now_ms))
 
     def perform(self, effects: Effects) -> None:

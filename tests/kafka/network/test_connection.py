@@ -531,6 +531,24 @@ async def test_nothing_more_is_received_while_requests_wait(make: MakeServer) ->
     await until(lambda: slow.requested == [0, 1])
 
 
+async def test_nothing_is_read_ahead_while_all_requests_exceed_their_memory(make) -> None:
+    slow = Slow()
+    kafka_server = await make(heartbeat=slow.heartbeat)
+    client = await kafka_server.connect()
+    client.beat(0)
+    await until(lambda: slow.requested == [0])
+    kafka_server.connection()._shared.memory.claim(lambda: None).add(1 << 50)
+
+    for _ in range(100):
+        client.beat(1, client_id="x" * 30_000)
+    await until(lambda: kafka_server.connection()._paused)
+
+    assert kafka_server.counted.received_bytes < KAFKA_BYTES_READ_AHEAD_MAX // 4
+    slow.answer(0)
+    await client.beaten()
+    await until(lambda: slow.requested == [0, 1])
+
+
 async def test_nothing_more_is_begun_while_the_client_does_not_take_its_answers(
     make: MakeServer,
 ) -> None:

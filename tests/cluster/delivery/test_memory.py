@@ -1,0 +1,37 @@
+"""Share sessions and unfinished records are bounded for the whole broker."""
+
+from ottla.cluster.delivery.service import BrokerDeliveryService
+from ottla.model.errors import ShareSessionLimitReachedError
+from ottla.model.replacing import replace
+from ottla.model.share_delivery import AcknowledgeType
+from tests.cluster.delivery.sharing import JOBS
+from tests.cluster.delivery.test_sessions import jobs
+
+
+async def test_partition_beyond_the_bound_of_all_sessions_fails_until_one_closes(sharing):
+    sharing.waiters.reads.stream_partitions_max = 1
+    await sharing.send(jobs(1))
+    first, second = sharing.member(), sharing.member(name="second")
+
+    assert isinstance(second.session._errors[JOBS], ShareSessionLimitReachedError)
+    first.session.close()
+
+    assert await sharing.member(name="third").take() == [(0, 1, 1)]
+
+
+async def test_new_records_wait_while_unfinished_ones_exceed_their_budget(sharing):
+    context = replace(sharing.delivery.context, unfinished_bytes_max=1)
+    sharing.delivery = BrokerDeliveryService(context, sharing.gate)
+    await sharing.send(jobs(1))
+    member = sharing.member()
+    await member.take()
+    await member.acknowledge(0, 1, AcknowledgeType.RELEASE, retry_after_ms=10)
+
+    sharing.delivery.sweep()
+    await sharing.send(jobs(1))
+    waiting = await member.wait()
+    sharing.clock.passed_ms += 10
+
+    assert await waiting == [(0, 1, 2)]
+    await member.acknowledge(0, 1, AcknowledgeType.ACCEPT)
+    assert await member.take() == [(1, 2, 1)]
