@@ -24,6 +24,7 @@ from ottla.controller.requests import (
 )
 from ottla.controller.state_machine import MetadataStateMachine
 from ottla.controller.topics import TopicDefaults
+from ottla.metrics.producers import ProducerMeter
 from ottla.model.administration import HostedPartition, LogDirectory
 from ottla.model.errors import OttlaError, RequestTimedOutError, StorageError
 from ottla.model.ids import BrokerId, MetadataOffset, TopicId, TopicPartition
@@ -243,6 +244,7 @@ class Hosted:
 
     def __init__(self) -> None:
         self.led: dict[TopicPartition, HostedPartition] = {}
+        self.producers = ProducerMeter([])
         self.directories: list[LogDirectory] = []
         self.offline: dict[TopicPartition, StorageError] = {}
         self.directory_failure: StorageError | None = None
