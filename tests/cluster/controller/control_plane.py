@@ -29,6 +29,7 @@ from ottla.model.administration import HostedPartition, LogDirectory
 from ottla.model.errors import OttlaError, RequestTimedOutError, StorageError
 from ottla.model.ids import BrokerId, MetadataOffset, TopicId, TopicPartition
 from ottla.model.image import BrokerListener, ClusterImage, TopicImage
+from ottla.model.replacing import replace
 from tests.controller.metadata import CLUSTER_ID, registration
 
 ME = BrokerId(1)
@@ -265,7 +266,12 @@ class Hosted:
     async def describe_log_directories(
         self, *, with_partitions: bool = True, only=None
     ) -> list[LogDirectory]:
-        return self.directories
+        if only is None:
+            return self.directories
+        return [
+            replace(each, partitions=[p for p in each.partitions if p.topic_partition in only])
+            for each in self.directories
+        ]
 
 
 def code(result: object) -> str:
