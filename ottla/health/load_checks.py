@@ -108,7 +108,9 @@ def check_replica_sets(facts: Facts) -> Iterator[Finding]:
     """Find leaders with far more followers than a rebalance would leave them."""
     partitions = [part for topic in facts.topics for part in topic.partitions]
     is_changing = any(part.adding_replicas or part.removing_replicas for part in partitions)
-    if is_changing or any(each.is_fenced or each.demotion for each in facts.cluster.brokers):
+    if is_changing or any(
+        each.is_fenced or each.demotion or each.is_draining for each in facts.cluster.brokers
+    ):
         return  # A rebalance regroups only while all brokers serve.
     layout = [tuple(map(BrokerId, part.replicas)) for part in partitions]
     brokers = list(map(_as_registered, facts.cluster.brokers))
