@@ -45,6 +45,7 @@ class PositionGroup(Struct, frozen=True):
 
     id_ranges: tuple[int, ...]
     position: MetadataPosition
+    """The latest of them. So that of the controller, from which lags are counted, stays exact."""
 
 
 class Summary(Struct, frozen=True):
@@ -72,25 +73,22 @@ class Summary(Struct, frozen=True):
         )
 
 
-def summarize(
-    views: Collection[BrokerView], positions: Collection[MetadataPosition], *, controller: BrokerId
-) -> Summary:
-    """Group the views and the positions. That of ``controller`` stays exact: lags count from it."""
-
-    def kind_of_position(position: MetadataPosition) -> Hashable:
-        lag_ms = position.heard_at_ms - position.caught_up_at_ms
-        is_controller = position.broker_id == controller
-        return position.metadata_offset, lag_ms // HEARTBEATS_APART_MAX_MS, is_controller
-
-    view_groups = _groups(views, _kind_of_view, lambda it: it.clock_ms or 0, CLOCKS_APART_MAX_MS)
-    position_groups = _groups(
-        positions, kind_of_position, lambda it: it.heard_at_ms, HEARTBEATS_APART_MAX_MS
+def summarize(views: Collection[BrokerView], positions: Collection[MetadataPosition]) -> Summary:
+    """Group the views and the positions."""
+    of_views = _groups(views, _kind_of_view, lambda it: it.clock_ms or 0, CLOCKS_APART_MAX_MS)
+    of_positions = _groups(
+        positions, _kind_of_position, lambda it: it.heard_at_ms, HEARTBEATS_APART_MAX_MS
     )
     return Summary(
-        tuple(ViewGroup(ids, view._replace(delays=None)) for ids, view in view_groups),
-        tuple(PositionGroup(ids, position) for ids, position in position_groups),
+        tuple(ViewGroup(_ranges_of(it), it[len(it) // 2]._replace(delays=None)) for it in of_views),
+        tuple(PositionGroup(_ranges_of(it), it[-1]) for it in of_positions),
         is_any_slow=any(is_noticeable(each.delays) for each in views if each.delays),
     )
+
+
+def _kind_of_position(position: MetadataPosition) -> Hashable:
+    lag_ms = position.heard_at_ms - position.caught_up_at_ms
+    return position.metadata_offset, lag_ms // HEARTBEATS_APART_MAX_MS
 
 
 def _kind_of_view(view: BrokerView) -> Hashable:
@@ -102,8 +100,8 @@ def _groups(
     kind_of: Callable[[Report], Hashable],
     time_ms: Callable[[Report], int],
     apart_max_ms: int,
-) -> Iterator[tuple[tuple[int, ...], Report]]:
-    """Yield the ids and the median of each group of reports with one kind and a similar time."""
+) -> Iterator[list[Report]]:
+    """Return the groups of reports with one kind and a similar time, each in order of time."""
     by_kind: defaultdict[Hashable, list[list[Report]]] = defaultdict(list)
     for report in sorted(reports, key=time_ms):
         groups = by_kind[kind_of(report)]
@@ -111,13 +109,12 @@ def _groups(
             groups[-1].append(report)
         else:
             groups.append([report])
-    for group in chain.from_iterable(by_kind.values()):
-        yield _ranges_of(each.broker_id for each in group), group[len(group) // 2]
+    return chain.from_iterable(by_kind.values())
 
 
-def _ranges_of(ids: Iterable[int]) -> tuple[int, ...]:
+def _ranges_of(group: Iterable[Report]) -> tuple[int, ...]:
     ranges: list[int] = []
-    for each in sorted(ids):
+    for each in sorted(report.broker_id for report in group):
         if ranges and ranges[-1] == each - 1:
             ranges[-1] = each
         else:

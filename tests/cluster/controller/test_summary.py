@@ -34,7 +34,7 @@ def encoded(answer):
 
 
 def received(views=(), positions=()):
-    summary = summarize(views, positions, controller=0)
+    summary = summarize(views, positions)
     return value_of(SessionAnswer, encoded(SessionAnswer(1, 0, fenced=False, summary=summary)))
 
 
@@ -68,6 +68,7 @@ def test_a_summary_keeps_each_brokers_offset_and_nearly_its_times(seed):
         heard_ms = YEAR_MS + chance.randrange(3_000)
         caught_up_ms = chance.choice([heard_ms, heard_ms - chance.randrange(9_000), NEVER_MS])
         positions.append(MetadataPosition(each, chance.choice([7, 9]), heard_ms, caught_up_ms))
+    positions[0] = MetadataPosition(0, 9, YEAR_MS + 3_000, YEAR_MS + 3_000)
 
     restored = received(positions=positions).all_positions()
 
