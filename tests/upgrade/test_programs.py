@@ -37,6 +37,9 @@ REPORTED = {
     "kafka_requests": "kafka requests",
 }
 """These programs print what they have used, of this kind."""
+SETTINGS = {"0.3.0/client_async": {"OTTLA_OFFSETS_TOPIC_REPLICATION_FACTOR": "1"}}
+"""This program adds a broker, and expects only its own move goal a moment later. Since 0.4.0, the
+offsets topic grows to a new broker, and on a fast machine that goal can still be pending."""
 
 pytestmark = pytest.mark.timeout(TIMEOUT_S)
 for_each_release = pytest.mark.parametrize("version", [release.version for release in RELEASES])
@@ -59,13 +62,13 @@ def added_by(version: str, kind: str, file: str = "offered.json") -> list[str]:
     return [name for name in promised(version, file).get(kind, ()) if name not in old]
 
 
-def run(version: Version, *arguments: object) -> str:
+def run(version: Version, *arguments: object, settings: dict[str, str] | None = None) -> str:
     """Run Python as a user does who has this version installed."""
     environment = {key: value for key, value in os.environ.items() if not key.startswith("OTTLA_")}
     return subprocess.run(
         [version.python, *map(str, arguments)],
         cwd=version.root,
-        env={**environment, "PYTHONPATH": str(version.root)},
+        env={**environment, **(settings or {}), "PYTHONPATH": str(version.root)},
         stdout=subprocess.PIPE,
         text=True,
         check=True,
@@ -188,9 +191,8 @@ def check(program: Path, version: Version, folder: Path) -> None:
         with ClusterProcesses(launcher=version.launch, start_timeout_s=120) as cluster:
             lines = run(version, program, cluster.bootstrap).splitlines()
     else:
-        lines = run(
-            with_streams(version) if program.stem == "streams" else version, program
-        ).splitlines()
+        version = with_streams(version) if program.stem == "streams" else version
+        lines = run(version, program, settings=SETTINGS.get(name_of(program))).splitlines()
 
     assert lines[-1] == "done"
     if program.stem in REPORTED:

@@ -78,8 +78,6 @@ async def worker(servers):
 async def growth(admin, servers):
     assert await admin.add_voter(1) == [0, 1]
     assert await admin.remove_voter(1) == [0] == await admin.set_voters([0])
-    while (await admin.describe_moves()).goals:  # internal topics may be growing to the new broker
-        await asyncio.sleep(0.05)
     await admin.create_topics([NewTopic("wide", 1, 1)])
     async with Producer(servers) as producer:
         for _ in range(20):
