@@ -51,7 +51,7 @@ class Cluster:
     async def find_topics(self, names, *, allow_auto_creation):
         return [(name, UnknownTopicOrPartitionError(name)) for name in names]
 
-    async def describe_broker(self, *, with_partitions):
+    async def describe_broker(self, *, with_partitions, only):
         load = BrokerLoad(busy_share=1, clients=("shop",))
         return BrokerDescription(
             0, "", 0, (), load=load, producers=ProducerMemory(creators=("shop",))

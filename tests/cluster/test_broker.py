@@ -48,6 +48,7 @@ IN_THE_BACKGROUND = {
     "maintenance": "old records leave, and give their room back",
     "membership": "a broker that was fenced comes back",
     "missed records": "records that expire unread are reported",
+    "producer eviction": "the states of producers stay within their budget",
     "quorum links": "brokers hear of each other",
     "raft": "metadata is agreed on",
     "readmission": "voters whose directories were copied vote again",

@@ -157,7 +157,7 @@ async def put_together(**settings: str) -> dict[str, object]:
         confirmed = parts.control.settings
         confirmed.count({}, Electorate.of_all((), me=config.node.node_id))
         demoter = DegradationParts(
-            config, parts.control, broker._directory, parts.waiters.commits
+            config, parts.control, broker._directory, parts.waiters.commits, parts.fetcher
         ).demoter
         archiving = replace(parts.control.metadata.image, metadata_level=ARCHIVE)
         asked_later = (

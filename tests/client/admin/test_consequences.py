@@ -43,7 +43,8 @@ class Cluster:
         if len(resources) == 1:
             raise self._failure
         results = [(ConfigResource.topic("web"), [DELETING])]
-        raise PartialFailureError(errors={"logs": self._failure}, results=results)
+        errors = {str(ConfigResource.topic("logs")): self._failure}
+        raise PartialFailureError(errors=errors, results=results)
 
 
 @pytest.mark.parametrize("kind", [UnknownTopicOrPartitionError, TopicAuthorizationError])

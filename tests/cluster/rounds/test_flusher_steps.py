@@ -159,6 +159,9 @@ class Site:
         await let_pass(1)
         return hosted
 
+    def journal_written(self, size_bytes):
+        pass
+
     def flush_round_finished(self, *, logs, seconds):
         self.rounds.append((logs, seconds))
 
