@@ -266,6 +266,14 @@ groups:
         annotations:
           summary: "A broker forgets producers so soon that their retries could be appended twice."
           description: "`ottla doctor` names the clients that create them; reuse producers (docs/operations.md#many-producers)."
+      - alert: OttlaCoordinatorMemoryHigh
+        expr: 'ottla_coordinator_memory_ratio{job=~"ottla.*"} >= 0.6'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Groups, offsets and transactional ids are filling their memory; when it is full, the broker rejects new ones."
+          description: "Delete unused groups and reuse ids (docs/operations.md#many-groups), or give the brokers more memory."
       - alert: OttlaBrokerSaturated
         expr: 'avg_over_time(ottla_broker_is_saturated{job=~"ottla.*"}[5m]) > 0.5 unless on (job, instance) ottla_broker_is_demoted{job=~"ottla.*", cause="processor"} > 0'
         for: 5m

@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import Final
 
 from monitoring_backups import BACKUP_SIGNALS
+from monitoring_coordinators import COORDINATOR_SIGNALS
 from monitoring_degradation import DEGRADATION_SIGNALS, ONLY_DEMOTED_LAG, demoted_for
 from monitoring_mirrors import MIRROR_SIGNALS
 from monitoring_missed_records import GROUP_MISSED_RECORDS, QUEUE_MISSED_RECORDS
@@ -449,7 +450,7 @@ ROWS: Final = {
         ),
     ),
     "Degraded machines": DEGRADATION_SIGNALS,
-    "Producers": PRODUCER_SIGNALS,
+    "Producers and coordinators": (*PRODUCER_SIGNALS, *COORDINATOR_SIGNALS),
     "Load": (
         Signal(
             "Time saturated",

@@ -37,6 +37,7 @@ SIZES = {
     "small": 1,
     "busy": 1,
     "producers": 1,
+    "groups": 1,
     "broken": 1,
     "closed": 1,
     "upgraded": 2,

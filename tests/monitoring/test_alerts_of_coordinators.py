@@ -1,0 +1,39 @@
+"""Abandoned groups fire the alert and a finding of ``ottla doctor`` before any is rejected."""
+
+import pytest
+
+from ottla.client import NewTopic, TopicPartition
+from ottla.client.blocking import Admin
+from ottla.health.coordinator_checks import MEMORY_RATIO_WARNING
+from ottla.model.limits import MIB
+from ottla.runtime.memory import memory_limit_bytes
+from tests.commands import run_ottla
+from tests.monitoring.brokers import broker_of
+
+pytestmark = [pytest.mark.monitoring, pytest.mark.timeout(180)]
+
+PARTITIONS = 200
+FINDING = "new groups and ids are rejected"
+
+
+def test_abandoned_groups_are_reported_until_they_are_deleted(jobs, tmp_path):
+    job, brokers = jobs["groups"], min(1_000, memory_limit_bytes() // (256 * MIB))
+    offsets = {TopicPartition("events", number): 0 for number in range(PARTITIONS)}
+    groups = []
+    with (
+        broker_of(job, tmp_path, f"brokers.per.machine={brokers}") as broker,
+        Admin(broker.grpc_address) as admin,
+    ):
+        doctor = ("doctor", "--bootstrap", broker.grpc_address)
+        admin.create_topics([NewTopic("events", PARTITIONS, 1)])
+        while admin.describe_broker().coordinator_memory_ratio < MEMORY_RATIO_WARNING:
+            for _ in range(10):
+                groups.append(f"run-{len(groups)}")
+                admin.alter_group_offsets(groups[-1], offsets)
+        job.wait_firing("OttlaCoordinatorMemoryHigh")
+        assert FINDING in " ".join(run_ottla(*doctor, status=None).stdout.split())
+
+        for group in groups[:100]:
+            admin.delete_group(group)
+
+        assert FINDING not in " ".join(run_ottla(*doctor, status=None).stdout.split())
