@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import tracemalloc
 from pathlib import Path
 from struct import Struct, iter_unpack, pack
 
@@ -61,6 +62,22 @@ def test_search_of_a_large_file_knows_nothing_of_entries_that_were_cut(disk, kep
 
         assert counts == list(range(2_050))
         del keys[kept:]
+
+
+def test_searches_of_a_full_segment_keep_a_few_kilobytes(disk) -> None:
+    entries, count = pairs(disk), 2**30 // 4_096
+    disk.open(entries.path, create=True).append([b"".join(map(PAIR.pack, *[range(count)] * 2))])
+    assert len(entries) == count
+
+    tracemalloc.start()
+    try:
+        for key in range(0, count, 512):
+            assert entries.last_at_most(lambda entry: entry[0], key) == (key, key)
+        kept_bytes = tracemalloc.get_traced_memory()[0]
+    finally:
+        tracemalloc.stop()
+
+    assert kept_bytes < 20_000
 
 
 @pytest.mark.parametrize("spilled", [0, 3, 7, 10])

@@ -52,8 +52,8 @@ class EntryFile:
         self._opened: dict[str, File] = {}
         self._state: tuple[int, bytearray] | None = None
         self._discarded = False
-        self._probed: dict[int, Entry] | None = None
-        """The first entries of blocks, as far as searches have read them."""
+        self._probed: bytearray | None = None
+        """The first entries of blocks, packed; zeros where no search has read one."""
 
     def __len__(self) -> int:
         written, tail = self._loaded()
@@ -124,14 +124,19 @@ class EntryFile:
         count = len(self)
         low = 0
         if count > _BLOCK_ENTRIES:
-            probed = self._probed = self._probed or {}
+            starts, size = range(_BLOCK_ENTRIES, count, _BLOCK_ENTRIES), self._entry.size
+            probed = self._probed or bytearray()
+            if (missing_bytes := len(starts) * size - len(probed)) > 0:
+                probed = self._probed = probed + bytes(missing_bytes)
 
             def first_key(start: int) -> int:
-                if start not in probed:
-                    probed[start] = self.at(start, cached_only=cached_only)
-                return key(probed[start])
+                at = (start // _BLOCK_ENTRIES - 1) * size
+                first = self._entry.unpack_from(probed, at)
+                if not any(first):
+                    first = self.at(start, cached_only=cached_only)
+                    probed[at : at + size] = self._entry.pack(*first)
+                return key(first)
 
-            starts = range(_BLOCK_ENTRIES, count, _BLOCK_ENTRIES)
             low = bisect_right(starts, bound, key=first_key) * _BLOCK_ENTRIES
         high = min(low + _BLOCK_ENTRIES, count)
         block, entry = self._read(low, high, cached_only=cached_only), self._entry
