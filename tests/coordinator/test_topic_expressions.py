@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
+import gc
 import random
+import tracemalloc
 
 import pytest
 import re2
 
-from ottla.coordinator.consumer.topic_expressions import TopicPattern
+from ottla.coordinator.consumer.subscriptions import TopicExpression
+from ottla.coordinator.consumer.topic_expressions import (
+    PATTERN_CACHE_BYTES_MAX,
+    PatternCache,
+    TopicPattern,
+)
 from ottla.model.errors import InvalidRegularExpressionError
 
 NAMES = """
@@ -112,3 +119,27 @@ def test_as_many_names_as_fit_may_be_listed() -> None:
     names = [f"web-{number:03}" for number in range(124)]
 
     assert TopicPattern("|".join(names)).matches(names[-1])
+
+
+def test_evicted_pattern_is_compiled_again() -> None:
+    cache = PatternCache(0)
+
+    assert [cache.matching("a+", ["aa", "b"]) for _ in range(2)] == [["aa"], ["aa"]]
+
+
+@pytest.mark.slow
+def test_patterns_of_many_groups_stay_within_one_bound_and_still_match() -> None:
+    names = [f"{number:04}-{'x' * 240}" for number in range(50)]
+    gc.disable()  # Evicted patterns must not wait for a collection.
+    tracemalloc.start()
+    try:
+        expressions = [TopicExpression(f"{name}|{'[a-z]' * 140}") for name in names]
+        for each in expressions:
+            each.change(new=[each.expression[:245]], gone=frozenset())
+        kept_bytes = tracemalloc.get_traced_memory()[0]
+    finally:
+        tracemalloc.stop()
+        gc.enable()
+
+    assert kept_bytes < 1.25 * PATTERN_CACHE_BYTES_MAX
+    assert [name for name in names if expressions[0].matches(name)] == names[:1]

@@ -23,7 +23,7 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.coordinator.consumer.member import ConsumerMember, MemberProfile
-from ottla.coordinator.consumer.topic_expressions import TopicPattern
+from ottla.coordinator.consumer.topic_expressions import PatternCache
 from ottla.coordinator.interests import EVERY_TOPIC, Interests
 from ottla.model.errors import InvalidRegularExpressionError
 from ottla.model.ids import TopicId
@@ -37,10 +37,13 @@ _INTERNAL_PREFIX: Final = "__"
 _HASH_BYTES: Final = 8
 """What the field in Kafka's record takes."""
 
+_PATTERNS: Final = PatternCache()
+"""One for the process, which bounds their sum. It does not affect what matches."""
+
 
 def check_expression(expression: str) -> None:
     """Raise :exc:`InvalidRegularExpressionError` with the reason unless it can be subscribed to."""
-    TopicPattern(expression)
+    _PATTERNS.matching(expression, ())
 
 
 class TopicExpression:
@@ -51,23 +54,21 @@ class TopicExpression:
         self.expression = expression
         self.topics: frozenset[str] = frozenset()
         self._unmeant = frozenset() if _INTERNAL_PREFIX in expression else INTERNAL_TOPICS
-        try:
-            self._pattern: TopicPattern | None = TopicPattern(expression)
-        except InvalidRegularExpressionError:
-            self._pattern = None
 
     def matches(self, name: str) -> bool:
         """Return whether a topic of that name is meant."""
-        return (
-            self._pattern is not None and name not in self._unmeant and self._pattern.matches(name)
-        )
+        return bool(self._matching([name]))
+
+    def _matching(self, names: Iterable[str]) -> list[str]:
+        try:
+            found = _PATTERNS.matching(self.expression, names)
+        except InvalidRegularExpressionError:
+            return []
+        return [name for name in found if name not in self._unmeant]
 
     def change(self, *, new: Iterable[str], gone: frozenset[str]) -> bool:
         """Look at names that are new, and forget those that are gone; return if that matters."""
-        if self._pattern is None:
-            return False
-        matches = self._pattern.matches
-        found = [name for name in new if matches(name) and name not in self._unmeant]
+        found = self._matching(new)
         lost = self.topics & gone
         if not found and not lost:
             return False

@@ -17,6 +17,7 @@ character.
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from collections.abc import Iterable
 from functools import reduce
 from itertools import pairwise
@@ -38,6 +39,7 @@ from ottla.coordinator.consumer.topic_expression_syntax import (
     ZeroWidthAssertion,
 )
 from ottla.model.errors import InvalidRegularExpressionError
+from ottla.model.limits import MIB
 from ottla.model.replacing import replace
 
 TOPIC_EXPRESSION_CHARACTERS_MAX: Final = 1_000
@@ -54,6 +56,17 @@ TOPIC_EXPRESSION_SETS_MAX: Final = 2_000
 """DFA states that are cached per regular expression to match similar names faster: about a
 megabyte.
 """
+
+PATTERN_CACHE_BYTES_MAX: Final = 16 * MIB
+"""For the compiled expressions of all groups: about 700 ordinary ones. Compiling one again
+takes a fifth of a millisecond.
+"""
+
+_PATTERN_BYTES: Final = 3_000
+_CHARACTER_BYTES: Final = 400
+_STATE_BYTES: Final = 450
+_STEP_BYTES: Final = 40
+"""The memory of a pattern, of a character of its expression, of a state and of a transition."""
 
 _POSITIONS_OF_LOOK: Final = 10
 """What it costs: many repetitions of something with one in it are linked each with each."""
@@ -126,6 +139,11 @@ class _Place:
         self._follow: list[int] = []
         self._of_eight: dict[tuple[int, int], int] = {}
         self.whole = self._add(tree)
+
+    @property
+    def memory_bytes(self) -> int:
+        """The approximate memory of its masks, which have a bit for each position."""
+        return (len(self._follow) + len(self._of_eight)) * (60 + len(self._follow) // 16)
 
     def behind(self, positions: int) -> int:
         """Return the positions that may follow one of ``positions``; by eights, which recur."""
@@ -227,6 +245,26 @@ class TopicPattern:
         self._places: dict[tuple[str, str], _Place] = {}
         self._came: dict[tuple[int, str], _DfaState] = {}
         self._start = _DfaState(self, 0, _OUTSIDE)
+        self._tree_bytes = _PATTERN_BYTES + _CHARACTER_BYTES * len(expression)
+        self._steps = 0
+
+    @property
+    def memory_bytes(self) -> int:
+        """Its approximate memory, which grows as it matches names."""
+        places_bytes = sum(place.memory_bytes for place in self._places.values())
+        states_bytes = _STATE_BYTES * len(self._came) + _STEP_BYTES * self._steps
+        return self._tree_bytes + places_bytes + states_bytes
+
+    def close(self) -> None:
+        """Break its reference cycles, so that it is freed at once. It cannot match any more."""
+        self._forget_states()
+        del self._start
+
+    def _forget_states(self) -> None:
+        for state in (self._start, *self._came.values()):
+            state.clear()
+        self._came.clear()
+        self._steps = 0
 
     def matches(self, name: str) -> bool:
         """Return whether all of a name, which is not empty, is what is meant."""
@@ -247,8 +285,8 @@ class TopicPattern:
                 positions |= lowest
             reached ^= lowest
         if len(self._came) >= TOPIC_EXPRESSION_SETS_MAX:
-            self._came.clear()
-            self._start.clear()
+            self._forget_states()
+        self._steps += 1
         found = self._came.get((positions, kind))
         if found is None:
             found = self._came[positions, kind] = _DfaState(self, positions, kind)
@@ -263,3 +301,27 @@ class TopicPattern:
         if place is None:
             place = self._places[before, behind] = _Place(self._tree, before, behind)
         return place
+
+
+class PatternCache:
+    """Compiled expressions, which groups share. The least recently used are evicted."""
+
+    def __init__(self, bytes_max: int = PATTERN_CACHE_BYTES_MAX) -> None:
+        self._bytes_max = bytes_max
+        self._used_bytes = 0
+        self._patterns: OrderedDict[str, tuple[TopicPattern, int]] = OrderedDict()
+        """Each with its size after its last use."""
+
+    def matching(self, expression: str, names: Iterable[str]) -> list[str]:
+        """Return the names that match; raises like :class:`TopicPattern`."""
+        pattern, before_bytes = self._patterns.get(expression) or (TopicPattern(expression), 0)
+        found = list(filter(pattern.matches, names))
+        size_bytes = pattern.memory_bytes
+        self._patterns[expression] = pattern, size_bytes
+        self._patterns.move_to_end(expression)
+        self._used_bytes += size_bytes - before_bytes
+        while self._used_bytes > self._bytes_max:
+            _, (evicted, size_bytes) = self._patterns.popitem(last=False)
+            self._used_bytes -= size_bytes
+            evicted.close()
+        return found
