@@ -112,6 +112,8 @@ class DeliveryMachine:
         """The shell replaces them when the group's settings change."""
         self.bytes_max: int | None = None
         """From this :attr:`memory_bytes` on, no new records are delivered. The shell sets it."""
+        self.keeps_tracebacks = True
+        """Otherwise a retry keeps only the start of its error, as stored. The shell sets it."""
         self.fresh_offset: int = state.start_offset
         """No record from this offset on was ever delivered."""
         self.dead_records = state.dead_records
@@ -193,6 +195,11 @@ class DeliveryMachine:
     def memory_bytes(self) -> int:
         """The approximate memory of the unfinished records."""
         return _SPAN_BYTES * len(self._spans.all) + FAILURE_BYTES_MAX * len(self._spans.archiving)
+
+    @property
+    def cause_bytes(self) -> int:
+        """The approximate memory of the errors and tracebacks of unfinished records."""
+        return self._spans.cause_characters
 
     @property
     def holders(self) -> list[Holder]:
@@ -379,7 +386,7 @@ class DeliveryMachine:
                 doubled_ms = self.settings.retry_backoff_ms << (span.delivery_count - 1)
                 wait_ms = min(doubled_ms, self.settings.retry_backoff_max_ms)
             span.is_suspect, span.deadline_ms = False, now_ms + wait_ms
-            span.cause = _cause(outcome)
+            span.cause = _cause(outcome) if self.keeps_tracebacks else _summary(outcome.reason)
             self._spans.place(span, RETRYING if wait_ms else READY)
             self._changed.append((span.first, span.end))
 

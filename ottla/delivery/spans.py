@@ -78,6 +78,8 @@ class Spans:
         self.archiving: Final[dict[Span, None]] = {}
         self.records: Final = [0] * len(Phase)
         """The number of records in each phase."""
+        self.cause_characters = 0
+        """The length of all causes. A cause may change only while its span is detached."""
         self._retrying: list[tuple[int, int, Span]] = []
         """A heap, which may still contain spans whose back-off was ended early."""
         self._entries = 0
@@ -162,6 +164,8 @@ class Spans:
 
     def _index(self, span: Span, phase: Phase) -> None:
         span.phase = phase
+        if span.cause:
+            self.cause_characters += len(span.cause)
         if span.holder is not None:
             self.locked.setdefault(span.holder, {})[span] = None
         elif phase is READY:
@@ -174,6 +178,8 @@ class Spans:
             self.archiving[span] = None
 
     def _unindex(self, span: Span) -> None:
+        if span.cause:
+            self.cause_characters -= len(span.cause)
         if span.holder is not None:
             held = self.locked[span.holder]
             del held[span]

@@ -286,13 +286,17 @@ class BrokerDeliveryService:
             self._forget_if_unused(group)
 
     def _share_memory(self) -> None:
-        """While unfinished records exceed their budget, limit each partition to an equal share."""
+        """Keep unfinished records within their budget.
+
+        Retries first do without their tracebacks. Then each partition gets an equal share.
+        """
         machines = [each.state.machine for each in self.partitions() if each.state.machine]
         sizes = [size for each in machines if (size := each.memory_bytes)]
         bytes_max = self.context.unfinished_bytes_max
         share_bytes = max(1, bytes_max // len(sizes)) if sum(sizes) > bytes_max else None
+        keeps_tracebacks = sum(sizes) + sum(each.cause_bytes for each in machines) <= bytes_max
         for machine in machines:
-            machine.bytes_max = share_bytes
+            machine.bytes_max, machine.keeps_tracebacks = share_bytes, keeps_tracebacks
 
     def _queue_partitions(self) -> Iterator[tuple[str, TopicPartition]]:
         """Yield the partitions of queues that this broker leads."""
