@@ -36,7 +36,8 @@ class BrokerMemory:
         self.budget: Final = budget or memory_budget()
         share_bytes = self.budget.request_bytes
         self.requests: Final = RequestMemory(
-            None if queued_bytes_max is None else min(queued_bytes_max, share_bytes)
+            None if queued_bytes_max is None else min(queued_bytes_max, share_bytes),
+            overdraft_bytes=share_bytes,
         )
         self.responses: Final = responses or ResponseMemory(self.budget.response_bytes)
         self.used_bytes: Final = used_bytes

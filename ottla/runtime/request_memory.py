@@ -3,7 +3,8 @@
 Every request buffer counts from its first byte until its handling ends. Small requests are only
 counted, and while they exceed the limit, a connection holds few of them
 (:mod:`ottla.kafka.network.pipeline`). A large request reserves memory before its buffer grows; if
-none is free, its connection is not read until some is.
+none is free, its connection is not read until some is. Once the small requests of many connections
+have used up an overdraft as well, only tiny ones, such as heartbeats, are received without waiting.
 
 One waiting request may always proceed, or half-received requests could deadlock. The next one
 proceeds only after that one has been served, so the limit is exceeded by at most one request.
@@ -11,6 +12,7 @@ proceeds only after that one has been served, so the limit is exceeded by at mos
 
 from __future__ import annotations
 
+import sys
 from collections import deque
 from collections.abc import Callable
 from typing import Final
@@ -25,9 +27,10 @@ KAFKA_STALLED_TIME_MAX_MS: Final = 60_000
 class RequestMemory:
     """Counts bytes; one for a broker, on its event loop."""
 
-    def __init__(self, bytes_max: int | None) -> None:
-        """``None``: no bound."""
+    def __init__(self, bytes_max: int | None, *, overdraft_bytes: int = sys.maxsize) -> None:
+        """``None``: no bound. Small requests may exceed it by ``overdraft_bytes``."""
         self._bytes_max = bytes_max
+        self._overdrawn_bytes = sys.maxsize if bytes_max is None else bytes_max + overdraft_bytes
         self._waiting: deque[Claim] = deque()
         self._exempt: Claim | None = None
         self.used_bytes = 0
@@ -102,6 +105,13 @@ class Claim:
     def awaits_serving(self) -> bool:
         """Whether a request that exceeded the bound is whole, and has not been served."""
         return self._unserved_bytes > 0
+
+    @property
+    def is_overdrawn(self) -> bool:
+        """Whether the small requests of all connections have used up the overdraft."""
+        memory = self._memory
+        exempt_bytes = 0 if memory._exempt is None else memory._exempt.held_bytes  # noqa: SLF001
+        return memory.used_bytes - exempt_bytes > memory._overdrawn_bytes  # noqa: SLF001
 
     def add(self, size: int) -> None:
         """Count a small buffer, whether or not there is room."""

@@ -21,7 +21,7 @@ from typing import Final
 import msgspec
 
 from ottla.kafka.handling import BARE_TOKEN_VERSION, DisconnectError
-from ottla.model.limits import KAFKA_RECEIVE_BYTES, KAFKA_UNKNOWN_CLIENT_BYTES_MAX, MIB
+from ottla.model.limits import KAFKA_RECEIVE_BYTES, KAFKA_UNKNOWN_CLIENT_BYTES_MAX, KIB, MIB
 from ottla.runtime.memory import unfilled
 from ottla.runtime.request_memory import Claim
 from ottla.security.session import SaslSession
@@ -35,6 +35,11 @@ not the claimed size. Copying costs at worst a third of the request, once per co
 KAFKA_TRUSTED_REQUEST_BYTES_MAX: Final = 4 * MIB
 """A Kafka connection that has sent a complete request gets a buffer of that size at once for the
 next one, up to this limit. Producers send many requests of the same size.
+"""
+
+KAFKA_TINY_REQUEST_BYTES_MAX: Final = 4 * KIB
+"""While the memory for requests is overdrawn, a connection reads this much at a time, and larger
+requests wait for memory. Heartbeats and most commits are smaller.
 """
 
 SIZE_BYTES: Final = 4
@@ -133,6 +138,8 @@ class FrameReader:
     def next_buffer(self) -> memoryview:
         """Return where to receive the next bytes."""
         if self._buffer is None:
+            if self._claim.is_overdrawn:
+                return self._shared[:KAFKA_TINY_REQUEST_BYTES_MAX]
             return self._shared
         assert self._filled < len(self._buffer), "received although it had to wait"
         return memoryview(self._buffer)[self._filled :]
@@ -229,7 +236,8 @@ class FrameReader:
         assert self._buffer is not None
         capacity = self._next_capacity()
         more = capacity - len(self._buffer)
-        if capacity <= KAFKA_RECEIVE_BYTES:
+        is_small = capacity <= KAFKA_RECEIVE_BYTES and not self._claim.is_overdrawn
+        if is_small or capacity <= KAFKA_TINY_REQUEST_BYTES_MAX:
             self._claim.add(more)
         elif not self._claim.ask(more):
             return False

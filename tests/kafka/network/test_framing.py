@@ -177,6 +177,42 @@ def test_request_waits_for_memory_and_goes_on_when_there_is_some() -> None:
     assert receiving.taken() == [content[4:]]
 
 
+def many_connections():
+    memory = RequestMemory(500_000, overdraft_bytes=500_000)
+    return memory, [Receiving(memory) for _ in range(200)]
+
+
+def test_small_requests_of_many_connections_wait_beyond_the_overdraft() -> None:
+    memory, connections = many_connections()
+    content = frame(60_000)
+
+    received = [each for each in connections if each.feed(content)]
+
+    assert len(received) < 20
+    assert memory.used_bytes < 1_100_000 + len(connections) * 4_096
+    for each in received:
+        each.claim.give_all_back()
+    waited = connections[len(received)]
+    assert waited.resumed
+    assert waited.feed(content[4_096:])
+    assert waited.taken() == [content[4:]]
+
+
+def test_tiny_request_is_received_while_the_memory_is_overdrawn() -> None:
+    memory, connections = many_connections()
+    for each in connections:
+        each.feed(frame(60_000))
+
+    assert Receiving(memory).feed(frame(3_000), at_most=1_000)
+
+
+def test_the_one_request_that_exceeds_the_limit_does_not_delay_small_ones() -> None:
+    memory = RequestMemory(500_000, overdraft_bytes=500_000)
+    assert memory.claim(lambda: None).ask(100_000_000)
+
+    assert Receiving(memory).feed(frame(60_000), at_most=1_000)
+
+
 def receiving_tokens():
     session = SaslSession(Sasl({}))
     session.expects_bare_token = True
