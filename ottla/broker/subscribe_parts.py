@@ -13,6 +13,7 @@ from ottla.cluster.rpc.subscription_relay import RelayLinks
 from ottla.cluster.subscribe.decoding import Decoder
 from ottla.cluster.subscribe.feeds import Feeds
 from ottla.cluster.subscribe.leaves import LeaveForwarding
+from ottla.cluster.subscribe.ledger import LedgerBudget
 from ottla.cluster.subscribe.peers import Peers
 from ottla.cluster.subscribe.queue_setup import QueueSetup
 from ottla.cluster.subscribe.relay import Handlers, RelaySession
@@ -107,6 +108,7 @@ class SubscribeParts:
                 clock=clock,
                 quotas=services.quotas,
                 queues=self.queues,
+                ledgers=LedgerBudget(memory_budget().ledger_runs),
                 ended=ended,
             ),
         )

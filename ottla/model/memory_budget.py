@@ -44,7 +44,7 @@ class MemoryBudget(Struct, frozen=True):
 
     @property
     def request_bytes(self) -> int:
-        """For requests of both protocols that are being received or served."""
+        """For requests that are being received or served; small ones may take as much again."""
         return self.limit_bytes // 8
 
     @property
@@ -81,6 +81,11 @@ class MemoryBudget(Struct, frozen=True):
     def subscription_bytes(self) -> int:
         """For the decoded records that subscriptions share."""
         return self.forwarding_bytes // 4
+
+    @property
+    def ledger_runs(self) -> int:
+        """The runs of unacknowledged records of all subscriptions, at about 185 bytes each."""
+        return self.limit_bytes // 16 // 185
 
     @property
     def grpc_message_bytes(self) -> int:

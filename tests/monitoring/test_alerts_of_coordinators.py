@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.client import NewTopic, TopicPartition
+from ottla.client import NewTopic, OffsetAndMetadata, TopicPartition
 from ottla.client.blocking import Admin
 from ottla.health.coordinator_checks import MEMORY_RATIO_WARNING
 from ottla.model.limits import MIB
@@ -12,13 +12,14 @@ from tests.monitoring.brokers import broker_of
 
 pytestmark = [pytest.mark.monitoring, pytest.mark.timeout(180)]
 
-PARTITIONS = 200
+PARTITIONS = 50
 FINDING = "new groups and ids are rejected"
 
 
 def test_abandoned_groups_are_reported_until_they_are_deleted(jobs, tmp_path):
     job, brokers = jobs["groups"], min(1_000, memory_limit_bytes() // (256 * MIB))
-    offsets = {TopicPartition("events", number): 0 for number in range(PARTITIONS)}
+    large = OffsetAndMetadata(0, metadata="x" * 4_000)  # Fewer offsets keep scrapes quick.
+    offsets = {TopicPartition("events", number): large for number in range(PARTITIONS)}
     groups = []
     with (
         broker_of(job, tmp_path, f"brokers.per.machine={brokers}") as broker,
@@ -27,13 +28,12 @@ def test_abandoned_groups_are_reported_until_they_are_deleted(jobs, tmp_path):
         doctor = ("doctor", "--bootstrap", broker.grpc_address)
         admin.create_topics([NewTopic("events", PARTITIONS, 1)])
         while admin.describe_broker().coordinator_memory_ratio < MEMORY_RATIO_WARNING:
-            for _ in range(10):
-                groups.append(f"run-{len(groups)}")
-                admin.alter_group_offsets(groups[-1], offsets)
+            groups.append(f"run-{len(groups)}")
+            admin.alter_group_offsets(groups[-1], offsets)
         job.wait_firing("OttlaCoordinatorMemoryHigh")
         assert FINDING in " ".join(run_ottla(*doctor, status=None).stdout.split())
 
-        for group in groups[:100]:
+        for group in groups[:10]:
             admin.delete_group(group)
 
         assert FINDING not in " ".join(run_ottla(*doctor, status=None).stdout.split())

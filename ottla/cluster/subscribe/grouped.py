@@ -71,7 +71,9 @@ class GroupSubscription(BaseSubscription, Generic[Lane]):
         """Whether it is not idle while its client has unacknowledged records."""
         self._used_at_ms = self.opened_at_ms
         self._ledger: Ledger[Lane] = Ledger(
-            window=request.max_unacknowledged, ack_timeout_ms=request.ack_timeout_ms
+            window=request.max_unacknowledged,
+            ack_timeout_ms=request.ack_timeout_ms,
+            budget=shared.ledgers,
         )
         self._timer = DeadlineTimer(shared.clock, weakly(self, GroupSubscription._tick))
         self._has_joined = False
@@ -189,6 +191,10 @@ class GroupSubscription(BaseSubscription, Generic[Lane]):
             expired_ack_ids=expired,
         )
 
+    def _records_allowed(self) -> int:
+        """Return how many more records the window and the broker's memory allow."""
+        return min(self._ledger.room, self._shared.ledgers.room(len(self._ledger.runs), self.wake))
+
     def _has_news(self) -> bool:
         return bool(self._expired_ack_ids)
 
@@ -215,6 +221,8 @@ class GroupSubscription(BaseSubscription, Generic[Lane]):
 
     def _stop(self) -> None:
         self._timer.stop()
+        self._shared.ledgers.forget(self.wake)
+        self._ledger.close()
         self.leaving = self._shared.tasks.run("subscription leaving", self._leave())
 
     async def _leave(self) -> None:

@@ -6,10 +6,14 @@ or whatever else the subscription needs to pass an acknowledgement on.
 
 A delivery *expires* when the subscription loses the record, for example with its partition. An
 acknowledgement of it is then harmless, but the client is told that it did not count.
+
+Records that trickle in, or have gaps between their offsets, cost a run each. So the ledgers of a
+broker share a budget, beyond which those with more than an equal share get no further records.
 """
 
 from __future__ import annotations
 
+import sys
 from bisect import bisect_right, insort
 from collections.abc import Callable, Hashable, Sequence
 from operator import attrgetter, itemgetter
@@ -44,10 +48,45 @@ class Run(NamedTuple, Generic[Lane]):
         return Run(first_number, end_number, self.lane, first_offset)
 
 
+class LedgerBudget:
+    """Bounds the runs of all ledgers of a broker."""
+
+    def __init__(self, runs_max: int = sys.maxsize) -> None:
+        self.runs_max = runs_max
+        self._runs = 0
+        self._ledgers = 0
+        self._waiting: dict[Callable[[], None], None] = {}
+
+    def count(self, *, runs: int, ledgers: int = 0) -> None:
+        """Add to the counts, or subtract. Wakes those that wait once a tenth is free."""
+        self._runs += runs
+        self._ledgers += ledgers
+        if self._waiting and self._runs <= 0.9 * self.runs_max:
+            waiting, self._waiting = self._waiting, {}
+            for wake in waiting:
+                wake()
+
+    def room(self, held_runs: int, wake: Callable[[], None]) -> int:
+        """Return how many runs a ledger may add; if none, ``wake`` is called when some are free."""
+        share = max(1, self.runs_max // max(1, self._ledgers))
+        room = max(self.runs_max - self._runs, share - held_runs, 0)
+        if not room:
+            self._waiting[wake] = None
+        return room
+
+    def forget(self, wake: Callable[[], None]) -> None:
+        """Do not wake a subscription that has ended."""
+        self._waiting.pop(wake, None)
+
+
 class Ledger(Generic[Lane]):
     """One subscription's unacknowledged records, at most ``window`` of them."""
 
-    def __init__(self, *, window: int, ack_timeout_ms: int) -> None:
+    def __init__(
+        self, *, window: int, ack_timeout_ms: int, budget: LedgerBudget | None = None
+    ) -> None:
+        self._budget = budget or LedgerBudget()
+        self._budget.count(runs=0, ledgers=1)
         self.runs: list[Run[Lane]] = []
         """In the order of delivery. Only this class changes it."""
         self.next_number = 0
@@ -77,6 +116,12 @@ class Ledger(Generic[Lane]):
             self.runs.append(Run(number + start, number + end, lane, records[start].offset))
         self.next_number += count
         self.room -= count
+        self._budget.count(runs=len(starts))
+
+    def close(self) -> None:
+        """Stop counting towards the budget; the runs are freed with the subscription."""
+        self._budget.count(runs=-len(self.runs), ledgers=-1)
+        self._budget = LedgerBudget()
 
     def settle(self, first_number: int, end_number: int, now_ms: int) -> list[Run[Lane]]:
         """Remove and return those of these numbers that are unacknowledged."""
@@ -96,6 +141,7 @@ class Ledger(Generic[Lane]):
         if settled and settled[0].first_number == runs[0].first_number:
             self._oldest_since_ms = now_ms
         runs[begin:end] = kept
+        self._budget.count(runs=len(kept) - len(settled))
         return settled
 
     def expire_lanes(self, is_lost: Callable[[Lane], bool], now_ms: int) -> None:

@@ -25,7 +25,7 @@ QUEUE_UNACKNOWLEDGED_DEFAULT: Final = 10
 """Few, because the records that wait at a busy worker are not available to idle ones."""
 
 UNACKNOWLEDGED_MAX: Final = 10_000
-"""Bounds a subscription's ledger to about a megabyte."""
+"""Bounds a subscription's ledger to about two megabytes."""
 
 ACK_TIMEOUT_DEFAULT_MS: Final = 300_000
 """The same as ``max.poll.interval.ms`` of Kafka's consumers."""

@@ -273,10 +273,10 @@ class OrderedSubscription(GroupSubscription[int]):
             self._plan_commit()
 
     def _next_bytes(self) -> int:
-        return self._reader.next_bytes() if self._ledger.room else 0
+        return self._reader.next_bytes() if self._records_allowed() else 0
 
     def _take(self, max_records: int, max_bytes: int) -> tuple[list[DeliveredRecords], int]:
-        max_records = min(max_records, self._ledger.room)
+        max_records = min(max_records, self._records_allowed())
         parts, size_bytes = self._reader.take(max_records=max_records, max_bytes=max_bytes)
         for part in parts:
             self._ledger.deliver(part.partition, part.records, self._shared.clock.now_ms())

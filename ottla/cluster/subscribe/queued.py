@@ -246,7 +246,7 @@ class QueueSubscription(GroupSubscription[_Lane]):
             self._return(lost)
 
     def _room(self) -> int:
-        return min(self._ledger.room, self._wanted) - len(self._ready)
+        return min(self._records_allowed(), self._wanted) - len(self._ready)
 
     def _next_bytes(self) -> int:
         self._drop_ready(lambda lane: lane.link.has_ended)

@@ -27,6 +27,7 @@ from ottla.cluster.metadata_cache import MetadataCache
 from ottla.cluster.subscribe.calls import FindOffset
 from ottla.cluster.subscribe.decoding import Decoder, size_of
 from ottla.cluster.subscribe.feeds import Feeds
+from ottla.cluster.subscribe.ledger import LedgerBudget
 from ottla.cluster.subscribe.peers import Peers
 from ottla.cluster.subscribe.queue_setup import QueueSetup
 from ottla.model.errors import BrokerNotAvailableError, OttlaError
@@ -64,6 +65,7 @@ class Shared(Struct, frozen=True, kw_only=True):
     clock: Clock
     quotas: QuotasService
     queues: QueueSetup
+    ledgers: LedgerBudget
     ended: Callable[[BaseSubscription], None]
     deliveries: Recent[Hashable, Delivery] = field(
         default_factory=lambda: Recent(SHARED_DELIVERIES_BYTES_MAX)
