@@ -8,7 +8,8 @@ Until it is asked, HTTP/2 flow control stops the client after one window. Three 
   ordinary traffic does not queue; a large one resets it, and keeps its turn until it is served.
   Calls that send nothing lose their turn to the others, and are still received.
 * **Accounting.** A large request counts towards the memory for requests, and waits for it: before
-  it is received if the client announced its size, otherwise before it is processed.
+  it is received if the client announced its size, otherwise before it is processed. A medium one
+  counts too, but waits only while that memory is overdrawn.
 * **Load shedding.** A stream may send a large message at any time, and any method may be sent one.
   So the process's memory is measured while messages are awaited, more often the less is free. If
   it grows by more than could still be copied, calls end with a retriable error: first those that
@@ -38,6 +39,7 @@ from ottla.model.limits import (
     ORDINARY_REQUEST_BYTES,
     REQUEST_BYTES_MAX,
 )
+from ottla.model.memory_budget import GRPC_STREAM_WINDOW_BYTES_MIN
 from ottla.runtime.broker_memory import BrokerMemory
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.logging import Event, Severity, emit
@@ -63,6 +65,9 @@ GRPC_SHED_PAUSE_MS: Final = 50
 
 GRPC_REQUEST_COPIES: Final = 4
 """Copies of a message that gRPC and protobuf hold while it is received."""
+
+_PARSED_COPIES: Final = 2
+"""Copies that remain while a request is served."""
 
 REQUESTS_SHED: Final = Event("grpc.requests_shed", Severity.WARNING)
 """``calls`` were rejected, because their requests could have exceeded the memory limit."""
@@ -201,7 +206,10 @@ class Reception:
     async def _admit(self, size_bytes: int, *, is_announced: bool) -> None:
         """Wait until a request that has been received may be processed."""
         is_large, shedding = size_bytes > ORDINARY_REQUEST_BYTES, self._admission.shedding
-        is_accounted = not is_announced and size_bytes >= ANNOUNCED_REQUEST_BYTES_MIN
+        is_counted = not is_announced and size_bytes > GRPC_STREAM_WINDOW_BYTES_MIN
+        is_accounted = is_counted and (
+            size_bytes >= ANNOUNCED_REQUEST_BYTES_MIN or self._claim.is_overdrawn
+        )
         if not is_announced:
             self.is_new = is_large
             queues = is_accounted and self._admission.memory.requests.is_awaited
@@ -210,6 +218,8 @@ class Reception:
             await asyncio.sleep(GRPC_SHED_PAUSE_MS / 1000)
         if is_accounted:
             await self._account(size_bytes)
+        elif is_counted:
+            self._claim.add(size_bytes * _PARSED_COPIES)
         if is_large and not self._admission.memory.has_free(size_bytes * (GRPC_REQUEST_COPIES - 1)):
             raise self._no_memory()
 

@@ -74,7 +74,7 @@ PRODUCE_TIMEOUT_MAX_MS: Final = 600_000
 
 ANNOUNCED_REQUEST_BYTES_MIN: Final = 2 * MIB
 """Requests in a produce stream above this size are announced, so that the broker receives them only
-when it has the memory. Smaller ones are the common case, and cheap.
+when it has the memory. Smaller ones are the common case, and rarely wait.
 """
 
 RESTORED_OFFSETS_PER_REQUEST_MAX: Final = 2**30

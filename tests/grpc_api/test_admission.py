@@ -103,6 +103,19 @@ async def test_a_large_request_makes_the_next_ones_take_turns_again() -> None:
     assert await being_read(process.calls(2)) == [True, False]
 
 
+async def test_medium_requests_wait_only_while_their_memory_is_overdrawn() -> None:
+    calls = Process().calls(100, brings_records=False)
+    for call in calls:
+        call.message.set_result(LARGE[:MIB])
+    await being_read(calls)
+    served = [call for call in calls if call.received.done()]
+    assert 64 <= len(served) <= 66
+
+    for call in calls:
+        await call.received
+        call.reception.release()
+
+
 async def test_calls_without_records_need_no_turn() -> None:
     process = Process()
     process.calls(2)
