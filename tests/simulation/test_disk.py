@@ -431,3 +431,28 @@ def test_cold_file_is_read_only_by_waiting() -> None:
 
     assert file.read_cached(0, 3) is None
     assert file.read_at(0, 3) == b"abc"
+
+
+def file_with_a_bad_sector():
+    disk, path = SimulatedDisk(seed=1), Path("/file")
+    disk.replace(path, bytes(2_048))
+    disk.make_unreadable(path, range(512, 1_024))
+    return disk, path
+
+
+def test_only_reads_that_touch_an_unreadable_range_fail_also_after_a_crash():
+    disk, path = file_with_a_bad_sector()
+    disk.crash()
+    file = disk.open(path)
+
+    assert file.read_at(0, 512) + file.read_at(1_024, 2_000) == bytes(1_536)
+    with pytest.raises(OSError, match="Input/output error"):
+        file.read_at(0, 513)
+
+
+def test_unreadable_range_is_readable_once_it_is_overwritten():
+    disk, path = file_with_a_bad_sector()
+
+    disk.open(path).overwrite(512, [bytes(512)])
+
+    assert disk.read(path) == bytes(2_048)

@@ -31,7 +31,7 @@ Files = Mapping[Path, bytes]
 
 def save(disk: SimulatedDisk, directory: Path) -> Files:
     """Copy a data directory, as a backup does."""
-    return {path: disk.read(path) for path in _files(disk, directory, kept=frozenset({_LOCK}))}
+    return {path: disk.stored(path) for path in _files(disk, directory, kept=frozenset({_LOCK}))}
 
 
 def restore(disk: SimulatedDisk, directory: Path, files: Files, *, whole: bool) -> None:
@@ -86,7 +86,7 @@ def flip_bits(
     """
     files = [path for path in _files(disk, directory) if disk.open(path).size]
     for path in random.sample(files, min(len(files), random.randint(1, 3))):
-        content = bytearray(disk.read(path))
+        content = bytearray(disk.stored(path))
         position = random.randrange(len(content))
         bit = 1 << random.randrange(8)
         name = path.parent.name

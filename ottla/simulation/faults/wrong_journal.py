@@ -22,7 +22,7 @@ def damage(disk: SimulatedDisk, data: Path, random: Random, backups: Sequence[Fi
     """Shorten, zero or remove the journal or one file of it, or take it from one of ``backups``."""
     directory = data / JOURNAL_DIRECTORY
     names = disk.list(directory) if disk.exists(directory) else []
-    files = {directory / name: disk.read(directory / name) for name in names}
+    files = {directory / name: disk.stored(directory / name) for name in names}
     for path in files:
         disk.remove(path)
     chosen = random.sample(list(files), min(len(files), random.choice((1, len(files)))))

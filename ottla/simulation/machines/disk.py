@@ -347,6 +347,7 @@ class SimulatedDisk:
                 tear()
                 raise
             node.content[position : position + len(content)] = content
+            node.rewritten(range(position, position + len(content)))
 
     def overwrite_cached(self, path: Path, node: FileNode, position: int, content: bytes) -> None:
         """Do :meth:`SimulatedFile.overwrite` without a sync."""
@@ -360,6 +361,9 @@ class SimulatedDisk:
         with self._mutex:
             self._refuse_after_crash()
             self._raise_fault("read", path)
+            for bad in node.unreadable:
+                if max(bad.start, position) < min(bad.stop, position + size, len(node.content)):
+                    raise _error(errno.EIO, path)
             node.cold = False
             node.dropped_to = min(node.dropped_to, position)
             return bytes(node.content[position : position + size])
@@ -434,6 +438,16 @@ class SimulatedDisk:
         """Damage a byte where it lies, without an error."""
         with self._mutex:
             _as_file(path, self._find(path)).content[position] ^= 1 << bit
+
+    def make_unreadable(self, path: Path, positions: range) -> None:
+        """Let every read of these bytes fail with ``EIO``, until they are written again."""
+        with self._mutex:
+            _as_file(path, self._find(path)).unreadable.append(positions)
+
+    def stored(self, path: Path) -> bytes:
+        """Return the content of a file, including what is unreadable."""
+        with self._mutex:
+            return bytes(_as_file(path, self._find(path)).content)
 
     def make_cold(self, path: Path) -> None:
         """Drop a file from the page cache: the next :meth:`SimulatedFile.read_cached` is None."""

@@ -37,6 +37,8 @@ class FileNode:
         """Whether its bytes are not in the page cache."""
         self.dropped_to = 0
         """The bytes before it are not, in any case."""
+        self.unreadable: list[range] = []
+        """The positions that cannot be read, until they are written again."""
         self._cut_off: list[_CutOff] = []
         self._overwritten: dict[int, bytes] = {}
         """The synced bytes at each position that was overwritten without a sync since."""
@@ -63,13 +65,27 @@ class FileNode:
         if max(size, self.stable) < len(self.content):
             self._cut_off.append(_CutOff(size, bytes(self.content[size:]), durable=False))
         self.stable = min(self.stable, size)
+        self.rewritten(range(size, len(self.content)))
         del self.content[size:]
+
+    def rewritten(self, positions: range) -> None:
+        """Make positions readable, as a drive does when it remaps a sector that is written."""
+        self.unreadable = [
+            rest
+            for bad in self.unreadable
+            for rest in (
+                range(bad.start, min(bad.stop, positions.start)),
+                range(max(bad.start, positions.stop), bad.stop),
+            )
+            if rest
+        ]
 
     def overwrite_cached(self, position: int, content: bytes) -> None:
         """Overwrite, remembering that a crash may undo or tear it."""
         end = position + len(content)
         self._overwritten.setdefault(position, bytes(self.content[position:end]))
         self.content[position:end] = content
+        self.rewritten(range(position, end))
 
     def tear(self, position: int, content: bytes, random: Random) -> None:
         """Overwrite in part: each sector stays, gets the new bytes, or is garbled."""

@@ -129,7 +129,9 @@ class Machine:
         self.has_wrong_files = False
         """Whether a fault changed the files of its logs."""
         self.may_be_damaged = False
-        """Whether bits were flipped, and not all logs have been read since."""
+        """Whether bits were flipped or became unreadable, and not all logs have been read since."""
+        self.has_unreadable_metadata = False
+        """If its broker stops because of that, the operator replaces the disk."""
         self.durable_before_damage: Mapping[TopicPartition, Offset] = {}
         """Where its logs ended when its journal was damaged, until it has opened them again."""
         self.backup: wrong_files.Files = {}

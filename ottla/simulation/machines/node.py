@@ -117,6 +117,11 @@ class BrokerMachine(Machine):
         if self.process is not process:
             return
         self.note(f"failed: {reason}")
+        if self.has_unreadable_metadata and "replace the disk" in str(reason):
+            self.kill(power=False)
+            self.wipe()
+            self.world.after(self.world.between(*RESTART_MS), "restart", self._restart)
+            return
         if not self.disk_was_hurt and not isinstance(reason, InconsistentVoterSetError):
             raise Violation("BrokerKeepsRunning", f"broker {self.id} failed: {reason}")
         self.kill(power=False)
@@ -137,6 +142,7 @@ class BrokerMachine(Machine):
         """Put in an empty disk."""
         assert self.process is None
         self.disk = self.new_disk()
+        self.has_unreadable_metadata = False
 
 
 class BrokerProcess(Process):

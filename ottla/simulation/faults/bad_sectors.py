@@ -1,0 +1,95 @@
+"""Makes a range of a file unreadable: every read that touches it fails with ``EIO``.
+
+The range stays unreadable, also after a restart, until it is overwritten or its file is removed.
+The caller decides whether the cluster promises to survive that: as for flipped bits, other replicas
+must have the machine's records, and other voters its metadata.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from pathlib import Path
+from typing import Final
+
+from ottla.model.ids import Offset
+from ottla.record.batch import HEADER, HEADER_BYTES, BatchHeader
+from ottla.simulation.checks.invariants import Invariants
+from ottla.simulation.faults import wrong_files
+from ottla.simulation.machines.inodes import SECTOR_BYTES
+from ottla.simulation.machines.node import DATA, BrokerMachine
+from ottla.storage.directory.partition_files import KEY_INDEX_FILE
+from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY
+from ottla.storage.format import LOG_SUFFIX
+from ottla.storage.journal.contents import JOURNAL_DIRECTORY
+
+SEGMENT: Final = "segment"
+INDEX: Final = "index"
+"""Also the other files beside the segments, and the checkpoints."""
+KEY_INDEX: Final = "key index"
+JOURNAL: Final = "journal"
+METADATA_LOG: Final = "metadata log"
+
+READ_WHILE_RUNNING: Final = (SEGMENT, INDEX, KEY_INDEX)
+"""The others are read at the next start."""
+
+
+def strike(
+    machine: BrokerMachine, invariants: Invariants, kinds: Collection[str] = READ_WHILE_RUNNING
+) -> str | None:
+    """Make a range of a file of one of ``kinds`` unreadable; return which, or ``None``.
+
+    Batches that are not committed stay readable, because no other replica may have them.
+    """
+    random = machine.world.random
+    committed = {str(name): ledger.committed_end for name, ledger in invariants.ledgers.items()}
+    sizes = _sizes(wrong_files.save(machine.disk, DATA), committed)
+    present = sorted({_kind_of(path) for path in sizes}.intersection(kinds))
+    if not present:
+        return None
+    kind = random.choice(present)
+    path = random.choice([path for path in sizes if _kind_of(path) == kind])
+    start = random.randrange(sizes[path]) // SECTOR_BYTES * SECTOR_BYTES
+    end = min(sizes[path], start + SECTOR_BYTES * random.choice((1, 1, 8)))
+    machine.disk.make_unreadable(path, range(start, end))
+    machine.has_wrong_files = machine.may_be_damaged = True
+    machine.durable_before_damage = {}
+    invariants.got_wrong_files(machine.id)
+    machine.has_unreadable_metadata |= kind == METADATA_LOG
+    machine.world.counts["bad sectors"] += 1
+    return f"bytes {start} to {end} of {path} on broker {machine.id}"
+
+
+def _kind_of(path: Path) -> str | None:
+    """Return ``None`` for the few files that identify the directory."""
+    top = path.relative_to(DATA).parts[0]
+    if top == METADATA_DIRECTORY:
+        return METADATA_LOG
+    if top == JOURNAL_DIRECTORY:
+        return JOURNAL
+    if path.parent == DATA:
+        return INDEX if top.endswith("-checkpoint") else None
+    if path.name == KEY_INDEX_FILE:
+        return KEY_INDEX
+    return SEGMENT if path.suffix == LOG_SUFFIX else INDEX
+
+
+def _sizes(files: wrong_files.Files, committed: Mapping[str, Offset]) -> Mapping[Path, int]:
+    """Return how many of its first bytes may be hit, for each file that has any."""
+    sizes = {
+        path: _committed_bytes(content, committed.get(path.parent.name, Offset(0)))
+        if _kind_of(path) == SEGMENT
+        else len(content.rstrip(b"\0"))
+        for path, content in files.items()
+        if _kind_of(path) is not None
+    }
+    return {path: size for path, size in sizes.items() if size}
+
+
+def _committed_bytes(segment: bytes, end_offset: Offset) -> int:
+    position = 0
+    while len(segment) - position >= HEADER_BYTES:
+        header = BatchHeader(*HEADER.unpack_from(segment, position))
+        if header.next_offset > end_offset or header.size_bytes < HEADER_BYTES:
+            break
+        position += header.size_bytes
+    return min(position, len(segment))
