@@ -17,7 +17,7 @@ DEMOTION_ROWS: Final = (
         kind=Flag(),
         default="true",
         documentation="Whether brokers measure each other, and the controller demotes one whose "
-        "disk, link, processor or clock is much worse than the others'.",
+        "disk, link or processor is much worse than the others'.",
         dynamic=True,
     ),
 )

@@ -5,9 +5,10 @@ so that a new controller continues where the old one stopped. Only the controlle
 
 A broker is demoted
 
-* if in most of its recent reports it is a suspect (:mod:`ottla.controller.suspects`), its clock is
-  wrong, or its disk is full or has failed. A single pause spoils few reports, because a paused
-  broker makes none;
+* if in most of its recent reports it is a suspect (:mod:`ottla.controller.suspects`), or its
+  disk is full or has failed. A single pause spoils few reports, because a paused broker makes none;
+* if short delays recur so often that commits wait for it for a large share of the time
+  (:mod:`ottla.controller.waits`), and several times as long as for most others;
 * if it is a suspect for longer than a pause could last without fencing, however few its reports;
 * if it *stalls*, for a second or until it is fenced, and did so before within a minute.
 
@@ -25,7 +26,17 @@ from typing import Final
 from msgspec import Struct, field
 
 from ottla.controller.requests import SetDemotion
-from ottla.controller.suspects import MayDemote, Symptom, still_slow, suspects, symptoms_of
+from ottla.controller.suspects import (
+    NOTICEABLE_MS,
+    SLOWER_BY,
+    MayDemote,
+    Symptom,
+    median_without,
+    still_slow,
+    suspects,
+    symptoms_of,
+)
+from ottla.controller.waits import RECENT_MS, Waits
 from ottla.model.delays import Delays
 from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.ids import BrokerEpoch, BrokerId
@@ -48,8 +59,6 @@ STALLS_WITHIN_MS: Final = 60_000
 REPORTS_BETWEEN_STALLS: Final = 4
 """Delays with fewer reports between them are one stall, which peers reported at different times."""
 
-WRONG_CLOCK_MS: Final = 60_000
-
 PROBATION_FIRST_MS: Final = 10_000
 PROBATION_MAX_MS: Final = 1_800_000
 RELAPSE_WITHIN_MS: Final = 1_800_000
@@ -66,6 +75,7 @@ class _History(Struct):
 
     broker_epoch: BrokerEpoch
     healthy_since_ms: int
+    waits: Waits
     last: Delays = field(default_factory=Delays)
     is_bad: deque[bool] = field(default_factory=partial(deque, maxlen=REPORTS_KEPT))
     """For each of its recent reports, whether it had a symptom when that arrived."""
@@ -109,8 +119,10 @@ class Degradation:
         if demoted := [key for key, each in brokers.items() if each.demotion]:
             # Each demoted broker is compared with the healthy ones alone, by a stricter factor.
             found |= still_slow(reports, demoted, among=judged, by=STILL_SLOWER_BY)
-        found |= _lasting_faults(reports)
+        found |= _unwritable(reports)
         due: list[SetDemotion] = []
+        # What a broker's own work excuses counts here, so that it shields the others.
+        waited_ms = sorted(self._histories[key].waits.total_ms for key in judged)
         for broker_id, broker in sorted(brokers.items()):
             symptom = found.get(broker_id)
             history, report = self._histories[broker_id], reports.get(broker_id)
@@ -118,7 +130,10 @@ class Degradation:
             # Silence is no recovery, so a silent broker keeps its last suspicion.
             if report is not None or symptom is not None:
                 history.suspicion = (symptom, reports) if symptom else None
-            if change := self._change(broker, may_demote, now_ms, is_silent=report is None):
+            usual_ms = median_without(waited_ms, history.waits.total_ms)
+            if change := self._change(
+                broker, may_demote, now_ms, usual_ms, is_silent=report is None
+            ):
                 due.append(change)
         # One change at a time: it may end the symptoms of others, or use up the minority.
         return max(due, key=partial(self._urgency, image), default=None)
@@ -127,7 +142,7 @@ class Degradation:
         known = self._histories.get(broker.broker_id)
         if known is not None and known.broker_epoch == broker.broker_epoch:
             return known
-        return _History(broker.broker_epoch, healthy_since_ms=now_ms)
+        return _History(broker.broker_epoch, healthy_since_ms=now_ms, waits=Waits(now_ms))
 
     def _likeliest(self, found: Mapping[BrokerId, Symptom]) -> dict[BrokerId, Symptom]:
         """Of the two ends of a link, keep the one that was a suspect more often, or both.
@@ -145,8 +160,15 @@ class Degradation:
         }
 
     def _change(
-        self, broker: BrokerImage, may_demote: MayDemote, now_ms: int, *, is_silent: bool
+        self,
+        broker: BrokerImage,
+        may_demote: MayDemote,
+        now_ms: int,
+        usual_ms: int,
+        *,
+        is_silent: bool,
     ) -> SetDemotion | None:
+        """``usual_ms`` is how long commits have waited for most other brokers."""
         broker_id, history = broker.broker_id, self._histories[broker.broker_id]
         if (demotion := broker.demotion) is not None:
             if demotion.cause is DemotionCause.OPERATOR:
@@ -161,6 +183,13 @@ class Degradation:
         if history.suspicion is not None and _is_proven(history, now_ms, is_silent=is_silent):
             symptom, reports = history.suspicion
             cause, reason = symptom.cause, _reason(broker_id, symptom, reports)
+        elif history.suspicion is not None and _keeps_delaying(history.waits, usual_ms):
+            symptom, reports = history.suspicion
+            cause = symptom.cause
+            reason = (
+                f"at times {_reason(broker_id, symptom, reports)}, which delayed commits for "
+                f"{history.waits.share:.0%} of the last {duration(RECENT_MS)}"
+            )
         elif history.stalls_again:
             within = duration(STALLS_WITHIN_MS)
             cause, reason = history.cause, f"broker {broker_id} stalled twice within {within}"
@@ -198,6 +227,9 @@ def _note(
         history.last = report
         history.is_bad.append(symptom is not None)
         history.reports_since_stall += 1
+        history.waits.note(
+            _delay_ms(report, symptom), is_suspect=symptom is not None, now_ms=now_ms
+        )
     if symptom is None:
         history.suspect_since_ms = None
     elif history.suspect_since_ms is None:
@@ -212,9 +244,22 @@ def _note(
         _note_stall(history, now_ms, loses_session=history.is_fenced and not was_fenced)
     else:
         history.stalls_again = False
-    is_unwell = symptom is not None and sum(history.is_bad) >= BAD_REPORTS_ON_PROBATION
+    is_unwell = symptom is not None and (
+        sum(history.is_bad) >= BAD_REPORTS_ON_PROBATION or history.waits.are_recurring
+    )
     if is_unwell or is_slow or broker.fenced:
         history.healthy_since_ms = now_ms
+
+
+def _delay_ms(report: Delays, symptom: Symptom | None) -> int:
+    if symptom is not None:
+        return symptom.delay_ms
+    own_ms = max(report.disk_ms, report.loop_ms)
+    return own_ms if own_ms > NOTICEABLE_MS else 0
+
+
+def _keeps_delaying(waits: Waits, usual_ms: int) -> bool:
+    return waits.total_ms > SLOWER_BY * usual_ms and waits.are_recurring
 
 
 def _note_stall(history: _History, now_ms: int, *, loses_session: bool) -> None:
@@ -236,23 +281,12 @@ def _is_proven(history: _History, now_ms: int, *, is_silent: bool) -> bool:
     return sum(history.is_bad) >= needed
 
 
-def _lasting_faults(reports: Mapping[BrokerId, Delays]) -> dict[BrokerId, Symptom]:
-    """Return the faults that are no delays, unless most brokers have one and so are no better."""
-    found: dict[BrokerId, Symptom] = {}
-    # Of a broker with both, the disk is named.
-    for cause, has_it in ((DemotionCause.CLOCK, _is_off), (DemotionCause.DISK, _is_unwritable)):
-        affected = [key for key, each in reports.items() if has_it(each)]
-        if 2 * len(affected) <= len(reports):
-            found |= {key: Symptom((key,), cause, 0) for key in affected}
-    return found
-
-
-def _is_unwritable(report: Delays) -> bool:
-    return report.is_disk_full or report.has_disk_failed
-
-
-def _is_off(report: Delays) -> bool:
-    return abs(report.clock_ahead_ms) >= WRONG_CLOCK_MS
+def _unwritable(reports: Mapping[BrokerId, Delays]) -> dict[BrokerId, Symptom]:
+    """Return the full and failed disks, unless most brokers have one and so are no better."""
+    found = [key for key, each in reports.items() if each.is_disk_full or each.has_disk_failed]
+    if 2 * len(found) > len(reports):
+        return {}
+    return {key: Symptom((key,), DemotionCause.DISK, 0) for key in found}
 
 
 def _limit_of_demotions(image: ClusterImage) -> MayDemote:
@@ -281,10 +315,6 @@ def _reason(broker_id: BrokerId, symptom: Symptom, reports: Mapping[BrokerId, De
             usual = _time(max((each.loop_ms for each in others), default=0))
             own = _time(symptom.delay_ms)
             return f"{name} is paused or waits for a processor for {own}, the others for {usual}"
-        case DemotionCause.CLOCK:
-            ahead_ms = reports[broker_id].clock_ahead_ms
-            way = "ahead of" if ahead_ms > 0 else "behind"
-            return f"{name}'s clock is {duration(abs(ahead_ms))} {way} the others'"
         case _:
             (peer,) = set(symptom.brokers) - {broker_id}
             return (

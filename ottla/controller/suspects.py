@@ -71,7 +71,7 @@ def symptoms_of(reports: Mapping[BrokerId, Delays], among: Collection[BrokerId])
     rates = sorted(each.written_bytes_per_second for each in heard.values())
     found: list[Symptom] = []
     for broker_id, report in heard.items():
-        usual_rate = _median_without(rates, report.written_bytes_per_second)
+        usual_rate = median_without(rates, report.written_bytes_per_second)
         found += _of_machine(broker_id, report, usual_rate=usual_rate, most_starve=most_starve)
     if _compares_links(len(among), most_starve=most_starve):
         found += _of_links(reports, among)
@@ -176,9 +176,9 @@ def _by_broker(symptoms: Iterable[Symptom]) -> defaultdict[BrokerId, list[Sympto
     return found
 
 
-def _median_without(ascending: Sequence[int], own: int) -> int:
+def median_without(ascending: Sequence[int], own: int) -> int:
     """Return the high median of the values other than ``own``; 0 if there are none."""
-    if len(ascending) == 1:
+    if len(ascending) <= 1:
         return 0
     middle = (len(ascending) - 1) // 2
     return ascending[middle + 1] if own <= ascending[middle] else ascending[middle]

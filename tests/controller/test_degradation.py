@@ -90,7 +90,6 @@ RESUMED = {2: {"loop_ms": 2_000, "disk_ms": 2_000, "links_ms": {0: 2_000, 1: 2_0
             DemotionCause.PROCESSOR,
             "waits for a processor for 300 ms",
         ),
-        ({2: {"clock_ahead_ms": -3_600_000}}, DemotionCause.CLOCK, "clock is 1 h behind"),
     ],
 )
 def test_a_degraded_broker_is_demoted_with_its_cause(delays, cause, reason):
@@ -98,6 +97,75 @@ def test_a_degraded_broker_is_demoted_with_its_cause(delays, cause, reason):
     assert cluster.reports(delays) == {2}
     assert cluster.demotion(2).cause is cause
     assert reason in cluster.demotion(2).reason
+
+
+def hiccup(cluster, delays, every_ms, **others):
+    """Let broker 2 report these ``delays`` in turn, and then none until ``every_ms`` is over."""
+    usual = {0: others, 1: others}
+    for each in delays:
+        cluster.reports(usual | {2: each}, BEAT_MS)
+    return cluster.reports(usual, every_ms - len(delays) * BEAT_MS)
+
+
+DISK_HICCUP = [{"disk_ms": 250}, {"disk_ms": 600}]
+
+
+@pytest.mark.parametrize(
+    ("delays", "every_ms", "times", "cause"),
+    [
+        (DISK_HICCUP, 3_000, 3, DemotionCause.DISK),
+        ([{"disk_ms": 400}, {"disk_ms": 900}], 6_000, 3, DemotionCause.DISK),
+        ([{"loop_ms": 300}], 2_000, 5, DemotionCause.PROCESSOR),
+        ([{"links_ms": {0: 600, 1: 600}}], 4_000, 3, DemotionCause.LINK),
+    ],
+)
+def test_short_delays_that_keep_recurring_demote(delays, every_ms, times, cause):
+    cluster = Cluster()
+    demoted = [hiccup(cluster, delays, every_ms) for _ in range(times)]
+    assert demoted == [set()] * (times - 1) + [{2}]
+    assert cluster.demotion(2).cause is cause
+    assert "which delayed commits for 1" in cluster.demotion(2).reason
+
+
+def test_a_broker_stays_demoted_while_its_short_delays_recur():
+    cluster = Cluster()
+    for _ in range(20):
+        hiccup(cluster, [{"disk_ms": 600}], 6_000)
+    assert len(cluster.changes) == 1
+
+
+@pytest.mark.parametrize(
+    ("delays", "every_ms"),
+    [
+        (DISK_HICCUP, 20_000),
+        ([{"disk_ms": 60}], 2_000),
+        ([{"loop_ms": 600, "is_busy": True}], 2_000),
+        ([{"disk_ms": 600, "written_bytes_per_second": 50 * MIB}], 2_000),
+    ],
+    ids=["rare", "tiny", "busy", "writing much"],
+)
+def test_other_short_delays_demote_nobody(delays, every_ms):
+    cluster = Cluster()
+    for _ in range(10):
+        hiccup(cluster, delays, every_ms)
+    assert cluster.changes == []
+
+
+@pytest.mark.parametrize("chance_of_delay", [0.01, 0.03, 0.1])
+def test_disks_that_all_have_short_delays_at_random_demote_nobody(chance_of_delay):
+    cluster, chance = Cluster(), random.Random(1)
+    for _ in range(2_400):
+        slow = [each for each in range(3) if chance.random() < chance_of_delay]
+        cluster.reports({each: {"disk_ms": 300} for each in slow}, BEAT_MS)
+    assert cluster.changes == []
+
+
+def test_a_broker_that_an_old_controller_demoted_for_its_clock_is_reinstated():
+    cluster = Cluster()
+    demotion = Demotion(cause=DemotionCause.CLOCK, reason="", probation_ms=PROBATION_FIRST_MS)
+    cluster.metadata.submit(SetDemotion(broker_id=2, demotion=demotion, is_automatic=True))
+    assert cluster.demoted == {2}
+    assert cluster.reports({2: {"clock_ahead_ms": 90_000}}, PROBATION_FIRST_MS) == set()
 
 
 def test_nobody_is_demoted_before_the_delay_is_steady():
@@ -165,8 +233,7 @@ def test_a_slow_disk_is_demoted_while_another_broker_is_down():
         starved(20, 20, 20, links_ms={0: 1_600}),
         starved(200, 20),
         {2: {"disk_ms": 200, "written_bytes_per_second": 50 * MIB}},
-        {2: {"clock_ahead_ms": 10_000}},
-        {each: {"clock_ahead_ms": 36_000_000} for each in range(3)},
+        {2: {"clock_ahead_ms": -3_600_000}},
     ],
     ids=[
         "below the floor",
@@ -180,8 +247,7 @@ def test_a_slow_disk_is_demoted_while_another_broker_is_down():
         "all starved, one with late probes",
         "most starved",
         "writes much more",
-        "a clock that is near",
-        "all clocks have jumped",
+        "a wrong clock",
     ],
 )
 def test_load_and_a_slow_cluster_demote_nobody(delays):
@@ -356,7 +422,6 @@ FAULTS = (
     {"disk_ms": 1_500},
     {"loop_ms": 300},
     {"loop_ms": 2_000},
-    {"clock_ahead_ms": 60_000},
     FULL,
 )
 

@@ -23,8 +23,6 @@ pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(1
 
 WITH_SECRET = {"authorizer.enable": "true", "super.users": "User:ANONYMOUS"}
 """Brokers then sign their calls with the secret that the cluster's fixture creates."""
-NO_DEMOTION = {"auto.broker.demotion.enable": "false"}
-"""A broker with a wrong clock then keeps leading, as it does while another one is demoted."""
 MAIL = TopicPartition("mail", 0)
 
 
@@ -52,7 +50,7 @@ async def wait_for_offset(admin, partition, which, offset):
     await until(is_reached, f"{partition} has not reached offset {offset}", interval_s=0.1)
 
 
-@pytest.mark.parametrize("settings", [NO_DEMOTION, WITH_SECRET], ids=["undemoted", "secret"])
+@pytest.mark.parametrize("settings", [{}, WITH_SECRET], ids=["open", "secret"])
 async def test_leader_whose_clock_jumps_rejects_no_correct_record(cluster, clocks):
     configs = {"message.timestamp.before.max.ms": str(HOUR_S * 1000)}
     workload = Workload(
@@ -67,7 +65,6 @@ async def test_leader_whose_clock_jumps_rejects_no_correct_record(cluster, clock
         await account_is_clean(workload)
 
 
-@pytest.mark.parametrize("settings", [NO_DEMOTION], ids=["undemoted"])
 async def test_broker_that_starts_with_a_wrong_clock_serves_and_deletes_nothing(cluster, clocks):
     records = KeptRecords(cluster)
     await records.create()

@@ -1,7 +1,4 @@
-"""Alerts fire for a clock that differs from the others, and for clocks that jump together.
-
-A broker whose clock is far off is demoted, and then only that alert fires.
-"""
+"""Alerts fire for a clock that differs from the others, and for clocks that jump together."""
 
 import pytest
 
@@ -21,11 +18,6 @@ def test_one_clock_is_wrong_and_then_all_are(jobs, tmp_path):
         with job.causing("OttlaClockWrong"):
             clocks.set(1, ahead_s=30)
 
-        with job.causing("OttlaBrokerDemoted", 'broker="1", cause="clock"'):
-            clocks.set(1, ahead_s=YEAR_S)
-        job.wait_for('sum(ottla_partitions_under_replicated{job="$job"}) == 3')
-        job.wait_quiet("OttlaClockWrong|OttlaPartitions.*")
-        job.wait_for('count(ALERTS{job="$job", alertname="OttlaBrokerDemoted"}) == 1')
-
+        clocks.set(1, ahead_s=YEAR_S)
         with job.causing("OttlaDeletionsPostponed"):
             clocks.set(0, 2, ahead_s=YEAR_S)

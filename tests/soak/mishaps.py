@@ -11,7 +11,6 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final
 
-from ottla.model.demotion import DemotionCause
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.integration.wall_clocks import DAY_S, MINUTE_S, WallClocks
 from tests.polling import until
@@ -99,18 +98,17 @@ class Mishaps:
 
     async def _set_clock(self, broker_id: int) -> None:
         self._clocks.set(broker_id, ahead_s=AHEAD_S)
-        await self._work_beside(WHILE_CLOCK_WRONG, self._is_demoted_for_its_clock, broker_id)
+        await self._work_beside(WHILE_CLOCK_WRONG, self._has_noticed_its_clock, broker_id)
         self._clocks.set(broker_id, ahead_s=0)
         is_corrected = partial(self._site.retry, self._has_the_true_time, broker_id)
         await _until(is_corrected, f"the clock of broker {broker_id} is still wrong")
-        await self._site.retry(self._wait_reinstated, broker_id)
 
     async def _work_beside(
         self, feature: str, has_reacted: Callable[[int], Awaitable[bool]], broker_id: int
     ) -> None:
         """Wait until the cluster has reacted, and then until the applications have progressed."""
         reaction = partial(self._site.retry, has_reacted, broker_id)
-        await _until(reaction, f"no {feature}: broker {broker_id} is not demoted")
+        await _until(reaction, f"no {feature}: the cluster has not reacted to broker {broker_id}")
         before = self._received()
         await _until(lambda: self._received() >= before + RECORDS_MIN, f"too few {feature}")
         self._site.work[feature] += self._received() - before
@@ -120,9 +118,9 @@ class Mishaps:
         broker = await self._describe(broker_id)
         return broker.is_fenced or broker.demotion is not None
 
-    async def _is_demoted_for_its_clock(self, broker_id: int) -> bool:
-        demotion = (await self._describe(broker_id)).demotion
-        return demotion is not None and demotion.cause is DemotionCause.CLOCK
+    async def _has_noticed_its_clock(self, broker_id: int) -> bool:
+        confirmation = (await self._site.admin.describe_broker(broker_id)).confirmation
+        return confirmation.clock_ahead_ms > MINUTE_S * 1000
 
     async def _has_the_true_time(self, broker_id: int) -> bool:
         shown_ms = (await self._site.admin.describe_broker(broker_id)).machine.now_ms

@@ -50,8 +50,8 @@ SAMPLED_PEERS: Final = 12
 ACTIVE_MS: Final = 10_000
 """How long probes continue after the last reason for them."""
 
-CLOSE_MS: Final = 5_000
-"""The same for close probes: as long as the judge remembers reports."""
+CLOSE_MS: Final = 10_000
+"""The same for close probes: they must last from one short delay to the next."""
 
 FIRST_PROBES: Final = 4
 """Of a link, before its shortest round trip is believed. The first also makes the connection."""
