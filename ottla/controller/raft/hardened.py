@@ -2,8 +2,8 @@
 
 We keep its skeleton: the tick with the election timer, the candidate's step, becoming leader with
 an empty entry, the leader's majority commit loop (for entries of its own term only), and stepping
-down without a majority. Everything else that matters is overridden, using the mangled names of
-pysyncobj's private methods:
+down without a majority, after the time that :mod:`patience` sets. Everything else that matters is
+overridden, using the mangled names of pysyncobj's private methods:
 
 ================================  ==================================================================
 ``__onMessageReceived``           never called: :mod:`elections`, :mod:`following`, :mod:`leading`
@@ -48,6 +48,7 @@ from ottla.controller.raft.following import Following
 from ottla.controller.raft.journal import FIRST_BASE, Journal
 from ottla.controller.raft.leading import Leading
 from ottla.controller.raft.messages import Entry, Resigned
+from ottla.controller.raft.patience import Patience
 from ottla.controller.raft.settings import RaftSettings
 from ottla.controller.raft.snapshots import Snapshot, SnapshotStore
 from ottla.controller.raft.stock import RefusedError, SyncObj
@@ -110,6 +111,8 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
         self._clock = clock
         self._draw = draw
         lease_ms = settings.election_timeout_min_ms
+        self._patience = Patience(lease_ms)
+        self._campaigned_ms = clock.now_ms()
         self.elections = Elections(self, journal, leader_lease_ms=lease_ms, send=send)
         self.leading = Leading(self, journal, snapshots, settings=settings, send=send)
         self.voter_rules = VoterChangeRules(self, journal, self.leading)
@@ -206,6 +209,7 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
 
     def become_leader(self) -> None:
         """Lead the present term, and append its first entry."""
+        self._patience.waited(self.now_ms() - self._campaigned_ms)
         self._SyncObj__onBecomeLeader()
 
     # --- RaftState: the election timer ---
@@ -276,7 +280,18 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
         """Campaign if it is time, commit, apply, send, compact."""
         self.elections.campaign_if_due()
         self._take_over_commit_index()
+        self._SyncObj__conf.leaderFallbackTimeout = self._patience.timeout_ms / 1000
+        term = self.term
         self._onTick(0.0)
+        if self.term > term:
+            self._campaigned_ms = self.now_ms()
+        if self.role is Role.LEADER:
+            journal = self._journal
+            self._patience.leads(
+                last_index=journal.last_index,
+                commit_index=journal.commit_index,
+                now_ms=self.now_ms(),
+            )
 
     def peer_connected(self, peer: BrokerId) -> None:
         """Begin to send to a peer."""
@@ -405,6 +420,8 @@ class HardenedSyncObj(SyncObj):  # type: ignore[misc]  # pysyncobj has no types
         if new == _LEADER:
             self.leading.begin()
         if old == _LEADER:
+            has_majority = self.majority_active_within(self._patience.timeout_ms)
+            self._patience.stopped_leading(has_majority=has_majority)
             self.restart_election_timer()
             self._application.leadership_lost()
 

@@ -57,8 +57,8 @@ class RaftSettings(Struct, frozen=True, kw_only=True):
 
     election_timeout_min_ms: int = 1_000
     """A voter without a message from a leader for this long, or up to the maximum, campaigns. A
-    leader without answers from a majority for this long stops leading. More than three
-    heartbeats."""
+    leader without responses from a majority stops leading after this long, unless its voters have
+    been slow (:mod:`ottla.controller.raft.patience`). More than three heartbeats."""
 
     election_timeout_max_ms: int = 2_000
     """Drawn at random between both, so that voters seldom campaign at the same time."""
