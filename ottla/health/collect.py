@@ -7,7 +7,6 @@ Groups, queues, transactions and settings are requested in pages, so all of them
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import Counter, defaultdict
 from collections.abc import Awaitable, Mapping, Sequence
 from functools import partial
@@ -100,6 +99,7 @@ class Collector:
         self.group_errors: Mapping[str, OttlaError] = {}
         """Why the other groups are missing there."""
         self._admin = admin
+        self._now_ms = session_of(admin).connections.wall_ms
         self._bootstrap = bootstrap
         self._connect_worker = connect_worker
         self._has_connect_workers: bool | None = None
@@ -113,7 +113,7 @@ class Collector:
     async def collect(self) -> Facts:
         """Return the facts. Raises :exc:`OttlaError` if no broker responds."""
         # Ages count up to the start, or a long collection would make all that it saw look old.
-        admin, now_ms = self._admin, _now_ms()
+        admin, now_ms = self._admin, self._now_ms()
         cluster = await admin.describe_cluster()
         topics, quorum, answers, groups, transactions, changes = await asyncio.gather(
             self._seen("topics", admin.describe_topics(include_internal=True)),
@@ -196,7 +196,7 @@ class Collector:
 
     async def _brokers(self, cluster: ClusterDescription) -> dict[int, Answered]:
         async def ask(address: BrokerAddress) -> Answered | None:
-            admin, broker_id, asked_at_ms = self._admin, address.broker_id, _now_ms()
+            admin, broker_id, asked_at_ms = self._admin, address.broker_id, self._now_ms()
             if address.is_fenced:
                 broker = await describe_fenced(admin, broker_id)
             else:
@@ -212,7 +212,9 @@ class Collector:
             elif not broker.has_stalled_disk:
                 return None
             return Answered(
-                broker=replace(broker, load=None), asked_at_ms=asked_at_ms, answered_at_ms=_now_ms()
+                broker=replace(broker, load=None),
+                asked_at_ms=asked_at_ms,
+                answered_at_ms=self._now_ms(),
             )
 
         answers = await for_each(cluster.brokers, ask, at_once=AT_ONCE)
@@ -305,7 +307,9 @@ class Collector:
         self, names: Sequence[str]
     ) -> dict[str, Result[tuple[GroupLag, Observation]]]:
         return {
-            name: lag if isinstance(lag, OttlaError) else (lag, self._watch.observe(lag, _now_ms()))
+            name: lag
+            if isinstance(lag, OttlaError)
+            else (lag, self._watch.observe(lag, self._now_ms()))
             for name, lag in (await lags_of_groups(self._admin, names)).items()
             if not isinstance(lag, GroupIdNotFoundError)
         }
@@ -419,7 +423,3 @@ async def why_unreachable(address: Address) -> str:
         return error.strerror or str(error)
     writer.close()
     return ""
-
-
-def _now_ms() -> int:
-    return time.time_ns() // 1_000_000

@@ -29,6 +29,7 @@ from ottla.simulation.workloads.lifetime_workload import LifetimeWorkload
 from ottla.simulation.workloads.lost_objects import LossWorkload
 from ottla.simulation.workloads.mirrors import MirrorWorkload
 from ottla.simulation.workloads.moves import MoveWorkload
+from ottla.simulation.workloads.pair_workload import PairWorkload
 from ottla.simulation.workloads.publishers import PublishWorkload
 from ottla.simulation.workloads.queue_workload import QueueWorkload
 from ottla.simulation.workloads.schedules import ScheduleWorkload
@@ -299,6 +300,9 @@ DEGRADED: Final = replace(
 )
 """One machine is degraded for good, and clients must be as fast as before."""
 
+PAIRS: Final = replace(DEGRADED, five_brokers=1 / 6, services=((1.0, PairWorkload),))
+"""One machine is degraded for good, and then a broker crashes, restarts or gets a wrong clock."""
+
 MIRRORS: Final = replace(
     QUEUES,
     # Wrong clocks would let the source remove tombstones before the mirror expects that.
@@ -333,6 +337,7 @@ PROFILES: Final = {
     "clocks": CLOCKS,
     "full-disks": FULL_DISKS,
     "degraded": DEGRADED,
+    "pairs": PAIRS,
     "mirrors": MIRRORS,
 }
 """By their names in ``ottla simulate --profile``."""

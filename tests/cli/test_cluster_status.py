@@ -12,7 +12,6 @@ from uuid import UUID
 import pytest
 
 from ottla.cli.cluster.admin import _say_what_there_is
-from ottla.cli.cluster.status import ClusterStatus, KeptStatus, cluster_status
 from ottla.cli.cluster.status_output import LISTED_MAX, print_status, print_status_json
 from ottla.client.addresses import Address
 from ottla.client.admin.values import (
@@ -22,6 +21,7 @@ from ottla.client.admin.values import (
     ReportedLog,
     TopicDescription,
 )
+from ottla.health.status import ClusterStatus, KeptStatus, cluster_status
 from ottla.model.administration import (
     BrokerDescription,
     LogDirectory,
@@ -83,6 +83,7 @@ def status(
     controller: int = 1,
     offline: int = 0,
     described: Sequence[BrokerDescription] = (),
+    min_insync: int = 2,
 ) -> ClusterStatus:
     return cluster_status(
         ClusterDescription(
@@ -103,6 +104,7 @@ def status(
             nodes=tuple([node(i) for i in range(3)] if nodes is None else nodes),
         ),
         described=described,
+        min_insync={"web": min_insync},
     )
 
 
@@ -199,6 +201,41 @@ def test_cluster_without_a_controller_is_not_available() -> None:
     assert not status(partition(0), controller=-1).is_available
 
 
+@pytest.mark.parametrize("leader_id", [-1, 2])
+def test_controller_that_leads_the_quorum_no_more_is_none(leader_id) -> None:
+    found = status(partition(0), controller=1)
+
+    assert not replace(found, quorum=replace(found.quorum, leader_id=leader_id)).is_available
+
+
+def with_full_disk(broker_id: int) -> list[BrokerDescription]:
+    directory = LogDirectory(
+        path="/data",
+        total_bytes=9,
+        usable_bytes=0,
+        partitions=(),
+        error=StorageError("full"),
+        is_full=True,
+    )
+    return [BrokerDescription(broker_id, "", 0, (directory,))]
+
+
+@pytest.mark.parametrize(
+    ("state", "full", "is_writable"),
+    [
+        (partition(0, in_sync=(0,)), None, False),
+        (partition(0, in_sync=(0,), replicas=(0,)), None, True),
+        (partition(0), 0, False),
+        (partition(0), 1, True),
+        (partition(0, in_sync=(0, 1)), 1, False),
+    ],
+)
+def test_partition_that_rejects_writes_fails_the_status(state, full, is_writable) -> None:
+    found = status(state, described=() if full is None else with_full_disk(full))
+
+    assert (found.is_available, len(found.unwritable)) == (is_writable, int(not is_writable))
+
+
 def test_broker_that_reaches_no_majority_speaks_of_no_available_cluster() -> None:
     assert not status(
         partition(0), nodes=[node(0), node(1, linked=False), node(2, linked=False)]
@@ -292,7 +329,7 @@ def test_person_sees_who_leads_and_that_all_is_well() -> None:
 
 
 def test_person_is_spared_the_rest_of_a_long_list() -> None:
-    text = seen(status(*(partition(number, in_sync=(0,)) for number in range(LISTED_MAX + 5))))
+    text = seen(status(*(partition(number, in_sync=(0, 1)) for number in range(LISTED_MAX + 5))))
 
     assert "25, 25 under-replicated" in text
     assert f"web-{LISTED_MAX - 1} " in text

@@ -64,9 +64,9 @@ def status(*, watch: bool, interval_s: float, as_json: bool, connection: Connect
 
     Lists the brokers, the controller, the quorum, demotions, and unhealthy partitions.
 
-    The exit status is 1 if a partition is offline, there is no controller, or a majority of the
-    voters is unavailable. If standard output is not a terminal, each line starts with its kind, and
-    columns are separated by tabs.
+    The exit status is 1 if a partition is offline or rejects writes, there is no controller, or a
+    majority of the voters is unavailable. If standard output is not a terminal, each line starts
+    with its kind, and columns are separated by tabs.
     """
     from ottla.cli.cluster import status_command as cluster_work  # noqa: PLC0415 -- brings gRPC along
 

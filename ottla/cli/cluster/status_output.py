@@ -29,15 +29,15 @@ from datetime import UTC, datetime
 from itertools import chain, repeat
 from typing import Final
 
-from ottla.cli.cluster.status import (
+from ottla.cli.output import print_facts, print_json, print_table, say
+from ottla.client.admin.servers import Server, are_groups
+from ottla.health.status import (
     BrokerStatus,
     ClusterStatus,
     CopyStatus,
     KeptStatus,
     PartitionStatus,
 )
-from ottla.cli.output import print_facts, print_json, print_table, say
-from ottla.client.admin.servers import Server, are_groups
 from ottla.model.ids import NO_BROKER
 from ottla.model.limits import REPORTED_LOGS_MAX
 from ottla.model.wording import named
@@ -137,7 +137,7 @@ def _facts(status: ClusterStatus) -> dict[str, object]:
     leader = f"broker {quorum.leader_id} leads" if quorum.leader_id != NO_BROKER else "no leader"
     facts = {
         "cluster": status.cluster_id,
-        "controller": _broker(status.controller_id),
+        "controller": _controller(status),
         "quorum": f"{leader}, term {quorum.term:,}, {linked}",
         "topics": status.topics,
         "partitions": f"{status.partitions:,}, {_in_trouble(status)}",
@@ -164,6 +164,7 @@ def _versions(status: ClusterStatus) -> str:
 def _in_trouble(status: ClusterStatus) -> str:
     counts = {
         "offline": status.offline_partitions,
+        "unwritable": len(status.unwritable),
         "under-replicated": len(status.under_replicated),
     }
     troubles = [f"{count:,} {kind}" for kind, count in counts.items() if count] or ["all healthy"]
@@ -173,7 +174,9 @@ def _in_trouble(status: ClusterStatus) -> str:
 
 
 def _troubles(status: ClusterStatus) -> Iterable[tuple[str, Sequence[PartitionStatus]]]:
-    return (("offline", status.offline), ("under-replicated", status.under_replicated))
+    yield "offline", status.offline
+    yield "unwritable", status.unwritable
+    yield "under-replicated", status.under_replicated
 
 
 def _certificates(status: ClusterStatus) -> Iterable[tuple[int, str]]:
@@ -185,8 +188,11 @@ def _certificates(status: ClusterStatus) -> Iterable[tuple[int, str]]:
             yield broker.broker_id, ends.strftime("%Y-%m-%d")
 
 
-def _broker(broker_id: int) -> str:
-    return f"broker {broker_id}" if broker_id != NO_BROKER else "none"
+def _controller(status: ClusterStatus) -> str:
+    if status.controller_id == NO_BROKER:
+        return "none"
+    name = f"broker {status.controller_id}"
+    return name if status.has_controller else f"none; it was {name}, so this status may be outdated"
 
 
 def _servers(status: ClusterStatus) -> Sequence[Server]:

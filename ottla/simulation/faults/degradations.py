@@ -4,6 +4,9 @@ All hit one machine, or its links to other brokers. Its clients still reach it.
 
 ==================  ==============================================================================
 slow syncs          its syncs take 100 ms to 2 s on average
+steady slow syncs   every sync takes 100 ms to 2 s
+hiccups             for 0.7 s of every 3 s, its syncs take 0.6 s
+full disk           nothing more fits on its disk
 slow links          its messages take 50 to 200 ms more
 lossy links         15 % of its messages are sent again, and hold up those behind them
 broken link         no messages pass between it and one peer
@@ -44,8 +47,13 @@ FAULTS: Final = (
     "one-way links",
     "large messages",
     "repeated pauses",
+    "hiccups",
 )
 LOOK_ALIKES: Final = ("slow disks", "slow network", "far away", "single pause")
+
+HICCUP_MS: Final = 700
+HICCUP_SYNC_MS: Final = 600
+BETWEEN_HICCUPS_MS: Final = 2_500
 
 PACKET_BYTES: Final = 1_400
 LOSS: Final = 0.15
@@ -70,10 +78,13 @@ class Degradations:
         """Until then, the fault may as well be a single pause."""
 
     def begin(self, name: str) -> None:
-        """Begin one of :data:`FAULTS` or :data:`LOOK_ALIKES`."""
+        """Begin one of the faults in the tables above."""
         world = self._world
         faults: dict[str, Callable[[], object]] = {
             "slow syncs": lambda: self._slow_syncs([self._victim], (200, 1_000, 4_000)),
+            "steady slow syncs": self._steady_slow_syncs,
+            "hiccups": self._hiccups,
+            "full disk": self._fill_disk,
             "slow links": lambda: self._impair(self._links(), self._delay(50, 200)),
             "lossy links": lambda: self._impair(self._links(), self._resend),
             "broken link": lambda: self._block(self._one_link()),
@@ -94,7 +105,23 @@ class Degradations:
         self._is_mended = True
         self._network.heal()
         for machine in self._machines:
-            machine.disk_slow_ms = 0
+            machine.disk_slow_ms = machine.disk_delay_ms = 0
+            machine.disk.foreign_bytes = 0
+
+    def _steady_slow_syncs(self) -> None:
+        self._victim.disk_delay_ms = self._world.random.choice((100, 1_200, 2_000))
+
+    def _hiccups(self, *, stalls: bool = True) -> None:
+        if self._is_mended:
+            return
+        self._victim.disk_delay_ms = HICCUP_SYNC_MS if stalls else 0
+        self.evident_after_ms = HICCUP_MS + BETWEEN_HICCUPS_MS
+        duration_ms = HICCUP_MS if stalls else BETWEEN_HICCUPS_MS
+        self._world.after(duration_ms, "hiccup", lambda: self._hiccups(stalls=not stalls))
+
+    def _fill_disk(self) -> None:
+        self._victim.disk_was_hurt = True
+        self._victim.disk.foreign_bytes += self._victim.disk.free_bytes
 
     def _slow_syncs(self, machines: Sequence[BrokerMachine], longest_ms: Sequence[int]) -> None:
         slow_ms = self._world.random.choice(longest_ms)

@@ -108,6 +108,9 @@ class Machine:
         self.watcher: Final = watcher
         self.disk = self.new_disk()
         self.disk_slow_ms = 0
+        """A sync takes up to this much longer, at random."""
+        self.disk_delay_ms = 0
+        """Every sync takes this much longer, also each round of its node of the quorum."""
         self.quorum_hangs_until_ms = 0
         """Until then its node of the metadata quorum waits for the disk."""
         self.wall_offset_ms = 0
@@ -159,11 +162,11 @@ class Machine:
         between = self.world.between
         if thread == "ottla-raft":
             return self._quorum_delay_ms
-        return lambda: between(SYNC_MIN_MS, SYNC_MAX_MS + self.disk_slow_ms)
+        return lambda: self.disk_delay_ms + between(SYNC_MIN_MS, SYNC_MAX_MS + self.disk_slow_ms)
 
     def _quorum_delay_ms(self) -> int:
         slow_ms = self.world.between(0, self.disk_slow_ms // 4) if self.disk_slow_ms else 0
-        return max(slow_ms, self.quorum_hangs_until_ms - self.world.now_ms)
+        return max(self.disk_delay_ms + slow_ms, self.quorum_hangs_until_ms - self.world.now_ms)
 
     def new_disk(self) -> SimulatedDisk:
         return self.machinery.disk(seed=self.world.random.getrandbits(32))

@@ -86,14 +86,15 @@ class DegradedWorkload:
             client.start()
         self._await_operations(len(site.brokers), WARM_UP_MAX_MS, "ClusterForms")
         self._time_healthy()
-        if self._fault in FAULTS:
-            self._run_fault()
+        if self._fault not in LOOK_ALIKES:
+            self._run_fault(site)
             return
         if self._fault != "far away":
             self._degrade(self._draw_victim())
         self._let_pass(SETTLING_MS)
 
-    def _run_fault(self) -> None:
+    def _run_fault(self, site: Site) -> None:
+        del site
         degradations = self._degrade(self._draw_victim())
         self._plan.invariants.demotions.allow(degradations.culprits)
         self._let_pass(degradations.evident_after_ms + SETTLING_MS)
@@ -151,9 +152,13 @@ class DegradedWorkload:
         world.counts["kills"] += 1
         world.note("degrader", f"kills broker {machine.id}, with its machine")
         machine.kill(power=True)
-        sync_ms = max(each.disk_slow_ms for each in machines)
+        self._await_all_partitions("SlowOneStandsIn")
+
+    def _await_all_partitions(self, invariant: str) -> None:
+        machines = self._plan.machines
+        sync_ms = max(each.disk_slow_ms + 2 * each.disk_delay_ms for each in machines)
         within_ms = STANDING_IN_MAX_MS + SYNCS_TO_STAND_IN * sync_ms
-        self._await_operations(len(machines) + 1, within_ms, "SlowOneStandsIn")
+        self._await_operations(len(machines) + 1, within_ms, invariant)
 
     def _await_operations(self, count: int, within_ms: int, invariant: str) -> None:
         wanted = {client: len(client.finished) + count for client in self._clients}

@@ -69,6 +69,7 @@ from ottla.simulation.workloads.changers import Changer, Eraser, Mover, Relay
 from ottla.simulation.workloads.clients.timed_clients import TimedWriter
 from ottla.simulation.workloads.crowds import UnscheduledCrowdWorkload
 from ottla.simulation.workloads.degraded_workload import DegradedWorkload
+from ottla.simulation.workloads.pair_workload import PairWorkload
 from ottla.simulation.workloads.publishers import PublishWorkload
 from ottla.simulation.workloads.schedules import ScheduleWorkload
 from ottla.simulation.workloads.schemas import NeverCatchesUp, SchemaWorkload
@@ -612,6 +613,17 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         profile=replace(DEGRADED, demotion=0.0, members=0.0, services=((1.0, _SLOW_SYNCS),)),
         found_by=frozenset({"HealthySpeed"}),
         seeds_max=1,
+    ),
+    "fixed-timeouts": PlantedFault(
+        what="no controller lasts if a majority needs a voter whose syncs take seconds",
+        profile=replace(
+            DEGRADED,
+            machinery=Machinery(engine=voters.HasFixedTimeouts),
+            five_brokers=0.0,
+            members=0.0,
+            services=((1.0, partial(PairWorkload, pairs=(("steady slow syncs", "crash"),))),),
+        ),
+        found_by=frozenset({"PairIsSurvived"}),
     ),
     "unscheduled": PlantedFault(
         what="requests and heartbeats are served in order of arrival",

@@ -1,6 +1,6 @@
 """Planted bugs in changes of the voters.
 
-There is one for each rule of :mod:`ottla.controller.raft.voter_changes`.
+There is one for each rule of :mod:`ottla.controller.raft.voter_changes`, and one for slow voters.
 """
 
 from __future__ import annotations
@@ -12,8 +12,10 @@ from ottla.cluster.controller.driver import ControllerDriver, Served
 from ottla.cluster.raft.links import QuorumLinks
 from ottla.controller import records
 from ottla.controller.raft.consensus import Answered, Role
+from ottla.controller.raft.engine import RaftEngine
 from ottla.controller.raft.hardened import HardenedSyncObj
 from ottla.controller.raft.messages import Message, VoteRequest
+from ottla.controller.raft.patience import Patience
 from ottla.controller.raft.voter_changes import VoterChangeRules
 from ottla.controller.raft.voters import Voter, VoterChange, VoterHistory
 from ottla.controller.requests import AddVoter, RemoveVoter
@@ -53,6 +55,19 @@ class AddsAllObservers(_without_rule("_check_one_difference")):  # type: ignore[
             batch.records[0].CopyFrom(records.voters_changed(voters, directories))
             entry = batch.SerializeToString()
         super().change_voters(change, entry, answered)
+
+
+class _NeverLearns(Patience):
+    def waited(self, duration_ms: int) -> None:
+        del duration_ms
+
+
+class HasFixedTimeouts(RaftEngine):
+    """As the leader, steps down after a second without a majority, however slow its voters are."""
+
+    def __init__(self, **arguments: Any) -> None:  # noqa: ANN401 -- passed through
+        super().__init__(**arguments)
+        self._node._patience.__class__ = _NeverLearns  # noqa: SLF001
 
 
 class _KeepsTruncatedSets(VoterHistory):

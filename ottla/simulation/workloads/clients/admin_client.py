@@ -13,6 +13,7 @@ from ottla.client.backoff import Backoff
 from ottla.client.connections import Connections
 from ottla.client.settings import ConnectionSettings
 from ottla.cluster.api.services import Services
+from ottla.grpc_api.access import AccessControlServicer
 from ottla.grpc_api.backups import BackupsServicer
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.cluster import ClusterServicer
@@ -22,17 +23,20 @@ from ottla.grpc_api.keys import KeysServicer
 from ottla.grpc_api.log import LogServicer
 from ottla.grpc_api.share_groups import ShareGroupsServicer
 from ottla.grpc_api.topics import TopicsServicer
+from ottla.grpc_api.transactions import TransactionsServicer
 from ottla.model.replacing import replace
 from ottla.runtime.clock import Clock
 from ottla.simulation.machines.network import Network
 from ottla.simulation.machines.process import Process
 from ottla.simulation.machines.rpc import PORT, SimulatedChannel, address_of
+from ottla.v1.access_pb2_grpc import add_AccessControlServicer_to_server
 from ottla.v1.cluster_pb2_grpc import add_ClusterServicer_to_server
 from ottla.v1.configs_pb2_grpc import add_ConfigsServicer_to_server
 from ottla.v1.groups_pb2_grpc import add_GroupsServicer_to_server
 from ottla.v1.log_pb2_grpc import add_LogServicer_to_server
 from ottla.v1.share_groups_pb2_grpc import add_ShareGroupsServicer_to_server
 from ottla.v1.topics_pb2_grpc import add_TopicsServicer_to_server
+from ottla.v1.transactions_pb2_grpc import add_TransactionsServicer_to_server
 
 TIMEOUT_MS: Final = 3_000
 """Of a request with its retries: about one fail-over, so that some requests fail."""
@@ -50,6 +54,8 @@ def for_admin_clients(
         lambda server: add_ConfigsServicer_to_server(ConfigsServicer(services, calls), server),
         partial(add_ClusterServicer_to_server, ClusterServicer(services, clock, calls)),
         lambda server: add_GroupsServicer_to_server(GroupsServicer(services, clock, calls), server),
+        partial(add_AccessControlServicer_to_server, AccessControlServicer(services, calls)),
+        partial(add_TransactionsServicer_to_server, TransactionsServicer(services, calls)),
         KeysServicer(services.keys, calls).add_to,
         BackupsServicer(services.backups, calls).add_to,
         lambda server: add_ShareGroupsServicer_to_server(

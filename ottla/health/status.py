@@ -5,16 +5,23 @@ disconnected from the quorum reports an old state.
 
 A partition is *offline* while it has no leader. The logs of its replicas are listed, because an
 operator must choose a leader if no complete replica returns. *Under-replicated* is defined in
-:mod:`ottla.model.replica_health`.
+:mod:`ottla.model.replica_health`. A partition is *unwritable* if it has a leader, but too few
+in-sync replicas, or a leader whose disk takes no records.
 """
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
+from typing import Final
 
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.listed_configs import configs_or_errors
 from ottla.client.admin.servers import Server, servers_of
+from ottla.client.admin.stalled_brokers import describe_if_stalled
 from ottla.client.admin.values import (
     BrokerAddress,
     ClusterDescription,
@@ -23,9 +30,18 @@ from ottla.client.admin.values import (
     TopicDescription,
 )
 from ottla.health.cluster_checks import CERTIFICATE_WARNING_MS
-from ottla.model.administration import BrokerDescription, LogDirectory, QuorumDescription
+from ottla.model.administration import (
+    BrokerDescription,
+    ConfigResource,
+    LogDirectory,
+    QuorumDescription,
+)
+from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_BROKER
-from ottla.model.replica_health import is_under_replicated
+from ottla.model.replica_health import is_under_replicated, required_replicas
+
+_DESCRIBE_TIMEOUT_S: Final = 2.0
+_MIN_INSYNC_KEY: Final = "min.insync.replicas"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -169,14 +185,73 @@ class ClusterStatus:
     servers: tuple[Server, ...] = ()
     unchecked_brokers: tuple[int, ...] = ()
     """Those that are not fenced, and whose disks and kept records could not be requested."""
+    unwritable: tuple[PartitionStatus, ...] = ()
+
+    @property
+    def has_controller(self) -> bool:
+        """Whether the last controller still leads the quorum. Only a successor replaces its id."""
+        is_leading = self.controller_id == self.quorum.leader_id != NO_BROKER
+        return is_leading and self.quorum.has_majority
 
     @property
     def is_available(self) -> bool:
         """Whether everything can be written, read and administrated."""
-        has_controller = self.controller_id != NO_BROKER and self.quorum.has_majority
-        stalled = {disk.broker_id for disk in self.disks if disk.state == "stalled"}
-        leads_stalled = any(each.leaders for each in self.brokers if each.broker_id in stalled)
-        return has_controller and not self.offline_partitions and not leads_stalled
+        return self.has_controller and not (self.offline_partitions or self.unwritable)
+
+
+async def read_status(admin: Admin) -> ClusterStatus:
+    """Ask the brokers. Raises :exc:`OttlaError` if none responds."""
+    cluster = await admin.describe_cluster()
+    topics = await admin.describe_topics(include_internal=True)
+    try:
+        # It has links with all voters; another one may have none but with it.
+        quorum = await admin.describe_quorum(cluster.controller_id)
+    except OttlaError:
+        quorum = await admin.describe_quorum()
+    copies: list[ReportedLog] = []
+    if cluster.offline_partitions:
+        with suppress(OttlaError):  # no controller, or one of the first version
+            copies = await admin.list_reported_logs()
+    described = await _describe_brokers(admin, cluster)
+    min_insync = await _min_insync(admin, topics, _with_failing_disks(described))
+    return cluster_status(cluster, topics, quorum, copies, described, min_insync=min_insync)
+
+
+async def _describe_brokers(
+    admin: Admin, cluster: ClusterDescription
+) -> Sequence[BrokerDescription]:
+    """Describe the brokers that respond promptly."""
+
+    async def describe(broker: BrokerAddress) -> BrokerDescription | None:
+        if broker.is_fenced:
+            return await describe_if_stalled(admin, broker.broker_id)
+        try:
+            async with asyncio.timeout(_DESCRIBE_TIMEOUT_S):
+                return await admin.describe_broker(broker.broker_id, with_partitions=False)
+        except (OttlaError, TimeoutError):
+            return None
+
+    answers = await asyncio.gather(*map(describe, cluster.brokers))
+    return [answer for answer in answers if answer is not None]
+
+
+async def _min_insync(
+    admin: Admin, topics: Sequence[TopicDescription], failing: set[int]
+) -> dict[str, int]:
+    """Return the setting of each topic that lacks a replica, if the user may see its settings."""
+    lacking = [
+        topic.name
+        for topic in topics
+        if any(is_under_replicated(it) or failing & {*it.replicas} for it in topic.partitions)
+    ]
+    resources = [*map(ConfigResource.topic, lacking)]
+    found = await configs_or_errors(admin, resources, keys=[_MIN_INSYNC_KEY])
+    return {
+        topic.name: int(entry.value)
+        for topic, entries in found.items()
+        if not isinstance(entries, OttlaError)
+        for entry in entries
+    }
 
 
 def cluster_status(
@@ -185,12 +260,23 @@ def cluster_status(
     quorum: QuorumDescription,
     copies: Sequence[ReportedLog] = (),
     described: Sequence[BrokerDescription] = (),
+    *,
+    min_insync: Mapping[str, int] | None = None,
 ) -> ClusterStatus:
-    """Combine the brokers' responses; ``copies`` are of partitions without a leader."""
+    """Combine the brokers' responses.
+
+    ``copies`` are of partitions without a leader. ``min_insync`` has that setting of some topics.
+    """
     partitions = [(topic.name, each) for topic in topics for each in topic.partitions]
     offline = tuple(_status(*each) for each in partitions if each[1].leader == NO_BROKER)
     under_replicated = tuple(
         _status(name, each) for name, each in partitions if is_under_replicated(each)
+    )
+    failing = _with_failing_disks(described)
+    unwritable = tuple(
+        _status(name, each)
+        for name, each in partitions
+        if _is_unwritable(each, (min_insync or {}).get(name, 1), failing)
     )
     serving = {each.broker_id for each in cluster.brokers if not each.is_fenced}
     return ClusterStatus(
@@ -202,6 +288,7 @@ def cluster_status(
         offline_partitions=max(len(offline), cluster.offline_partitions),
         offline=offline,
         under_replicated=under_replicated,
+        unwritable=unwritable,
         metadata_level=cluster.metadata_level,
         latest_metadata_level=cluster.latest_metadata_level,
         accepting_unauthenticated_brokers=tuple(
@@ -247,6 +334,18 @@ def cluster_status(
             wiped=tuple(node.broker_id for node in quorum.nodes if node.offered_directory_id),
         ),
     )
+
+
+def _with_failing_disks(described: Sequence[BrokerDescription]) -> set[int]:
+    return {each.broker_id for each in described if any(it.error for it in each.log_directories)}
+
+
+def _is_unwritable(partition: PartitionDescription, min_insync: int, failing: set[int]) -> bool:
+    """``failing`` are the brokers whose disks take no records."""
+    if partition.leader == NO_BROKER:
+        return False
+    needed = min(min_insync, len(required_replicas(partition)))
+    return partition.leader in failing or len(set(partition.in_sync_replicas) - failing) < needed
 
 
 def _demotions(cluster: ClusterDescription) -> tuple[DemotionStatus, ...]:
