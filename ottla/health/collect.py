@@ -7,8 +7,9 @@ Groups, queues, transactions and settings are requested in pages, so all of them
 from __future__ import annotations
 
 import asyncio
+import time
 from collections import Counter, defaultdict
-from collections.abc import Awaitable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from typing import Final, Literal, TypeVar
 
@@ -78,6 +79,10 @@ T = TypeVar("T")
 _FOREIGN: Final = "a broker of another cluster is there"
 
 
+def _wall_ms() -> int:
+    return time.time_ns() // 1_000_000
+
+
 class Collector:
     """Collects the facts of one cluster, once."""
 
@@ -88,6 +93,7 @@ class Collector:
         watch: GroupWatch | None = None,
         *,
         connect_worker: str = "",
+        now_ms: Callable[[], int] = _wall_ms,
     ) -> None:
         """Without ``bootstrap``, the advertised addresses are not tried.
 
@@ -99,7 +105,7 @@ class Collector:
         self.group_errors: Mapping[str, OttlaError] = {}
         """Why the other groups are missing there."""
         self._admin = admin
-        self._now_ms = session_of(admin).connections.wall_ms
+        self._now_ms = now_ms
         self._bootstrap = bootstrap
         self._connect_worker = connect_worker
         self._has_connect_workers: bool | None = None

@@ -59,7 +59,7 @@ class _Operator(CoroutineClient):
             if (await read_status(admin)).is_available:
                 self.passed.append("cluster status")
             if self._with_doctor:
-                findings = examine(await Collector(admin).collect())
+                findings = examine(await Collector(admin, now_ms=self.clock.wall_ms).collect())
                 if not any(each.severity is Severity.ERROR for each in findings):
                     self.passed.append("doctor")
         except OttlaError as error:
@@ -105,7 +105,7 @@ class PairWorkload(DegradedWorkload):
             return
         machine.stop()
         self._world.run_until_nothing(
-            lambda: machine.process and f"broker {machine.id} still runs",
+            lambda: f"broker {machine.id} still runs" if machine.process else None,
             STOP_MAX_MS,
             "BrokerStops",
         )
