@@ -64,16 +64,30 @@ def _one_way(victim: Victim) -> AbstractContextManager[None]:
     return _then_healthy(victim.hosts)
 
 
+def _pauses(victim: Victim, *, stopped_s: float, running_s: float) -> AbstractContextManager[None]:
+    return _in_turns(
+        (partial(os.kill, victim.pid, signal.SIGSTOP), stopped_s),
+        (partial(os.kill, victim.pid, signal.SIGCONT), running_s),
+    )
+
+
+def _hiccups(victim: Victim) -> AbstractContextManager[None]:
+    set_disk = partial(victim.hosts.set_disk, victim.broker)
+    return _in_turns(
+        (partial(set_disk, sync_ms=600), 0.7), (partial(set_disk, sync_ms=HEALTHY["sync_ms"]), 2.5)
+    )
+
+
 @contextmanager
-def _pauses(victim: Victim, *, stopped_s: float, running_s: float) -> Iterator[None]:
+def _in_turns(*steps: tuple[Callable[[], None], float]) -> Iterator[None]:
+    """Repeat the steps, each followed by its seconds; the last one mends the machine."""
     ended = threading.Event()
 
     def repeat() -> None:
         while not ended.is_set():
-            os.kill(victim.pid, signal.SIGSTOP)
-            ended.wait(stopped_s)
-            os.kill(victim.pid, signal.SIGCONT)
-            ended.wait(running_s)
+            for step, duration_s in steps:
+                step()
+                ended.wait(duration_s)
 
     thread = threading.Thread(target=repeat)
     thread.start()
@@ -88,6 +102,7 @@ FAULTS: Final[dict[str, Fault]] = {
     "none": lambda victim: _then_healthy(victim.hosts),
     "disk-100ms": partial(_disk, sync_ms=100),
     "disk-2s": partial(_disk, sync_ms=2_000),
+    "hiccups": _hiccups,
     "link-200ms": partial(_links, to="all", round_trip_ms=200),
     "loss-15": partial(_links, to="all", loss_percent=15),
     "starved": partial(_pauses, stopped_s=0.4, running_s=0.1),
