@@ -9,6 +9,7 @@ from contextlib import ExitStack, contextmanager
 import grpc
 import pytest
 
+from benchmarks.hosts.faults import FAULTS, Victim
 from benchmarks.hosts.network import connected
 from benchmarks.systems.ottla_brokers import Ottla
 from compat.verdict import NotAvailableError
@@ -25,6 +26,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(1
 
 TOPIC = "orders"
 SLOW_SYNC_MS = 500
+LONGER_THAN_A_TERM_MS = 1_500
 FAR_ROUND_TRIP_MS = 120
 HEARTBEAT_S = 0.5
 HEARTBEATS_PER_DECISION = max(REPORTS_KEPT, round(SUSPECT_MAX_MS / 1000 / HEARTBEAT_S)) + 2
@@ -135,6 +137,34 @@ async def test_slow_disk_is_demoted_with_that_cause_and_returns_by_itself(hosts,
 
         await until(leads_again, f"broker {slow} leads nothing", timeout_s=60, interval_s=0.2)
         await healed(brokers.bootstrap, TOPIC, workload)
+        await account_is_clean(workload)
+
+
+async def test_disk_with_short_stalls_that_keep_recurring_is_demoted(hosts, brokers):
+    async with load(brokers) as workload, Admin(brokers.bootstrap) as admin:
+        await acknowledging(workload)
+        slow, peer = [(await controller_of(admin) + step) % 3 for step in (1, 2)]
+
+        with FAULTS["hiccups"](
+            Victim(hosts=hosts, broker=slow, pid=brokers.pid_of(slow), peer=peer)
+        ):
+            await left_out(admin, brokers, slow)
+
+        await account_is_clean(workload)
+
+
+async def test_voter_with_very_slow_syncs_stands_in_for_a_crashed_controller(hosts, brokers):
+    async with load(brokers) as workload, Admin(brokers.bootstrap) as admin:
+        await acknowledging(workload)
+        controller = await controller_of(admin)
+        slow = (controller + 1) % 3
+        hosts.set_disk(slow, sync_ms=LONGER_THAN_A_TERM_MS)
+        await left_out(admin, brokers, slow)
+
+        brokers.kill(controller)
+
+        await workload.wait_acknowledged_everywhere(after_s=time.monotonic(), timeout_s=90)
+        hosts.set_disk(slow, sync_ms=1)
         await account_is_clean(workload)
 
 
