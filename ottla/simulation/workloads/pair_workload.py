@@ -9,6 +9,8 @@ selects the pair. The second fault comes before or after the cluster has reacted
 ``HealthySpeed``       a wrong clock does not slow them down at all
 ``OutageIsReported``   while a write waits for good, ``ottla doctor`` and ``cluster status`` fail
 ``StatusRecovers``     while writes continue, ``cluster status`` soon passes
+``CommandsEnd``        both commands end, even if no broker responds
+``BrokerStops``        a broker that is restarted stops, whatever the other machine lacks
 =====================  ============================================================================
 """
 
