@@ -1,7 +1,8 @@
 """The time that the checks go by, and how far a broker may be from it.
 
-No broker knows the true time. While one clock is wrong, the others outvote it, except for an error
-that is too small to notice. After *clock jumps*, which may hit a majority, no time can be expected.
+No broker knows the true time. While one clock is wrong, or two have drifted in opposite directions,
+it is the majority's, except for a small step that has not been counted yet.
+After *clock jumps*, which may hit a majority, no time can be expected.
 A *leap* is a jump of all clocks by days: brokers must postpone deletions, but not deliveries.
 """
 
@@ -11,7 +12,7 @@ from math import inf
 from typing import Final
 
 from ottla.simulation.machines.process import WALL_START_MS
-from ottla.simulation.world import World
+from ottla.simulation.world import Violation, World
 
 UNNOTICED_ERROR_MS: Final = 5_000
 DRIFT: Final = 0.1
@@ -36,3 +37,12 @@ def deletion_tolerance_ms(world: World) -> float:
     if counts["wrong clocks"] or counts["clock leaps"]:
         return UNNOTICED_ERROR_MS + DRIFT * world.now_ms
     return 0
+
+
+def check_timestamp(world: World, timestamp_ms: int, *, asked_ms: int, writer: str) -> None:
+    """``TimestampsAreNotOld``: what a broker stamps for a request is not older than the request.
+
+    Otherwise it would expire early, although its age by that timestamp would look right.
+    """
+    if (old_ms := asked_ms - timestamp_ms) > delivery_tolerance_ms(world):
+        raise Violation("TimestampsAreNotOld", f"{writer} writes a time of {old_ms} ms ago")

@@ -1,8 +1,11 @@
 """Further faults of one broker's view, which may also be there when the cluster first starts.
 
-==============  ==================================================================================
-wrong settings  one broker, always the same, restarts with static settings that keep far less
-==============  ==================================================================================
+===============  =================================================================================
+wrong settings   one broker, always the same, restarts with static settings that keep far less
+drifting clocks  in some seeds, one clock is seconds or minutes behind, and another ahead; they
+                 stay so after the other faults have ended
+two clocks       all brokers restart, one of them late, so that the others cannot outvote a clock
+===============  =================================================================================
 """
 
 from __future__ import annotations
@@ -10,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from ottla.simulation.faults.nemesis import DOWN_SHORT_MS, WEIGHTS, Nemesis
+from ottla.simulation.faults.nemesis import DOWN_LONGER_MS, DOWN_SHORT_MS, WEIGHTS, Nemesis
 
 CLOCK_WEIGHTS: Final[Mapping[str, int]] = {
     **WEIGHTS,
@@ -18,6 +21,8 @@ CLOCK_WEIGHTS: Final[Mapping[str, int]] = {
     "full disk": 0,
     "wrong clock": 40,
     "wrong settings": 6,
+    "drifting clocks": 6,
+    "two clocks": 6,
     "preferred leaders": 8,
     "stop": 6,
 }
@@ -41,8 +46,13 @@ class ClockNemesis(Nemesis):
         """As :class:`Nemesis`."""
         super().__init__(*arguments, **named)
         self._faults["wrong settings"] = self._wrong_settings
+        self._faults["drifting clocks"] = self._drift
+        self._faults["two clocks"] = self._two_clocks
         self._misconfigured = self._world.random.choice(self._machines)
-        if "wrong clock" in self._names and self._world.chance(1 / 2):
+        self._drifts = "drifting clocks" in self._names and self._world.chance(1 / 3)
+        if self._drifts:
+            self._drift()
+        elif "wrong clock" in self._names and self._world.chance(1 / 2):
             self._invariants.demotions.allow([self._clocks.set_one_wrong().id])
         if "wrong settings" in self._names and self._world.chance(1 / 2):
             self._misconfigure()
@@ -51,6 +61,26 @@ class ClockNemesis(Nemesis):
         """Begin, and correct a clock that was wrong from the start a while later."""
         super().start()
         self._clocks.correct_later()
+
+    def end(self) -> None:
+        """Undo everything but a drift, which must stop nothing."""
+        super().end()
+        self._drift()
+
+    def _drift(self) -> None:
+        if self._drifts:
+            self._clocks.drift()
+
+    def _two_clocks(self) -> None:
+        if len(self._running()) < len(self._machines):
+            return
+        if self._clocks.are_right:
+            self._clocks.set_one_wrong()
+            self._clocks.correct_later()
+        self._count("two clocks", "restarts all brokers, one of them late")
+        late = self._world.random.choice(self._machines)
+        for machine in self._machines:
+            self._stop_for(machine, DOWN_LONGER_MS if machine is late else DOWN_SHORT_MS)
 
     def _misconfigure(self) -> None:
         world, machine = self._world, self._misconfigured

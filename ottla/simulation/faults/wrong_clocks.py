@@ -14,10 +14,12 @@ ERRORS_S: Final = (3, 40, 3_700, 3_700, 8 * 86_400, 8 * 86_400, 10**8, 10**9)
 WRONG_MS: Final = (500, 6_000)
 ALL_RIGHT_MS: Final = (1, 1_000)
 """Between two wrong clocks."""
+DRIFTS_S: Final = (3, 8, 8, 40, 120)
+"""Of clocks without a time service. The brokers' secret allows five minutes between two."""
 
 
 class WrongClocks:
-    """The faults *clock jump* and *wrong clock*."""
+    """The faults *clock jump*, *wrong clock* and *drifting clocks*."""
 
     def __init__(
         self,
@@ -33,6 +35,8 @@ class WrongClocks:
         self._later = later
         self._restart = restart
         self._wrong: BrokerMachine | None = None
+        self._drifting: Sequence[BrokerMachine] = ()
+        """The machine whose clock is behind, and the one whose clock is ahead."""
 
     def jump(self) -> None:
         """Move one clock, whatever the others show, until the faults end."""
@@ -42,9 +46,29 @@ class WrongClocks:
         world.note("nemesis", f"sets the clock of broker {machine.id} by {jump_ms} ms")
         machine.set_clock(machine.wall_offset_ms + jump_ms)
 
+    def drift(self) -> None:
+        """Put one clock behind and another ahead, unless one is wrong; they stay so.
+
+        No two of three clocks then agree, and the latest time that a majority has passed is true.
+        """
+        if self._wrong is not None:
+            return
+        world = self._world
+        self._drifting = self._drifting or world.random.sample(self._machines, 2)
+        world.counts.update(("wrong clocks", "drifted clocks"))
+        for machine, sign in zip(self._drifting, (-1, 1), strict=True):
+            error_ms = sign * 1_000 * world.random.choice(DRIFTS_S)
+            world.note("nemesis", f"lets the clock of broker {machine.id} drift to {error_ms} ms")
+            machine.set_clock(error_ms)
+
+    @property
+    def are_right(self) -> bool:
+        """Whether all clocks have been right for a while."""
+        return self._wrong is None and not any(each.wall_offset_ms for each in self._machines)
+
     def strike(self) -> None:
         """Make one clock wrong for a while, if all are right."""
-        if self._wrong is None and not any(each.wall_offset_ms for each in self._machines):
+        if self.are_right:
             machine = self.set_one_wrong()
             self.correct_later()
             if self._world.chance(1 / 3):

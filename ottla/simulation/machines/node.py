@@ -34,9 +34,10 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.image import PartitionImage
-from ottla.record.batch import split_batches
+from ottla.record.batch import RecordBatch, split_batches
 from ottla.replication.leader import ACKS_ALL
 from ottla.runtime.scheduler import Work, scheduled
+from ottla.simulation.checks.true_time import check_timestamp, true_ms
 from ottla.simulation.loop import SimulatedLoop
 from ottla.simulation.machines.broker import SimulatedBroker
 from ottla.simulation.machines.disk import SimulatedCrash
@@ -297,7 +298,7 @@ class BrokerProcess(Process):
 
     async def produce(self, request: Produce) -> object:
         """Append as for a client, and return the base offset."""
-        alone = self._led_alone(request.topic_partition)
+        alone, asked_ms = self._led_alone(request.topic_partition), true_ms(self.world)
         pending = await self.broker.services.produce.prepare_and_begin(
             [
                 PartitionToAppend(
@@ -314,6 +315,10 @@ class BrokerProcess(Process):
             raise Violation("CorrectTimeIsAccepted", f"{self.name} rejects a record: {result}")
         if isinstance(result, OttlaError):
             raise result
+        # An idempotent producer's retry gets the time of its first attempt.
+        if result.log_append_time_ms >= 0 and not RecordBatch.at(request.batch).header.has_producer:
+            stamp_ms = result.log_append_time_ms
+            check_timestamp(self.world, stamp_ms, asked_ms=asked_ms, writer=self.name)
         if request.acks == ACKS_ALL:
             self.machine.watcher.acknowledging(
                 self.machine.id, request.topic_partition, result.end_offset

@@ -5,6 +5,7 @@
 ``DueThingsGo``            after the faults, records, tombstones and offsets expire and abandoned
                            transactions are aborted; records also expire while peers are down
 ``CorrectTimeIsAccepted``  no broker rejects a record that has the true time
+``TimestampsAreNotOld``    no broker stamps a record with a time before its request
 =========================  =======================================================================
 """
 

@@ -104,11 +104,11 @@ def _take_any_space(parts: BrokerParts) -> None:
 _BARE: Final = replace(SMALL, topics_min=0, topics_max=0, duration_ms=(4_000, 4_000))
 
 
-def _clocks(fault: str, *, leaps: float = 0.0) -> Profile:
+def _clocks(*faults: str, leaps: float = 0.0) -> Profile:
     return replace(
         _BARE,
         nemesis=ClockNemesis,
-        weights={fault: 1},
+        weights=dict.fromkeys(faults, 1),
         services=((1.0, partial(LifetimeWorkload, leaps=leaps, lingers=0.0)),),
     )
 
