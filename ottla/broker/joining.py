@@ -30,6 +30,9 @@ QUORUM_REMINDER_MS: Final = 10_000
 CONFIRMATION_WAIT_MS: Final = 1_000
 """Peers that run are heard within milliseconds."""
 
+VOTERS_WAIT_MS: Final = 10_000
+"""A voter that is starting takes part in elections before its first heartbeat."""
+
 
 async def join_cluster(parts: BrokerParts) -> None:
     """Wait for the quorum's cluster id, and check that it is ours."""
@@ -68,7 +71,10 @@ async def unfence(parts: BrokerParts) -> None:
 
 async def wait_confirmed(parts: BrokerParts) -> None:
     """Wait briefly for peers to confirm the time, so that the first records are stamped by it."""
-    await wait_for_event(parts.control.views.confirmed, CONFIRMATION_WAIT_MS)
+    views = parts.control.views
+    if not parts.control.is_sole_voter:  # A majority of the voters runs, or we would be fenced.
+        await wait_for_event(views.heard, VOTERS_WAIT_MS)
+    await wait_for_event(views.confirmed, CONFIRMATION_WAIT_MS)
 
 
 async def _until_controlled(work: Callable[[], Awaitable[object]], parts: BrokerParts) -> None:

@@ -4,15 +4,13 @@ A broker's clock and its configuration file are one machine's view, and nothing 
 follow from that. So every broker sends its :class:`BrokerView` with its heartbeats, gets those of
 the others in the responses, and counts the votes itself. Each machine has one vote.
 
-A time is held as its distance from this broker's monotonic clock. It therefore stays valid while
-peers are down, and no step of any wall clock changes it. Only a majority can replace it:
+There is one rule for time: it is the latest time that a majority of the clocks has passed. If too
+few clocks are heard to tell which that is, a broker knows only :class:`Bounds`. It deletes and
+delivers by the earlier bound, and writes the later one into timestamps, so nothing happens early.
 
-=========================================  =========================================================
-the machines that are heard                the confirmed time
-=========================================  =========================================================
-a majority of them agree, and are enough   becomes their median
-too few, or without a majority             stays; a broker that has none takes a peer's
-=========================================  =========================================================
+The bounds are held as distances from this broker's monotonic clock, and move only when a majority
+of the clocks is beyond them. So they stay valid while peers are down, and no single clock can move
+them. A broker that has just started takes the time of a peer that already has one.
 
 If all clocks jump together, as those of a single machine do, no peer can tell whether that is a
 correction. The jump is followed, but deletions go by the earlier time for a while.
@@ -23,7 +21,6 @@ Nothing here is stored: a broker that starts has no confirmation, and deletes no
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from statistics import median_low
 from typing import Final, NamedTuple, TypeVar
 
 from msgspec import Struct
@@ -60,7 +57,7 @@ class Electorate(Struct, frozen=True, kw_only=True):
     me: BrokerId
     machines: Mapping[BrokerId, str | BrokerId]
     needed: int
-    """The number of machines that must agree."""
+    """The number of machines that must be heard."""
 
     @classmethod
     def of(cls, image: ClusterImage, *, me: BrokerId, voters: Collection[BrokerId]) -> Electorate:
@@ -89,7 +86,7 @@ class Electorate(Struct, frozen=True, kw_only=True):
 
     @classmethod
     def of_all(cls, brokers: Collection[BrokerId], *, me: BrokerId) -> Electorate:
-        """Return an electorate in which this broker and all of ``brokers`` must agree."""
+        """Return an electorate that needs this broker and all of ``brokers``."""
         members = sorted({me, *brokers})
         return cls(me=me, machines={each: each for each in members}, needed=len(members))
 
@@ -102,24 +99,61 @@ class Electorate(Struct, frozen=True, kw_only=True):
         return list(by_machine.values())
 
 
+class Bounds(NamedTuple):
+    """The offsets between which the time lies. An *offset* is a wall time less a monotonic time."""
+
+    earliest_ms: int
+    latest_ms: int
+
+    @classmethod
+    def of_majority(cls, offsets: list[int], needed: int) -> Bounds | None:
+        """Return the last offset that most clocks have passed, and the first that most have not."""
+        if len(offsets) < needed:
+            return None
+        ordered, majority = sorted(offsets), max(needed, len(offsets) // 2 + 1)
+        return cls(ordered[-majority], ordered[majority - 1])
+
+    @property
+    def are_close(self) -> bool:
+        """Whether they show the same time."""
+        return agree(self.earliest_ms, self.latest_ms)
+
+    def nearest_ms(self, offset_ms: int) -> int:
+        """Return the offset between them that is nearest to this one."""
+        return min(max(offset_ms, self.earliest_ms), self.latest_ms)
+
+    def moved_into(self, other: Bounds) -> Bounds:
+        """Return them after the least move that puts both between the ``other`` bounds."""
+        return Bounds(other.nearest_ms(self.earliest_ms), other.nearest_ms(self.latest_ms))
+
+    def allow(self, other: Bounds) -> bool:
+        """Return whether the ``other`` bounds are between these, or nearly so."""
+        return all(agree(each, self.nearest_ms(each)) for each in other)
+
+
+class _Proposal(NamedTuple):
+    bounds: Bounds
+    since_ms: int
+
+
 class _Since(NamedTuple):
     offset_ms: int
     since_ms: int
 
 
 class AgreedTime:
-    """The confirmed time of one broker. An *offset* is a wall time less its monotonic time."""
+    """The confirmed time of one broker."""
 
     def __init__(self, *, settle_ms: int, jump_delay_ms: int) -> None:
         """Begin without a confirmation.
 
-        A majority must last for ``settle_ms`` to replace the confirmed time. That is longer than a
-        view is passed on, so that two machines that are wrong in turn never make a majority.
+        A majority must last for ``settle_ms`` to make the time jump. That is longer than a view is
+        passed on, so that two machines that are wrong in turn never make a majority.
         """
         self._settle_ms = settle_ms
-        self._jump_delay_ms = jump_delay_ms
-        self.offset_ms: int | None = None
-        self._proposed: _Since | None = None
+        self.jump_delay_ms = jump_delay_ms
+        self.bounds: Bounds | None = None
+        self._proposed: _Proposal | None = None
         """Another time that a majority has."""
         self._before_jump: _Since | None = None
         """The time that held before the last jump."""
@@ -133,27 +167,30 @@ class AgreedTime:
         now_ms: int,
     ) -> None:
         """Count the clocks that were just heard; those of ``confirmed`` have been confirmed."""
-        majority = _majority(electorate.votes(offsets), electorate.needed)
-        if majority is None:
-            self._proposed = None
-            vouched = [offsets[each] for each in sorted(confirmed) if each in offsets]
-            if self.offset_ms is None and vouched:
-                self.offset_ms = _majority(vouched, 1)
-        # A first time, or a drift within the tolerance, needs no settling.
-        elif self.offset_ms is None or agree(majority, self.offset_ms):
-            self.offset_ms, self._proposed = majority, None
+        majority = Bounds.of_majority(electorate.votes(offsets), electorate.needed)
+        known = self.bounds or majority
+        vouched = [offsets[each] for each in confirmed if each in offsets]
+        if vouched and not (known and known.are_close):
+            of_peers = Bounds(min(vouched), max(vouched))
+            known = of_peers.moved_into(known or of_peers)
+        if known is None or majority is None:
+            self.bounds, self._proposed = known, None
+            return
+        moved = known.moved_into(majority)
+        if known.allow(moved):
+            self.bounds, self._proposed = moved, None
         # A lone machine has no views of others that could be outdated, so it need not wait.
-        elif electorate.needed == 1 or self._has_settled(majority, now_ms):
-            self._note_step(self.offset_ms, majority, now_ms)
-            self.offset_ms, self._proposed = majority, None
+        elif electorate.needed == 1 or self._has_settled(moved, now_ms):
+            self._note_step(known.earliest_ms, moved.earliest_ms, now_ms)
+            self.bounds, self._proposed = moved, None
 
     def postponed_ms(self, now_ms: int) -> int:
         """Return for how much longer deletions go by the time before a jump ahead, or 0."""
         before = self._before_jump
         # After a jump back, the present time is the one that keeps more.
-        if before is None or self.offset_ms is None or self.offset_ms < before.offset_ms:
+        if before is None or self.bounds is None or self.bounds.earliest_ms < before.offset_ms:
             return 0
-        return max(0, before.since_ms + self._jump_delay_ms - now_ms)
+        return max(0, before.since_ms + self.jump_delay_ms - now_ms)
 
     @property
     def offset_before_jump_ms(self) -> int:
@@ -161,9 +198,9 @@ class AgreedTime:
         assert self._before_jump is not None, "there was no jump"
         return self._before_jump.offset_ms
 
-    def _has_settled(self, offset_ms: int, now_ms: int) -> bool:
-        if self._proposed is None or not agree(offset_ms, self._proposed.offset_ms):
-            self._proposed = _Since(offset_ms, now_ms)
+    def _has_settled(self, bounds: Bounds, now_ms: int) -> bool:
+        if self._proposed is None or not self._proposed.bounds.allow(bounds):
+            self._proposed = _Proposal(bounds, now_ms)
         return now_ms - self._proposed.since_ms >= self._settle_ms
 
     def _note_step(self, old_ms: int, new_ms: int, now_ms: int) -> None:
@@ -172,7 +209,7 @@ class AgreedTime:
             return
         before = self._before_jump
         # The time between two jumps was never trusted, so both are measured from before the first.
-        if before is not None and now_ms < before.since_ms + self._jump_delay_ms:
+        if before is not None and now_ms < before.since_ms + self.jump_delay_ms:
             old_ms = before.offset_ms
         self._before_jump = _Since(old_ms, now_ms) if abs(new_ms - old_ms) > JUMP_MS else None
 
@@ -180,12 +217,3 @@ class AgreedTime:
 def agree(one_ms: int, other_ms: int) -> bool:
     """Return whether two clocks show the same time."""
     return abs(one_ms - other_ms) <= CLOCK_TOLERANCE_MS
-
-
-def _majority(offsets: list[int], needed: int) -> int | None:
-    """Return the median, if most of the clocks agree with it, and at least ``needed``."""
-    if not offsets:
-        return None
-    median_ms = median_low(offsets)
-    agreeing = sum(agree(each, median_ms) for each in offsets)
-    return median_ms if agreeing >= needed and 2 * agreeing > len(offsets) else None

@@ -23,12 +23,12 @@ class Clock(Protocol):
 class BrokerClock(Clock, Protocol):
     """A broker's clock, whose wall time is the cluster's: see :mod:`ottla.controller.agreement`.
 
-    :meth:`wall_ms` is the best estimate, and is for stamping things. It can still jump, if the
-    clocks of most machines do. Irreversible decisions go by the other times.
+    :meth:`wall_ms` is the latest that it may be, and is for stamping things. It can still jump, if
+    the clocks of most machines do. Irreversible decisions go by the other times.
     """
 
     def confirmed_ms(self) -> int:
-        """Return the wall time, or 0 until peers have confirmed it; for deliveries and aborts."""
+        """Return a time that has surely passed, at first 0; for deliveries and aborts."""
 
     def expiry_ms(self) -> int:
         """Return the time by which things are deleted.
@@ -38,7 +38,7 @@ class BrokerClock(Clock, Protocol):
 
     @property
     def postpones_expiry(self) -> bool:
-        """Whether :meth:`expiry_ms` is behind the wall time."""
+        """Whether :meth:`expiry_ms` waits for peers, or for the delay after a jump."""
 
     def possible_times_ms(self) -> tuple[int, ...]:
         """Return the times that it may be now, :meth:`wall_ms` first; none until confirmed."""

@@ -1,4 +1,4 @@
-"""A time counts once enough machines agree on it, and no single machine changes it."""
+"""The time is the latest that most clocks have passed, and no single machine changes it."""
 
 from __future__ import annotations
 
@@ -54,7 +54,9 @@ class Counting:
         for _ in range(for_ms // 500 + 1):
             self.now_ms += 500
             self.time.count(offsets, self.among, confirmed=confirmed, now_ms=self.now_ms)
-        return self.time.offset_ms
+        if (bounds := self.time.bounds) is None or bounds.earliest_ms != bounds.latest_ms:
+            return bounds
+        return bounds.earliest_ms
 
     @property
     def postponed_ms(self):
@@ -72,12 +74,50 @@ def test_one_machine_of_three_confirms_nothing():
     assert Counting().hears(TRUE, None, None) is None
 
 
-def test_two_machines_of_three_confirm_a_time():
-    assert Counting().hears(TRUE, TRUE + CLOCK_TOLERANCE_MS, None) == TRUE
+@pytest.mark.parametrize("apart_ms", [8_000, HOUR])
+def test_clocks_need_not_agree(apart_ms):
+    assert Counting().hears(TRUE + apart_ms, TRUE - apart_ms, TRUE) == TRUE
 
 
-def test_two_machines_that_disagree_confirm_nothing():
-    assert Counting().hears(TRUE + YEAR, TRUE, None) is None
+def test_two_clocks_of_three_are_the_bounds_of_the_time():
+    assert Counting().hears(TRUE + YEAR, TRUE, None) == (TRUE, TRUE + YEAR)
+
+
+@pytest.mark.parametrize("error_ms", [YEAR, -YEAR])
+def test_a_third_clock_ends_the_doubt_at_once_and_is_no_jump(error_ms):
+    counting = Counting()
+    counting.hears(TRUE + error_ms, TRUE, None)
+    assert counting.hears(TRUE + error_ms, TRUE, TRUE, for_ms=0) == TRUE
+    assert counting.postponed_ms == 0
+
+
+def test_the_time_of_drifted_clocks_stays_while_the_middle_one_is_down():
+    counting = Counting()
+    counting.hears(TRUE - HOUR, TRUE, TRUE + HOUR)
+    assert counting.hears(TRUE - HOUR, None, TRUE + HOUR) == TRUE
+
+
+def test_the_time_follows_two_clocks_that_have_both_passed_it():
+    counting = Counting()
+    counting.hears(TRUE, TRUE, TRUE)
+    assert counting.hears(TRUE + HOUR, TRUE + 2 * HOUR, None) == TRUE + HOUR
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_the_true_time_is_within_the_bounds_while_no_majority_errs_in_one_direction(seed):
+    chance = random.Random(seed)
+    machines = chance.choice([3, 4, 5, 7])
+    counting = Counting(electorate("abcdefg"[:machines]))
+    wrong = (machines - 1) // 2
+
+    for _ in range(30):
+        signs = [1] * wrong + [-1] * wrong + [0] * (machines - 2 * wrong)
+        chance.shuffle(signs)
+        clocks = [TRUE + sign * chance.choice([0, 3_000, 8_000, HOUR, YEAR]) for sign in signs]
+        counting.hears(clocks[0], *(chance.choice([each, each, None]) for each in clocks[1:]))
+
+        earliest_ms, latest_ms = counting.time.bounds or (TRUE, TRUE)
+        assert earliest_ms <= TRUE <= latest_ms
 
 
 def test_a_broker_without_a_majority_takes_the_time_that_a_peer_has_had_confirmed():
@@ -128,7 +168,7 @@ def test_two_wrong_clocks_of_five_confirm_nothing_before_the_others_are_heard():
 
 def test_two_voters_do_not_outvote_as_many_other_machines():
     among = electorate("abcde", voters=range(3))
-    assert Counting(among).hears(TRUE - YEAR, TRUE - YEAR, TRUE, TRUE) is None
+    assert Counting(among).hears(TRUE + YEAR, TRUE + YEAR, TRUE, TRUE) == (TRUE, TRUE + YEAR)
 
 
 def test_the_brokers_of_one_machine_have_one_vote():
@@ -225,5 +265,5 @@ def test_deletions_go_by_the_last_trusted_time_until_the_delay_after_the_last_ju
         clock_ms += step_ms
 
         expected_ms = max(0, until_ms - counting.now_ms) if clock_ms >= trusted_ms else 0
-        assert (counting.time.offset_ms, counting.postponed_ms) == (clock_ms, expected_ms)
+        assert (counting.time.bounds.earliest_ms, counting.postponed_ms) == (clock_ms, expected_ms)
         assert not expected_ms or counting.time.offset_before_jump_ms == trusted_ms

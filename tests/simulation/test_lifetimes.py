@@ -35,6 +35,7 @@ def test_profile_of_a_planted_fault_passes_without_it(name):
 def test_nothing_goes_early_while_everything_that_is_due_goes():
     unseen = {
         *("wrong clocks", "wrong settings", "clock leaps", "clock.wrong", "settings.not_confirmed"),
+        *("drifted clocks", "two clocks", "clock.in_doubt"),
         *("expired segments", "expired archives", "expired offsets", "expired jobs"),
         *("scheduled records", "postponed jobs", "patient transactions", "abandoned transactions"),
     }

@@ -6,7 +6,7 @@ distance from it. So a heartbeat that is delayed reports no wrong time, and the 
 clock is only one vote.
 
 A controller of 0.5.0 or earlier passes no views on. Its response still shows its own wall clock,
-which then has to agree with this broker's. Its settings are unknown. Heartbeats of those releases
+and both clocks then count as the majority. Its settings are unknown. Heartbeats of those releases
 show no clock, so a controller without an upgraded peer compares its own with its predecessor's.
 """
 
@@ -50,18 +50,20 @@ class ViewExchange:
         """The controller's monotonic clock less ours, as measured in this session."""
         self._older_controller: dict[BrokerId, int] = {}
         """The last controller of 0.5.0 or earlier, and its wall clock less our monotonic clock."""
+        self.heard: Final = asyncio.Event()
+        """Set once enough peers have been heard for both the time and the settings."""
         self.confirmed: Final = asyncio.Event()
-        """Set once peers have confirmed both the time and the settings."""
+        """Set once their clocks also leave no doubt about the time."""
 
     def confirmation(self) -> Confirmation:
         """Describe what peers have confirmed."""
-        clock, postponed_ms = self._clock, self._clock.postponed_ms
+        clock = self._clock
         set_in_cluster = self._applied.image.settings_of_broker(self._broker_id, {})
         return Confirmation(
             is_confirmed=self.confirmed.is_set(),
             clock_ahead_ms=clock.ahead_ms or 0,
-            jumped_by_ms=clock.wall_ms() - clock.expiry_ms() if postponed_ms else 0,
-            postponed_ms=postponed_ms,
+            jumped_by_ms=clock.jumped_by_ms,
+            postponed_ms=clock.postponed_ms,
             replaced_settings={
                 key: value
                 for key, value in self._settings.replaced.items()
@@ -88,16 +90,19 @@ class ViewExchange:
             self._controller_ahead_ms = None
             return
         # The controller read its clock during the round trip; the middle has the least error.
-        answered_ms = sent_ms + round_trip_ms // 2
+        error_ms = round_trip_ms // 2
+        answered_ms = sent_ms + error_ms
         if answer.monotonic_ms is None:
-            self._count_older_controller(answer, controller, answered_ms)
+            self._count_older_controller(answer, controller, answered_ms, error_ms)
         else:
             self._controller_ahead_ms = answer.monotonic_ms - answered_ms
-            self._count(answer.all_views(), self._controller_ahead_ms)
+            self._count(answer.all_views(), self._controller_ahead_ms, error_ms)
         if self._clock.is_confirmed and self._settings.is_confirmed:
-            self.confirmed.set()
+            self.heard.set()
+            if self._clock.is_certain:
+                self.confirmed.set()
 
-    def _count(self, views: Collection[BrokerView], ahead_ms: int) -> None:
+    def _count(self, views: Collection[BrokerView], ahead_ms: int, error_ms: int) -> None:
         image, older = self._applied.image, self._older_controller
         electorate = Electorate.of(image, me=self._broker_id, voters=self._voters())
         peers = [each for each in views if each.broker_id != self._broker_id]
@@ -105,7 +110,8 @@ class ViewExchange:
         # No peer can vote, so this broker would confirm its own clock. An older one that was the
         # controller has at least shown its time.
         if electorate.needed == 1 and (image.brokers.keys() - electorate.machines) & older.keys():
-            self._clock.count(older, Electorate.of_all(older, me=self._broker_id), confirmed=())
+            both = Electorate.of_all(older, me=self._broker_id)
+            self._clock.count(older, both, confirmed=(), error_ms=error_ms)
             return
         self._clock.count(
             {
@@ -115,10 +121,11 @@ class ViewExchange:
             },
             electorate,
             confirmed=[each.broker_id for each in peers if each.is_confirmed],
+            error_ms=error_ms,
         )
 
     def _count_older_controller(
-        self, answer: SessionAnswer, controller: BrokerId, answered_ms: int
+        self, answer: SessionAnswer, controller: BrokerId, answered_ms: int, error_ms: int
     ) -> None:
         me = self._broker_id
         if not self._settings.is_confirmed:
@@ -131,4 +138,5 @@ class ViewExchange:
         self._older_controller = offsets or self._older_controller
         # Until its own first heartbeat, a controller is missing from the positions.
         if offsets or not answer.positions:
-            self._clock.count(offsets, Electorate.of_all(offsets, me=me), confirmed=())
+            both = Electorate.of_all(offsets, me=me)
+            self._clock.count(offsets, both, confirmed=(), error_ms=error_ms)

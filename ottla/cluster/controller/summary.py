@@ -23,7 +23,7 @@ from ottla.model.ids import BrokerId
 from ottla.model.limits import BROKERS_MAX
 
 CLOCKS_APART_MAX_MS: Final = 250
-"""In one group. That is a twentieth of the tolerance, and less than a slow response can add."""
+"""In one group. That is less than a slow response can add."""
 
 HEARTBEATS_APART_MAX_MS: Final = 1_000
 """In one group: twice their default interval."""
@@ -37,7 +37,7 @@ class ViewGroup(Struct, frozen=True):
     id_ranges: tuple[int, ...]
     """The first and the last id of each run of consecutive ids."""
     view: BrokerView
-    """That of the broker with the median clock."""
+    """That of the broker with the earliest clock, which all of the group have passed."""
 
 
 class PositionGroup(Struct, frozen=True):
@@ -80,7 +80,7 @@ def summarize(views: Collection[BrokerView], positions: Collection[MetadataPosit
         positions, _kind_of_position, lambda it: it.heard_at_ms, HEARTBEATS_APART_MAX_MS
     )
     return Summary(
-        tuple(ViewGroup(_ranges_of(it), it[len(it) // 2]._replace(delays=None)) for it in of_views),
+        tuple(ViewGroup(_ranges_of(it), it[0]._replace(delays=None)) for it in of_views),
         tuple(PositionGroup(_ranges_of(it), it[-1]) for it in of_positions),
         is_any_slow=any(is_noticeable(each.delays) for each in views if each.delays),
     )

@@ -279,7 +279,10 @@ class StoredState:
     def _create_machine(self, state: ShareState) -> DeliveryMachine:
         self.is_unstarted = False
         self.machine = self._group.context.machine(
-            state, self._group.settings, now_ms=self._clock.now_ms(), wall_ms=self._clock.wall_ms()
+            state,
+            self._group.settings,
+            now_ms=self._clock.now_ms(),
+            wall_ms=self._clock.confirmed_ms() or self._clock.wall_ms(),
         )
         return self.machine
 

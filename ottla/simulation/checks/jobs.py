@@ -24,7 +24,7 @@ from typing import Final, NamedTuple
 
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.share_delivery import AcknowledgeType
-from ottla.simulation.checks.true_time import delivery_tolerance_ms
+from ottla.simulation.checks.true_time import delivery_tolerance_ms, may_have_stamped_ahead
 from ottla.simulation.world import Violation, World
 
 CLOCK_RATE_MAX: Final = 1.12
@@ -187,7 +187,7 @@ class Jobs:
     def unfinished(self, records: Collection[JobId], dead: Collection[JobId]) -> Iterator[JobId]:
         """Yield the ``records`` that were not accepted and have no dead letter."""
         # A back-off that was stored by a broker whose clock was ahead ends after the simulation.
-        may_wait = bool(self._world.counts["clock jumps"])
+        may_wait = may_have_stamped_ahead(self._world)
         for job_id in records:
             job = self._jobs.get(job_id)
             if job is not None and job.outcome is AcknowledgeType.REJECT:

@@ -39,6 +39,11 @@ def deletion_tolerance_ms(world: World) -> float:
     return 0
 
 
+def may_have_stamped_ahead(world: World) -> bool:
+    """Return whether a stored time may be after the seed's end, because clocks were in doubt."""
+    return bool(world.counts["clock jumps"] or world.counts["clock.in_doubt"])
+
+
 def check_timestamp(world: World, timestamp_ms: int, *, asked_ms: int, writer: str) -> None:
     """``TimestampsAreNotOld``: what a broker stamps for a request is not older than the request.
 

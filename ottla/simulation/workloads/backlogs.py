@@ -29,6 +29,7 @@ from ottla.simulation.checks.checker import committed_values, read_whole_log
 from ottla.simulation.checks.invariants import CLEANUP_POLICY_KEY, MIN_INSYNC_KEY, UNCLEAN_KEY
 from ottla.simulation.checks.jobs import JobId, Jobs, Moment
 from ottla.simulation.checks.recovery import logs_of
+from ottla.simulation.checks.true_time import may_have_stamped_ahead
 from ottla.simulation.machines.network import Network
 from ottla.simulation.workloads.clients.applications import Application, CoroutineClient
 from ottla.simulation.workloads.clients.conversation import Produce
@@ -269,7 +270,8 @@ class BacklogWorkload:
                 letters = (each for batch in read_whole_log(log) for each in values_of(batch))
                 owed.difference_update(value for _, value in letters)
         # A back-off that was stored by a broker whose clock was ahead ends after the simulation.
-        if owed := owed - (self._jobs.started if counts["clock jumps"] else self._jobs.accepted):
+        may_wait = may_have_stamped_ahead(self._plan.world)
+        if owed := owed - (self._jobs.started if may_wait else self._jobs.accepted):
             return f"job {int(min(owed))} of {JOBS} is neither accepted nor a dead letter"
         if self._expires_by_time and not counts["clock jumps"]:
             for broker, log in logs.items():

@@ -34,6 +34,7 @@ from ottla.replication.leader import ACKS_ALL
 from ottla.simulation.checks.checker import committed_values, read_whole_log
 from ottla.simulation.checks.jobs import JobId
 from ottla.simulation.checks.recovery import logs_of
+from ottla.simulation.checks.true_time import may_have_stamped_ahead
 from ottla.simulation.faults.nemesis import DOWN_SHORT_MS, Nemesis
 from ottla.simulation.machines.node import BrokerProcess
 from ottla.simulation.machines.rpc import address_of
@@ -277,7 +278,7 @@ class HandOverWorkload:
             return f"the sender of {QUEUE} waits for a response"
         machines, runs = self._plan.machines, self._runs
         # A back-off that was stored by a broker whose clock was ahead ends after the simulation.
-        done = runs.started if self._plan.world.counts["clock jumps"] else set(runs.succeeded)
+        done = runs.started if may_have_stamped_ahead(self._plan.world) else set(runs.succeeded)
         for partition in partitions_of(self.topics[1:]):
             for log in logs_of(machines, partition).values():
                 done.update(dead_letters_in(read_whole_log(log)))

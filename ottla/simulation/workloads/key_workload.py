@@ -21,6 +21,7 @@ from ottla.simulation.checks.key_expiry import check_expired_on_time
 from ottla.simulation.checks.key_history import Change, Outcome, Write
 from ottla.simulation.checks.linearizability import check_linearizable
 from ottla.simulation.checks.restored import Source
+from ottla.simulation.checks.true_time import may_have_stamped_ahead
 from ottla.simulation.workloads.changers import Changes
 from ottla.simulation.workloads.clients.applications import Application, CoroutineClient
 from ottla.simulation.workloads.clients.key_clients import (
@@ -210,7 +211,7 @@ class KeyWorkload:
             batches = self._plan.invariants.ledger(partition).committed_batches
             history = self._recorder.finish(partition.partition, committed_entries(batches))
             check_linearizable(history)
-            if self._ttl_ms and not self._world.counts["clock jumps"]:
+            if self._ttl_ms and not may_have_stamped_ahead(self._world):
                 check_expired_on_time(history, batches, self._ttl_ms)
 
     def _add_to_summary(self, partition: TopicPartition, write: Write) -> None:

@@ -22,6 +22,7 @@ from ottla.simulation.checks.invariants import CLEANUP_POLICY_KEY
 from ottla.simulation.checks.lifetimes import DAY_MS
 from ottla.simulation.checks.recovery import logs_of
 from ottla.simulation.checks.table import Table
+from ottla.simulation.checks.true_time import may_have_stamped_ahead
 from ottla.simulation.machines.node import BrokerProcess
 from ottla.simulation.workloads.clients.applications import CoroutineClient
 from ottla.simulation.workloads.clients.lifetime_clients import (
@@ -172,7 +173,10 @@ class LifetimeWorkload:
             if log.log_start_offset < log.log_end_offset:
                 return f"broker {broker} keeps the expired records of {log}"
         for broker, log in logs_of(machines, SCRATCH).items():
-            for tombstone in Table(read_whole_log(log)).tombstones:
+            batches = read_whole_log(log)
+            if may_have_stamped_ahead(self._world):
+                batches = [each for each in batches if not each.header.has_delete_horizon]
+            for tombstone in Table(batches).tombstones:
                 if tombstone.offset < log.log_end_offset - 3:  # The last batch always stays.
                     return f"broker {broker} keeps {tombstone} in {log}"
         for broker, log in logs_of(machines, UNHURRIED).items():

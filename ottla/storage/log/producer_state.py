@@ -465,8 +465,11 @@ class ProducerStates:
 
     # --- Forgetting -------------------------------------------------------------------
 
-    def expire(self, now_ms: int) -> int:
-        """Forget the producers that have been silent too long; return how many those were."""
+    def expire(self, now_ms: int, *, latest_ms: int = 0) -> int:
+        """Forget the producers that have been silent too long; return how many those were.
+
+        If it may be as late as ``latest_ms``, the silence of restored producers begins only then.
+        """
         silent: list[int] = []
         for producer_id, producer in self._producers.items():
             since_ms = producer.silent_since_ms
@@ -479,7 +482,7 @@ class ProducerStates:
             ):
                 silent.append(producer_id)
         if self._restored_ms is None:
-            self._restored_ms = now_ms
+            self._restored_ms = max(now_ms, latest_ms)
         for producer_id in silent:
             self._remove(producer_id)
         return len(silent)

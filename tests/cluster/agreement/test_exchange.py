@@ -193,13 +193,58 @@ def test_an_older_controller_confirms_the_time_with_its_own_clock():
 
 
 @pytest.mark.parametrize("wrong", [CONTROLLER, 1])
-def test_an_older_controller_whose_clock_differs_confirms_nothing(wrong):
+def test_beside_an_older_controller_the_earlier_of_both_clocks_decides(wrong):
     async def scenario(cluster):
         cluster[CONTROLLER].is_older = True
         await started(cluster, wrong, YEAR_MS)
-        return cluster[1].cluster_clock.expiry_ms()
+        return error_ms(cluster[1].cluster_clock.expiry_ms())
 
     assert with_cluster(scenario) == 0
+
+
+async def two_started(cluster, by_ms):
+    cluster[1].clock.wall_set_by_ms = by_ms
+    cluster.elect(CONTROLLER, term=1)
+    for number in (0, 1):
+        await cluster[number].join()
+    await let_pass(SETTLED_MS)
+
+
+@pytest.mark.parametrize("by_ms", [-YEAR_MS, -3_000, 3_000, YEAR_MS])
+def test_two_brokers_of_three_delete_by_the_earlier_clock_and_stamp_by_the_later(by_ms):
+    async def scenario(cluster):
+        await two_started(cluster, by_ms)
+        clocks = cluster[0].cluster_clock, cluster[1].cluster_clock
+        return {(error_ms(each.expiry_ms()), error_ms(each.wall_ms())) for each in clocks}
+
+    assert with_cluster(scenario) == {(min(0, by_ms), max(0, by_ms))}
+
+
+def test_a_doubt_is_logged_and_reported_until_the_third_broker_starts(events):  # noqa: F811
+    async def scenario(cluster):
+        await two_started(cluster, -YEAR_MS)
+        seen = [rounded(cluster[1].views.confirmation())]
+        await cluster[2].join()
+        await let_pass(SETTLED_MS)
+        return [*seen, rounded(cluster[1].views.confirmation())]
+
+    assert with_cluster(scenario) == [
+        Confirmation(is_confirmed=False),
+        Confirmation(clock_ahead_ms=-YEAR_MS),
+    ]
+    assert events("clock.in_doubt")
+
+
+def test_a_clock_that_hovers_around_the_precision_does_not_move_the_time_to_and_fro():
+    async def scenario(cluster):
+        await started(cluster)
+        errors = []
+        for by_ms in (900, 1_200, 900, 1_200, 300):
+            await set_clocks(cluster, [1], by_ms)
+            errors.append(error_ms(cluster[1].cluster_clock.wall_ms()))
+        return errors
+
+    assert with_cluster(scenario) == [900, 0, 0, 0, 300]
 
 
 def configure(cluster, key, *values):
@@ -259,7 +304,7 @@ def rounded(confirmation):
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_each_broker_keeps_a_clock_that_is_near_and_replaces_one_that_is_far(seed):
+def test_every_broker_uses_the_time_that_a_majority_has_passed(seed):
     chance = random.Random(seed)
     errors_ms = [0, 3_000, chance.choice([-9_000, 9_000, HOUR_MS, -YEAR_MS])]
     chance.shuffle(errors_ms)
@@ -278,8 +323,7 @@ def test_each_broker_keeps_a_clock_that_is_near_and_replaces_one_that_is_far(see
         ]
 
     assert with_cluster(scenario) == [
-        (each if each in {0, 3_000} else median_ms, Confirmation(clock_ahead_ms=each - median_ms))
-        for each in errors_ms
+        (median_ms, Confirmation(clock_ahead_ms=each - median_ms)) for each in errors_ms
     ]
 
 

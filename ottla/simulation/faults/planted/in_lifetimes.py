@@ -37,6 +37,11 @@ class _ChecksByItsMachine(ClusterClock):
         return (self.machine.wall_ms(),)
 
 
+class _StampsByItsMachine(ClusterClock):
+    def wall_ms(self) -> int:
+        return self.machine.wall_ms()
+
+
 class _FollowsEveryLeap(ClusterClock):
     def expiry_ms(self) -> int:
         return self.confirmed_ms()
@@ -51,8 +56,9 @@ class _ForgetsConfirmations(ClusterClock):
         electorate: Electorate,
         *,
         confirmed: Collection[BrokerId],
+        error_ms: int,
     ) -> None:
-        super().count(offsets, electorate, confirmed=confirmed)
+        super().count(offsets, electorate, confirmed=confirmed, error_ms=error_ms)
         if len(offsets) == len(electorate.machines) - 1:
             self.heard_ms = self.now_ms()
 
@@ -155,6 +161,12 @@ LIFETIME_FAULTS: Final[Mapping[str, PlantedFault]] = {
         _clocks("wrong clock"),
         _in_clock(_ChecksByItsMachine),
         "CorrectTimeIsAccepted",
+    ),
+    "own-stamps": _fault(
+        "a broker stamps records by its own machine's clock",
+        _clocks("wrong clock", "two clocks"),
+        _in_clock(_StampsByItsMachine),
+        "TimestampsAreNotOld",
     ),
     "forgotten-confirmation": _fault(
         "retention stops while a peer is down",
