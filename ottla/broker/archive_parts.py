@@ -156,7 +156,12 @@ def wire_archive(
         session_timeout_ms=config.replication.session_timeout_ms,
     )
     collector = Collector(
-        replicas, objects, claims, control.catch_up, clock=clock, delay_ms=delay_ms
+        replicas,
+        objects,
+        claims,
+        control.catch_up,
+        clock=clock,
+        delay_ms=partial(control.settings.number, ARCHIVE_DELETE_DELAY),
     )
     archiver = Archiver(
         replicas,

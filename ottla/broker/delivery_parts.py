@@ -45,9 +45,7 @@ def wire_delivery(parts: BrokerParts, config: BrokerConfig, gate: Gate) -> Broke
         store=parts.coordinators.share_state,
         forwarder=parts.forwarding.forwarder,
         clock=clock,
-        confirmed_delivery_count_limit=partial(
-            control.settings.number, "group.share.delivery.count.limit"
-        ),
+        confirmed=control.settings.number,
         copy_refusal=None if authorizer is None else partial(copy_refusal, authorizer),
         machine=control.surroundings.delivery,
     )

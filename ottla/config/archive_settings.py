@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from ottla.config.broker_setting import BrokerSetting, Section
+from ottla.config.deletion import Deletes
 from ottla.config.topic_settings import TOPIC_SETTINGS
 from ottla.config.values import Flag, Location, Number
 from ottla.model.limits import MIB
@@ -18,6 +19,8 @@ ARCHIVE_LOCATION: Final = "archive.location"
 ARCHIVE_EMBEDDED: Final = "archive.embedded"
 ARCHIVE_DELETE_DELAY: Final = "archive.delete.delay.ms"
 ARCHIVE_CACHE_BYTES: Final = "archive.cache.bytes"
+
+_DELAY_MAX_MS: Final = 7 * 86_400_000
 
 ARCHIVE_ROWS: Final = (
     BrokerSetting(
@@ -48,8 +51,9 @@ ARCHIVE_ROWS: Final = (
     BrokerSetting(
         key=ARCHIVE_DELETE_DELAY,
         section=Section.STORAGE,
-        kind=Number(minimum=1_000, maximum=7 * 86_400_000, unit="ms"),
+        kind=Number(minimum=1_000, maximum=_DELAY_MAX_MS, unit="ms"),
         default="300000",
+        deletes=Deletes(least_with=str(_DELAY_MAX_MS), since=7, until_confirmed=False),
         documentation="How long objects stay in the archive after their records were deleted, so "
         "that reads in progress can finish, and a copy of the cluster is detected first.",
     ),

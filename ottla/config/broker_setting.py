@@ -6,6 +6,7 @@ from enum import Enum
 
 from msgspec import Struct
 
+from ottla.config.deletion import Deletes
 from ottla.config.topic_settings import INT32_MAX, SettingType
 from ottla.config.values import (
     HIDDEN,
@@ -54,6 +55,7 @@ class BrokerSetting(Struct, frozen=True, kw_only=True):
     """Effect and unit, in one or two sentences."""
     dynamic: bool = False
     """Whether it can be changed while brokers run: of one, or the default of all."""
+    deletes: Deletes | None = None
 
     @property
     def is_secret(self) -> bool:

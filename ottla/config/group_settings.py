@@ -11,6 +11,7 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.config.broker_setting import BrokerSetting, Section
+from ottla.config.deletion import Deletes
 from ottla.config.resume_settings import RESUME_ROW
 from ottla.config.share_settings import (
     OF_ONE_SHARE_GROUP,
@@ -127,6 +128,7 @@ GROUP_ROWS: Final = (
         section=Section.GROUPS,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="minutes"),
         default="10080",
+        deletes=Deletes(least_with=str(INT32_MAX), since=6),
         documentation="How long committed offsets are kept after a group becomes empty. For a "
         "consumer that is not a group member, the time counts from the commit.",
     ),

@@ -3,49 +3,49 @@
 In a broker's file they are one machine's view. A broker therefore deletes by its own value only as
 far as most machines would (:mod:`ottla.controller.agreement`). Values that were set through the
 cluster, for a topic, a group or a broker, take precedence as usual.
+
+A setting takes part because its declaration has :class:`~ottla.config.deletion.Deletes`. Code that
+acts on one must read it from ``ConfirmedSettings``, not from the broker's configuration.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from math import inf
 from typing import Final
 
-from ottla.config.protection import DELETE_TOPIC_ENABLE
+from ottla.config.deletion import Deletes
 from ottla.config.settings import SETTINGS
-from ottla.config.share_settings import DELIVERY_COUNT_MAX
-from ottla.config.topic_settings import INT32_MAX, INT64_MAX, split_list
+from ottla.config.topic_settings import split_list
 from ottla.model.errors import InvalidConfigError
 
 CLEANUP_POLICY: Final = "log.cleanup.policy"
 UNCLEAN_ELECTIONS: Final = "unclean.leader.election.enable"
 
+DELETING: Final[Mapping[str, Deletes]] = {
+    key: row.deletes for key, row in sorted(SETTINGS.items()) if row.deletes is not None
+}
+"""The settings that peers must confirm."""
+
 KEEPING_ALL: Final[Mapping[str, str]] = {
-    DELETE_TOPIC_ENABLE: "false",
-    "group.share.delivery.count.limit": str(DELIVERY_COUNT_MAX),
-    "log.cleaner.delete.retention.ms": str(INT64_MAX),
-    "log.cleaner.min.compaction.lag.ms": str(INT64_MAX),
-    "log.remote.delete.on.disable": "false",
-    "log.retention.bytes": "-1",
-    "log.retention.ms": "-1",
-    "offsets.retention.minutes": str(INT32_MAX),
-    "producer.id.expiration.ms": str(INT32_MAX),
-    "transactional.id.expiration.ms": str(INT32_MAX),
-    UNCLEAN_ELECTIONS: "false",
+    key: each.least_with for key, each in DELETING.items() if each.until_confirmed
 }
 """The values that apply until peers have confirmed any. With them, no cleanup policy deletes."""
 
-KEEPING_KEYS: Final = tuple(sorted((*KEEPING_ALL, CLEANUP_POLICY)))
+_RELEASE: Final = "release"
+"""Among a broker's settings: the last :attr:`Deletes.since` that it knows. 0.6.0 sends none."""
 
 
 def with_defaults(values: Mapping[str, str]) -> dict[str, str]:
     """Return the value of every setting that peers must confirm."""
-    return {key: _value(key, values) for key in KEEPING_KEYS}
+    return {key: _value(key, values) for key in DELETING}
 
 
 def keeping_settings(values: Mapping[str, str]) -> dict[str, str]:
-    """Return those of a broker's ``values`` that peers must confirm; a missing one is default."""
-    return {key: values[key] for key in KEEPING_KEYS if key in values}
+    """Return a broker's vote: its ``values`` that peers must confirm; a missing one is default."""
+    release = max(each.since for each in DELETING.values())
+    return {_RELEASE: str(release)} | {key: values[key] for key in DELETING if key in values}
 
 
 def confirmed_settings(
@@ -54,11 +54,16 @@ def confirmed_settings(
     """Return the values that replace ``own``, where that deletes what most ``votes`` keep."""
     confirmed = {}
     for key, value in with_defaults(own).items():
-        voted = [_value(key, each) for each in votes]
-        kept = _policy(value, voted) if key == CLEANUP_POLICY else _limit(value, voted)
+        voted = [_value(key, each) for each in votes if _is_reported(key, each)]
+        kept = _policy(value, voted) if key == CLEANUP_POLICY else _limit(key, value, voted)
         if kept != value:
             confirmed[key] = kept
     return confirmed
+
+
+def _is_reported(key: str, vote: Mapping[str, str]) -> bool:
+    """An older broker omits the settings that it does not compare, whatever their values."""
+    return DELETING[key].since <= int(vote.get(_RELEASE, 6))
 
 
 def _value(key: str, values: Mapping[str, str]) -> str:
@@ -66,7 +71,7 @@ def _value(key: str, values: Mapping[str, str]) -> str:
     try:
         return setting.canonical(values[key]) if key in values else setting.default
     except InvalidConfigError:  # from a later version
-        return KEEPING_ALL.get(key, "")
+        return DELETING[key].least_with
 
 
 def _policy(own: str, voted: Sequence[str]) -> str:
@@ -75,13 +80,14 @@ def _policy(own: str, voted: Sequence[str]) -> str:
     return ",".join(way for way in split_list(own) if 2 * ways.count(way) > len(voted))
 
 
-def _limit(own: str, voted: Sequence[str]) -> str:
+def _limit(key: str, own: str, voted: Sequence[str]) -> str:
     """Return the value that keeps more: our own, or the one by which most machines delete."""
-    return max(own, sorted(voted, key=_kept)[len(voted) // 2], key=_kept)
+    kept = partial(_kept, DELETING[key])
+    return max(own, sorted(voted, key=kept)[len(voted) // 2], key=kept)
 
 
-def _kept(value: str) -> float:
-    """Order the values of one setting by how much they keep. A flag enables a loss."""
-    if value in {"true", "false"}:
-        return value == "false"
-    return inf if int(value) < 0 else int(value)
+def _kept(deletes: Deletes, value: str) -> float:
+    """Order the values of one setting by how much they keep."""
+    if value == deletes.least_with or value.startswith("-"):
+        return inf
+    return int(value) if value.isdigit() else 0

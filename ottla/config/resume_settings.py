@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from ottla.config.broker_setting import BrokerSetting, Section
+from ottla.config.deletion import Deletes
 from ottla.config.values import Flag
 
 RESUME_AT_LOG_START: Final = "resume.at.log.start"
@@ -16,6 +17,7 @@ RESUME_ROW: Final = BrokerSetting(
     section=Section.GROUPS,
     kind=Flag(),
     default="true",
+    deletes=Deletes(least_with="true", since=7),
     documentation="Whether a group whose committed offset was deleted resumes at the first "
     "remaining record. With false, the consumer's `auto.offset.reset` decides, as in Kafka.",
     dynamic=True,

@@ -26,6 +26,7 @@ from ottla.config.access_settings import ACCESS_ROWS
 from ottla.config.archive_settings import ARCHIVE_ROWS
 from ottla.config.broker_setting import BrokerSetting, Section, canonical_text
 from ottla.config.compaction_settings import COMPACTION_ROWS
+from ottla.config.deletion import Deletes
 from ottla.config.demotion_settings import DEMOTION_ROWS
 from ottla.config.fill_settings import FILL_ROWS
 from ottla.config.group_settings import GROUP_ROWS
@@ -421,6 +422,7 @@ _OWN_ROWS: Final = (
         section=Section.TOPICS,
         kind=Flag(),
         default="true",
+        deletes=Deletes(least_with="false", since=6),
         documentation="Whether topics can be deleted. Give all brokers the same value.",
     ),
     BrokerSetting(
@@ -523,6 +525,7 @@ _OWN_ROWS: Final = (
         section=Section.STORAGE,
         kind=Number(minimum=0, maximum=INT32_MAX, unit="ms"),
         default="21600000",
+        deletes=Deletes(least_with=str(INT32_MAX), since=7),
         documentation="If the clocks of all brokers jump ahead by more than a day, data expires "
         "for this long as if they had not, so that a wrong clock can be corrected.",
     ),
@@ -554,6 +557,7 @@ _OWN_ROWS: Final = (
         section=Section.STORAGE,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),
         default="86400000",
+        deletes=Deletes(least_with=str(INT32_MAX), since=6),
         documentation="How long a partition keeps the state of an inactive idempotent producer. A "
         "later retry is not recognised as a duplicate.",
     ),
@@ -582,6 +586,7 @@ def _topic_default(row: TopicSetting) -> BrokerSetting:
         default=row.default,
         documentation=row.documentation,
         dynamic=True,
+        deletes=row.deletes,
     )
 
 

@@ -14,10 +14,12 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.config.broker_setting import BrokerSetting, Section
+from ottla.config.deletion import Deletes
 from ottla.config.topic_settings import DEAD_LETTERS_ALLOWED, INT32_MAX
 from ottla.config.values import Choice, Flag, Kind, Number
 from ottla.model.limits import CONSUMER_GROUP_MEMBERS_MAX, TOPIC_NAME_CHARACTERS_MAX
 from ottla.model.queues import KEEP_UNFINISHED
+from ottla.model.replacing import replace
 
 LOCK_DURATION_MAX_MS: Final = 12 * 3_600_000
 """For consumers that cannot renew a lock; the same as in SQS."""
@@ -75,19 +77,25 @@ class _DeadLetterTopic(Struct, frozen=True):
         return text if is_valid or not text else None
 
 
-def _row(key: str, kind: Kind, default: object, documentation: str) -> BrokerSetting:
+def _row(
+    key: str, kind: Kind, default: object, documentation: str, deletes: Deletes | None = None
+) -> BrokerSetting:
     return BrokerSetting(
         key=key,
         section=Section.SHARE_GROUPS,
         kind=kind,
         default=str(default),
         documentation=documentation,
+        deletes=deletes,
     )
 
 
 _LOCK_DURATION: Final = Number(minimum=1, maximum=LOCK_DURATION_MAX_MS, unit="ms")
 _BACKOFF: Final = Number(maximum=RETRY_BACKOFF_MAX_MS, unit="ms")
 _INTERVAL: Final = Number(minimum=1, maximum=INT32_MAX, unit="ms")
+_USES_ATTEMPTS_UP: Final = Deletes(
+    least_with=str(RETRY_BACKOFF_MAX_MS), since=7, until_confirmed=False
+)
 
 _OVERRIDABLE_ROWS: Final = (
     _row(
@@ -96,6 +104,7 @@ _OVERRIDABLE_ROWS: Final = (
         30_000,
         "How long a member of a share group may hold a record without acknowledging it or renewing "
         "the lock. After that, the record is delivered again.",
+        Deletes(least_with=str(LOCK_DURATION_MAX_MS), since=7, until_confirmed=False),
     ),
     _row(
         "group.share.delivery.count.limit",
@@ -103,6 +112,7 @@ _OVERRIDABLE_ROWS: Final = (
         5,
         "How often a share group delivers a record. After the last attempt, the record becomes a "
         "dead letter, or is skipped if the group has no dead-letter topic.",
+        Deletes(least_with=str(DELIVERY_COUNT_MAX), since=6),
     ),
     _row(
         "group.share.partition.max.record.locks",
@@ -116,12 +126,14 @@ _OVERRIDABLE_ROWS: Final = (
         0,
         "How long a share group waits before it delivers a failed record again. The wait doubles "
         "with each attempt; 0 retries at once.",
+        _USES_ATTEMPTS_UP,
     ),
     _row(
         "group.share.retry.backoff.max.ms",
         _BACKOFF,
         3_600_000,
         "The wait between two deliveries of a record stops doubling at this value.",
+        _USES_ATTEMPTS_UP,
     ),
     _row(
         "group.share.session.timeout.ms",
@@ -254,6 +266,16 @@ class ShareSettings(Struct, frozen=True, kw_only=True):
     dead_letter_topic: str = ""
     """Empty: none."""
     dead_letters_copy_record: bool = False
+
+    def confirmed(self, number: Callable[[str], int]) -> ShareSettings:
+        """Return them with the values that peers have confirmed of those that can end a job."""
+        return replace(
+            self,
+            lock_duration_ms=number("group.share.record.lock.duration.ms"),
+            delivery_count_limit=number("group.share.delivery.count.limit"),
+            retry_backoff_ms=number("group.share.retry.backoff.ms"),
+            retry_backoff_max_ms=number("group.share.retry.backoff.max.ms"),
+        )
 
     def of_group(self, configs: Mapping[str, str]) -> ShareSettings:
         """Return these settings with the canonical overrides ``configs`` of one group."""

@@ -11,6 +11,7 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.config.broker_setting import BrokerSetting, Section
+from ottla.config.deletion import Deletes
 from ottla.config.topic_settings import INT32_MAX
 from ottla.config.values import Number
 from ottla.model.limits import MIB, PARTITIONS_PER_TOPIC_MAX, REPLICATION_FACTOR_MAX
@@ -30,6 +31,7 @@ TRANSACTION_ROWS: Final = (
         section=Section.TRANSACTIONS,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),
         default="604800000",
+        deletes=Deletes(least_with=str(INT32_MAX), since=6),
         documentation="How long an unused transactional id is kept before it expires.",
     ),
     BrokerSetting(

@@ -46,14 +46,14 @@ def check_wrong_clocks(facts: Facts) -> Iterator[Finding]:
 
 
 def check_unconfirmed(facts: Facts) -> Iterator[Finding]:
-    """Find brokers that have not agreed with enough peers since they started."""
+    """Find brokers that have heard too few clocks to be sure of the time since they started."""
     brokers = [key for key, each in confirmations_of(facts).items() if not each.is_confirmed]
     if brokers:
         yield Finding(
             severity=Severity.WARNING,
             check="clocks",
-            problem=f"Nothing expires on broker {named(brokers)}, and it delivers no scheduled "
-            "records: too few other machines have confirmed its clock and settings.",
+            problem=f"Expiry and scheduled records are delayed on broker {named(brokers)}: too few "
+            "other machines have confirmed its clock and settings.",
             remedy="Start the other brokers, or unregister those that are gone. If they are "
             "running, synchronize their clocks with NTP.",
         )

@@ -11,7 +11,7 @@ class Confirmation:
     """How far a broker may go by its own machine's clock and static settings."""
 
     is_confirmed: bool = True
-    """Whether peers have confirmed both since it started. Until then, nothing expires there."""
+    """Whether peers have confirmed both since it started. Until then, expiry is delayed."""
     clock_ahead_ms: int = 0
     """How far its machine's clock is ahead of the cluster's time; negative if it is behind."""
     jumped_by_ms: int = 0

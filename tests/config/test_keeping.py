@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
-from ottla.config.keeping import KEEPING_ALL, confirmed_settings, keeping_settings
+from ottla.config.keeping import DELETING, confirmed_settings, keeping_settings
 from ottla.config.settings import SETTINGS
 
 
 def confirmed(key, own, *peers):
     """Return the value that replaces ``own``, if any; ``None`` stands for the default."""
-    votes = [{} if each is None else {key: each} for each in (own, *peers)]
+    votes = [keeping_settings({} if each is None else {key: each}) for each in (own, *peers)]
     return confirmed_settings(votes[0], votes).get(key)
 
 
@@ -28,6 +30,14 @@ def confirmed(key, own, *peers):
         ("offsets.retention.minutes", "1", [None, None], "10080"),
         ("group.share.delivery.count.limit", "1", [None, None], "5"),
         ("unclean.leader.election.enable", "true", [None, None], "false"),
+        ("log.local.retention.ms", "1000", [None, None], "-2"),
+        ("log.remote.storage.enable", None, ["true", "true"], "true"),
+        ("log.message.timestamp.type", None, ["LogAppendTime"] * 2, "LogAppendTime"),
+        ("archive.delete.delay.ms", "1000", [None, None], "300000"),
+        ("clock.jump.delay.ms", "0", [None, None], "21600000"),
+        ("group.share.record.lock.duration.ms", "1000", [None, None], "30000"),
+        ("group.share.retry.backoff.ms", None, ["500", "500"], "500"),
+        ("group.resume.at.log.start", "false", [None, None], "true"),
         ("log.cleanup.policy", "compact", [None, None], ""),
         ("log.cleanup.policy", None, ["compact", "compact"], ""),
         ("log.cleanup.policy", "compact,delete", ["compact"], "compact"),
@@ -57,12 +67,27 @@ def test_a_value_that_this_version_cannot_read_confirms_nothing():
     assert confirmed("log.retention.ms", "1000", "a fortnight") == "-1"
 
 
-@pytest.mark.parametrize("key", KEEPING_ALL)
-def test_the_values_before_a_confirmation_are_valid_and_keep_at_least_the_default(key):
-    assert SETTINGS[key].canonical(KEEPING_ALL[key]) == KEEPING_ALL[key]
-    assert confirmed(key, KEEPING_ALL[key], None, None) is None
+@pytest.mark.parametrize("key", DELETING)
+def test_the_value_that_keeps_most_is_valid_and_never_replaced(key):
+    value = DELETING[key].least_with
+    assert SETTINGS[key].canonical(value) == value
+    assert confirmed(key, value, None, None) is None
 
 
 def test_only_settings_that_delete_are_sent_to_peers():
-    values = {"log.retention.ms": "5", "ssl.key.location": "/etc/key.pem"}
-    assert keeping_settings(values) == {"log.retention.ms": "5"}
+    vote = keeping_settings({"log.retention.ms": "5", "ssl.key.location": "/etc/key.pem"})
+    assert vote.keys() & SETTINGS.keys() == {"log.retention.ms"}
+
+
+def test_brokers_of_0_6_vote_only_on_the_settings_that_they_report():
+    own = keeping_settings({"log.retention.ms": "5", "log.local.retention.ms": "5"})
+    assert confirmed_settings(own, [own, {}, {}]) == {"log.retention.ms": "604800000"}
+
+
+def test_every_setting_whose_name_suggests_deleting_is_confirmed_or_only_sets_a_pace():
+    named = {key for key in SETTINGS if re.search("retention|expiration|delete|cleanup", key)}
+    assert named - DELETING.keys() == {
+        "log.retention.check.interval.ms",
+        "log.segment.delete.delay.ms",
+        "offsets.retention.check.interval.ms",
+    }

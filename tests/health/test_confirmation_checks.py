@@ -31,9 +31,7 @@ def test_a_clock_that_peers_have_outvoted_is_reported_once(ahead_ms, text):
 
 
 def test_a_broker_without_a_confirmation_is_reported():
-    assert (
-        "Nothing expires on broker 1" in only(reporting(Confirmation(is_confirmed=False))).problem
-    )
+    assert "are delayed on broker 1" in only(reporting(Confirmation(is_confirmed=False))).problem
 
 
 def test_a_jump_is_reported_with_the_time_that_is_left():

@@ -113,6 +113,10 @@ class ClusterClock:
         bounds, own_ms = self._agreed.bounds, self.machine_offset_ms
         return bounds is not None and all(abs(own_ms - each) <= distance_ms for each in bounds)
 
+    def postpone_jumps_by(self, delay_ms: int) -> None:
+        """Use the value of ``clock.jump.delay.ms`` that peers have confirmed."""
+        self._agreed.jump_delay_ms = delay_ms
+
     def count(
         self,
         offsets: Mapping[BrokerId, int],

@@ -107,6 +107,7 @@ class ViewExchange:
         electorate = Electorate.of(image, me=self._broker_id, voters=self._voters())
         peers = [each for each in views if each.broker_id != self._broker_id]
         self._settings.count({each.broker_id: each.settings for each in peers}, electorate)
+        self._clock.postpone_jumps_by(self._settings.number("clock.jump.delay.ms"))
         # No peer can vote, so this broker would confirm its own clock. An older one that was the
         # controller has at least shown its time.
         if electorate.needed == 1 and (image.brokers.keys() - electorate.machines) & older.keys():

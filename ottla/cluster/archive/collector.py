@@ -109,7 +109,7 @@ class Collector:
         catch_up: MetadataCatchUp,
         *,
         clock: Clock,
-        delay_ms: int,
+        delay_ms: Callable[[], int],
     ) -> None:
         self.problem = ""
         """Why the last round has failed; empty if it has not."""
@@ -143,7 +143,7 @@ class Collector:
 
     def sweep_soon(self, partition: ArchivedPartition) -> None:
         """Look for the garbage of a partition, after late writes have completed."""
-        owner, soon_ms = _owner(partition), self._clock.now_ms() + self._delay_ms
+        owner, soon_ms = _owner(partition), self._clock.now_ms() + self._delay_ms()
         self._sweeps[owner] = min(self._sweeps.get(owner, soon_ms), soon_ms)
 
     async def keep_later_uploads(self, partition: ArchivedPartition) -> None:
@@ -155,13 +155,13 @@ class Collector:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._renew_claims())
             while True:
-                await asyncio.sleep(self._delay_ms / ROUNDS_PER_DELAY / 1000)
+                await asyncio.sleep(self._delay_ms() / ROUNDS_PER_DELAY / 1000)
                 await self.run_due()
 
     async def _renew_claims(self) -> None:
         """A long sweep must not delay this. :meth:`run_due` reports the store's failures."""
         while True:
-            await asyncio.sleep(self._delay_ms / ROUNDS_PER_DELAY / 1000)
+            await asyncio.sleep(self._delay_ms() / ROUNDS_PER_DELAY / 1000)
             if self._claims.is_renewed_here:
                 with suppress(OttlaError):
                     await self._claims.renew()
@@ -193,7 +193,7 @@ class Collector:
         if len(self._waiting) >= WAITING_MAX:
             self.sweep_soon(partition)
             return
-        due_ms = self._clock.now_ms() + self._delay_ms
+        due_ms = self._clock.now_ms() + self._delay_ms()
         self._waiting.append(_Garbage(due_ms, _owner(partition), name, page))
 
     async def _delete_due(self) -> None:
@@ -235,7 +235,7 @@ class Collector:
             return
         now_ms = self._clock.now_ms()
         self._deleted_topics = {
-            directory: self._deleted_topics.get(directory, now_ms + self._delay_ms)
+            directory: self._deleted_topics.get(directory, now_ms + self._delay_ms())
             for directory in await self._later.unknown_topics()
         }
         due = [each for each, due_ms in self._deleted_topics.items() if due_ms <= now_ms]
@@ -279,7 +279,9 @@ class Collector:
     async def _sweep_or_retry(self, partition: _Owner) -> None:
         del self._sweeps[partition]
         if partition in self._led:
-            self._sweeps[partition] = self._clock.now_ms() + self.delays_per_sweep * self._delay_ms
+            self._sweeps[partition] = (
+                self._clock.now_ms() + self.delays_per_sweep * self._delay_ms()
+            )
         try:
             await self._later.keep_uploads(partition)
             await self._sweep(partition)

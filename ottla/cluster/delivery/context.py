@@ -40,8 +40,8 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
     store: ShareStateStore
     forwarder: Forwarder
     clock: BrokerClock
-    confirmed_delivery_count_limit: Callable[[], int] | None = None
-    """Replaces that of :attr:`settings`, and changes when peers confirm it."""
+    confirmed: Callable[[str], int] | None = None
+    """Returns a setting that peers must confirm, which replaces that of :attr:`settings`."""
     copy_refusal: Callable[[Mapping[str, str], str, str], OttlaError | None] | None = None
     """See :func:`ottla.cluster.access.dead_letters.copy_refusal`; ``None`` without ACLs."""
     dead_letter_retries: dict[asyncio.Event, None] = field(default_factory=dict)

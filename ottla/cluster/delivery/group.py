@@ -11,7 +11,6 @@ from typing import Final, Protocol
 
 from ottla.cluster.delivery.context import DeliveryContext
 from ottla.model.errors import OttlaError, Result
-from ottla.model.replacing import replace
 from ottla.model.share_state import ShareState, ShareStateRead, ShareStateWrite
 from ottla.runtime.tasks import TaskSupervisor
 
@@ -68,12 +67,12 @@ class DeliveryGroup:
         """Take the settings from the latest metadata; return whether they have changed."""
         own = self.context.metadata.image.group_configs.get(self.group_id, _NO_CONFIGS)
         configs = {**self.defaults, **own}
-        broker, confirmed = self._broker_settings, self.context.confirmed_delivery_count_limit
-        if confirmed is not None and confirmed() != broker.delivery_count_limit:
-            self._broker_settings = replace(broker, delivery_count_limit=confirmed())
-        elif configs == self._configs:
+        broker = self._broker_settings
+        if self.context.confirmed is not None:
+            broker = broker.confirmed(self.context.confirmed)
+        if broker == self._broker_settings and configs == self._configs:
             return False
-        self._configs = configs
+        self._broker_settings, self._configs = broker, configs
         self.settings = self._broker_settings.of_group(configs)
         return True
 

@@ -36,6 +36,8 @@ WRONG_SETTINGS: Final[Mapping[str, str]] = {
     "offsets.retention.minutes": "1",
     "transactional.id.expiration.ms": "300",
     "producer.id.expiration.ms": "100",
+    "clock.jump.delay.ms": "0",
+    "log.local.retention.ms": "1",
 }
 
 

@@ -249,7 +249,7 @@ def test_a_clock_that_hovers_around_the_precision_does_not_move_the_time_to_and_
 
 def configure(cluster, key, *values):
     for node, value in zip(cluster.nodes.values(), values, strict=True):
-        node.settings = ConfirmedSettings({} if value is None else {key: value})
+        node.settings = ConfirmedSettings({**node.settings.own, **({key: value} if value else {})})
 
 
 @pytest.mark.parametrize(
@@ -264,6 +264,16 @@ def test_brokers_delete_by_the_retention_that_most_of_them_have(values, applied)
         return {node.settings.values["log.retention.ms"] for node in cluster.nodes.values()}
 
     assert with_cluster(scenario) == {applied}
+
+
+def test_one_broker_cannot_shorten_the_delay_after_a_jump():
+    async def scenario(cluster):
+        configure(cluster, "clock.jump.delay.ms", "0", None, None)
+        await started(cluster)
+        await set_clocks(cluster, range(3), YEAR_MS)
+        return error_ms(cluster[0].cluster_clock.expiry_ms())
+
+    assert with_cluster(scenario) == 0
 
 
 def test_confirmed_settings_stay_while_a_peer_that_confirmed_them_is_down():

@@ -39,7 +39,12 @@ class Keeping:
             session_timeout_ms=SESSION_MS,
         )
         self.collector = Collector(
-            self.replicas, self.objects, self.claims, catch_up, clock=self.clock, delay_ms=DELAY_MS
+            self.replicas,
+            self.objects,
+            self.claims,
+            catch_up,
+            clock=self.clock,
+            delay_ms=lambda: DELAY_MS,
         )
 
     def unique(self):

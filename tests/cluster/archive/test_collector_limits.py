@@ -21,7 +21,7 @@ from tests.virtual_time import in_virtual_time
 
 def collector_of(site, kind=Collector, *, clock=None, delay_ms=DELAY_MS):
     parts = site.replicas, site.objects, site.claims, MetadataCatchUp(site, site.metadata)
-    return kind(*parts, clock=clock or site.clock, delay_ms=delay_ms)
+    return kind(*parts, clock=clock or site.clock, delay_ms=lambda: delay_ms)
 
 
 def other_partition(site):

@@ -180,7 +180,7 @@ class Node:
         self.lease = Lease(self.clock, self.metadata, duration_ms=SESSION_TIMEOUT_MS)
         agreed = AgreedTime(settle_ms=SESSION_TIMEOUT_MS // 2, jump_delay_ms=JUMP_DELAY_MS)
         self.cluster_clock = ClusterClock(self.clock, agreed)
-        self.settings = ConfirmedSettings({})
+        self.settings = ConfirmedSettings({"clock.jump.delay.ms": str(JUMP_DELAY_MS)})
         self.balance = LeaderBalance(
             controller=self.driver,
             metadata=self.metadata,

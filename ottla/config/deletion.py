@@ -1,0 +1,20 @@
+"""The part of a setting's declaration that has peers confirm it; see :mod:`.keeping`."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+
+class Deletes(Struct, frozen=True, kw_only=True):
+    """Declares that a wrong value on one broker could lose records, offsets or jobs.
+
+    A setting that only changes how soon something is removed once it is due needs none.
+    """
+
+    least_with: str
+    """The value that keeps the most. Of two numbers, a larger or negative one keeps more."""
+    since: int
+    """The minor version of the first release whose brokers compare the setting."""
+    until_confirmed: bool = True
+    """Whether ``least_with`` applies until peers are heard. If not, the broker's own value does,
+    because the other would have lasting effects."""
