@@ -17,6 +17,7 @@ from page_tables import DOCS, run, table
 
 from ottla.config.broker_setting import BrokerSetting, Section
 from ottla.config.group_settings import OF_ONE_GROUP
+from ottla.config.keeping import DELETING
 from ottla.config.settings import SETTINGS, UNIT_ROWS
 from ottla.config.share_settings import SHARE_GROUP_ONLY_ROWS
 from ottla.config.topic_settings import (
@@ -91,6 +92,11 @@ def _settings_of_brokers() -> Iterator[str]:
         "Most settings are read at startup. These can be changed "
         "[while brokers run](operations.md#settings-while-brokers-run): "
         f"the defaults of topic settings, {_keys(dynamic)}."
+    )
+    yield ""
+    yield (
+        "These can delete data or end jobs, so [other brokers must confirm](clocks.md#settings) "
+        f"the value in a broker's file: {_keys(DELETING)}."
     )
     yield ""
     for section in Section:
