@@ -7,7 +7,8 @@ from enum import Enum
 from msgspec import Struct
 
 from ottla.config.deletion import Deletes
-from ottla.config.topic_settings import INT32_MAX, SettingType
+from ottla.config.topic_setting import SettingType
+from ottla.config.topic_settings import INT32_MAX
 from ottla.config.values import (
     HIDDEN,
     Addresses,

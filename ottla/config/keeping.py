@@ -17,7 +17,7 @@ from typing import Final
 
 from ottla.config.deletion import Deletes
 from ottla.config.settings import SETTINGS
-from ottla.config.topic_settings import split_list
+from ottla.config.topic_setting import split_list
 from ottla.model.errors import InvalidConfigError
 
 CLEANUP_POLICY: Final = "log.cleanup.policy"

@@ -12,13 +12,13 @@ from collections.abc import Iterator, Mapping
 from math import inf
 from typing import Final
 
+from ottla.config.topic_setting import split_list
 from ottla.config.topic_settings import (
     DELETION_PROTECTION,
     KEY_TTL,
     RESTORE_INCOMPLETE,
     effective_value,
     is_being_restored,
-    split_list,
 )
 from ottla.model.errors import PolicyViolationError, TopicDeletionDisabledError
 

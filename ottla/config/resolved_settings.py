@@ -7,7 +7,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from ottla.config.topic_settings import TOPIC_SETTINGS, Value, effective_value
+from ottla.config.topic_setting import Value
+from ottla.config.topic_settings import TOPIC_SETTINGS, effective_value
 
 RESOLVED_SETTINGS: Final = tuple(
     row for row in TOPIC_SETTINGS.values() if row.key != "unclean.leader.election.enable"

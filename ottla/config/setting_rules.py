@@ -12,7 +12,8 @@ from typing import Final, NamedTuple
 from ottla.config.archive_settings import ARCHIVE_EMBEDDED
 from ottla.config.group_settings import OF_ONE_GROUP
 from ottla.config.share_settings import SHARE_ROWS, share_contradictions, share_settings
-from ottla.config.topic_settings import MAX_TOPIC_BYTES, effective_value, split_list
+from ottla.config.topic_setting import split_list
+from ottla.config.topic_settings import MAX_TOPIC_BYTES, effective_value
 from ottla.model.topic_names import INTERNAL_TOPICS
 
 _ENABLE: Final = "remote.storage.enable"

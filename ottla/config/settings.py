@@ -36,12 +36,8 @@ from ottla.config.inter_broker_settings import INTER_BROKER_ROWS
 from ottla.config.registry_settings import REGISTRY_ROWS
 from ottla.config.schedule_settings import SCHEDULE_ROWS
 from ottla.config.share_settings import SHARE_ROWS
-from ottla.config.topic_settings import (
-    INT32_MAX,
-    INT64_MAX,
-    TOPIC_SETTINGS,
-    TopicSetting,
-)
+from ottla.config.topic_setting import TopicSetting
+from ottla.config.topic_settings import INT32_MAX, INT64_MAX, TOPIC_SETTINGS
 from ottla.config.transaction_settings import TRANSACTION_ROWS
 from ottla.config.values import (
     Addresses,

@@ -21,7 +21,8 @@ from ottla.config.listeners import (
     write_grpc_listeners,
     write_listeners,
 )
-from ottla.config.topic_settings import INT64_MAX, TopicSetting, canonical_value
+from ottla.config.topic_setting import TopicSetting
+from ottla.config.topic_settings import INT64_MAX, canonical_value
 from ottla.model.store_location import parse_location
 
 TEXT_CHARACTERS_MAX: Final = 256

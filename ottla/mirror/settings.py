@@ -9,12 +9,8 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.config.archive_settings import ARCHIVE_KEYS
-from ottla.config.topic_settings import (
-    DELETION_PROTECTION,
-    canonical_value,
-    foreign_setting,
-    split_list,
-)
+from ottla.config.topic_setting import split_list
+from ottla.config.topic_settings import DELETION_PROTECTION, canonical_value, foreign_setting
 from ottla.mirror.source import SourceSetting
 from ottla.model.errors import InvalidConfigError
 

@@ -9,11 +9,10 @@ import pytest
 from msgspec.structs import fields
 
 from ottla.config.resolved_settings import RESOLVED_SETTINGS, TopicSettings, resolve_topic_settings
+from ottla.config.topic_setting import SettingType, TopicSetting
 from ottla.config.topic_settings import (
     INERT_SETTINGS,
     TOPIC_SETTINGS,
-    SettingType,
-    TopicSetting,
     canonical_value,
     canonical_values,
     effective_value,

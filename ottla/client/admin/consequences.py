@@ -15,7 +15,7 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.listed_configs import configs_of_existing
 from ottla.client.admin.sizes import with_sizes
 from ottla.client.admin.values import TopicDescription
-from ottla.config.topic_settings import split_list
+from ottla.config.topic_setting import split_list
 from ottla.model.administration import ConfigEntry, ConfigResource, ConfigSource, own_source
 from ottla.model.errors import OttlaError, TopicAuthorizationError, UnknownTopicOrPartitionError
 from ottla.model.wording import counted

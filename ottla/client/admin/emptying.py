@@ -8,7 +8,8 @@ from typing import Final, NamedTuple
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import CHANGE_RETRY_S, Count, Logs, total_of
 from ottla.client.admin.protection import check_not_protected
-from ottla.config.topic_settings import TOPIC_SETTINGS, split_list
+from ottla.config.topic_setting import split_list
+from ottla.config.topic_settings import TOPIC_SETTINGS
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import PolicyViolationError, TopicAuthorizationError
 from ottla.model.ids import TopicPartition

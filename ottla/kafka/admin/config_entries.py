@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from ottla.config.topic_settings import SettingType
+from ottla.config.topic_setting import SettingType
 from ottla.model.administration import (
     ConfigChange,
     ConfigOperation,
