@@ -4,7 +4,7 @@ Brokers before 0.3.0 have no secret, so a restricted cluster without client cert
 be upgraded one broker at a time if the first new broker rejected the others. Authentication is
 therefore *waived* while all of this holds:
 
-* an earlier version used the data directory, and every start since has waived it too;
+* an earlier version created the data directory, and every start since has waived it too;
 * clients are restricted, and a listener between brokers asks for no certificate;
 * ``inter.broker.authentication.required`` is not set;
 * the cluster has other brokers.
@@ -31,7 +31,7 @@ from ottla.metrics.registry import BrokerMetrics
 from ottla.model.errors import InvalidConfigError, StorageError
 from ottla.runtime.file_errors import NO_ROOM
 from ottla.runtime.logging import Event, Severity, emit
-from ottla.storage.directory.authentication_mark import AUTHENTICATION_FILE, is_marked, mark
+from ottla.storage.directory.authentication_mark import AUTHENTICATION_FILE, is_marked
 
 NOT_AUTHENTICATED: Final = Event("access.brokers_not_authenticated", Severity.ERROR)
 NOT_RECORDED: Final = Event("access.authentication_not_recorded", Severity.ERROR)
@@ -96,13 +96,15 @@ class BrokerAuthentication:
         await asyncio.Event().wait()
 
     async def _may_waive(self) -> bool:
-        config = self._config
+        config, meta = self._config, self._parts.logs.meta
+        file_system = self._parts.control.surroundings.file_system
+        read_mark = partial(is_marked, config.storage.log_dir, meta, file_system=file_system)
         return (
             config.restricts_clients
             and not config.inter_broker.is_required
             and not all(map(config.checks_certificates, config.broker_listeners))
-            and bool(self._parts.logs.meta.cluster_id)
-            and not await self._in_directory(is_marked)
+            and bool(meta.cluster_id)
+            and not await self._on_log_thread(read_mark)
         )
 
     def _waive(self) -> None:
@@ -123,7 +125,7 @@ class BrokerAuthentication:
 
     async def _mark(self) -> None:
         try:
-            await self._in_directory(mark)
+            await self._on_log_thread(self._parts.logs.require_authentication)
         except OSError as error:
             if error.errno not in NO_ROOM or not self._parts.logs.meta.cluster_id:
                 raise StorageError(
@@ -137,7 +139,7 @@ class BrokerAuthentication:
         for attempt in count(1):
             await asyncio.sleep(MARK_RETRY_MS / 1000)
             try:
-                await self._in_directory(mark)
+                await self._on_log_thread(self._parts.logs.require_authentication)
             except OSError as error:
                 if attempt % (REMINDER_MS // MARK_RETRY_MS) == 0:
                     self._report_missing_mark(error)
@@ -154,9 +156,5 @@ class BrokerAuthentication:
             advice=f"free disk space, and until then restart the broker only with {REQUIRED}=true",
         )
 
-    async def _in_directory(self, work: Callable[..., T]) -> T:
-        file_system = self._parts.control.surroundings.file_system
-        return await asyncio.get_running_loop().run_in_executor(
-            self._parts.log_thread,
-            partial(work, self._config.storage.log_dir, file_system=file_system),
-        )
+    async def _on_log_thread(self, work: Callable[[], T]) -> T:
+        return await asyncio.get_running_loop().run_in_executor(self._parts.log_thread, work)

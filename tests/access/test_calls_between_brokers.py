@@ -8,6 +8,7 @@ import logging
 from contextlib import asynccontextmanager
 from types import SimpleNamespace
 from urllib.request import urlopen
+from uuid import UUID
 
 import grpc
 import pytest
@@ -24,6 +25,8 @@ from ottla.security.tls import channel_credentials
 from ottla.simulation.loop import let_pass, run_in_virtual_time
 from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.authentication_mark import AUTHENTICATION_FILE
+from ottla.storage.directory.checkpoints import MetaProperties
+from ottla.storage.directory.log_manager import LogManager
 from ottla.testing.broker_process import free_port
 from ottla.wire.messages.write_txn_markers import (
     WritableTxnMarker,
@@ -34,6 +37,7 @@ from tests.access.grpc_rows import GRPC_ROWS, METHODS
 from tests.access.key_rows import KEY_ROWS
 from tests.access.secured_broker import exchange
 from tests.cluster.partitions.test_verifier import AtOnce
+from tests.earlier_directories import as_of_0_2_0, as_of_0_6_0
 from tests.kafka.network.servers import Client
 
 PATHS = [
@@ -91,12 +95,12 @@ class Cluster:
         if broker_id in self.brokers:
             await self.brokers.pop(broker_id).stop(hand_over=False)
 
-    async def leave_data_of_an_earlier_version(self, size):
+    async def leave_data_of_an_earlier_version(self, size, as_of=as_of_0_2_0):
         for broker_id in range(size):
             await self.start({}, broker_id)
         for broker_id in reversed(range(size)):
             await self.stop(broker_id)
-            (self.directory / str(broker_id) / AUTHENTICATION_FILE).unlink()
+            as_of(self.directory / str(broker_id))
 
     def _channel(self, address, tls, certificate):
         if not tls:
@@ -342,10 +346,11 @@ def start_on_a_full_disk(*, full_for_ms):
     disk = SimulatedDisk(seed=0)
     disk.make_directory(config.storage.log_dir)
     disk.capacity_bytes = 0
+    meta = MetaProperties(cluster_id="earlier", node_id=0, directory_id=UUID(int=1))
     parts = SimpleNamespace(
         broker_id=0,
         log_thread=AtOnce(),
-        logs=SimpleNamespace(meta=SimpleNamespace(cluster_id="earlier")),
+        logs=LogManager(config.storage.log_dir, file_system=disk, lock=None, meta=meta),
         control=SimpleNamespace(
             is_sole_voter=True,
             guard=SimpleNamespace(is_waived=False),
@@ -409,6 +414,18 @@ async def test_single_broker_of_an_earlier_version_is_closed_at_once(cluster):
 
     assert await cluster.outcomes() == REJECTED
     assert (cluster.directory / "0" / AUTHENTICATION_FILE).exists()
+
+
+@pytest.mark.parametrize("as_of", [lambda _: None, as_of_0_6_0], ids=["new", "upgraded"])
+async def test_directory_that_loses_the_file_of_its_mark_gets_no_waiver(cluster, as_of):
+    await cluster.leave_data_of_an_earlier_version(2, as_of)
+    await cluster.start(RULES)
+    await cluster.stop(0)
+    (cluster.directory / "0" / AUTHENTICATION_FILE).unlink()
+
+    await cluster.start(RULES)
+
+    assert await cluster.outcomes() == REJECTED
 
 
 async def test_new_cluster_gets_no_waiver_by_restarting(cluster):

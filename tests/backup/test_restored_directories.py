@@ -19,6 +19,8 @@ from ottla.controller.raft.snapshots import Snapshot, SnapshotId
 from ottla.record.batch import RecordBatch
 from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.simulation.machines.store import SimulatedStore
+from ottla.storage.directory.authentication_mark import AUTHENTICATION_FILE
+from ottla.storage.directory.checkpoints import read_meta_properties
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY, read_voters
 from ottla.storage.directory.restore_mark import RESTORE_MARK
 from tests.backup.scripted import WEB
@@ -43,6 +45,16 @@ def restore_into(cluster, disk, directories, brokers=None, **options):
     brokers = brokers or layout(*directories)
     options = {"file_system": disk, "now_ms": 0, "advance": cluster.advance, **options}
     return restore_cluster(cluster.select(), brokers, directories, **options)
+
+
+async def test_restored_directory_requires_authentication_in_this_and_earlier_releases():
+    cluster, disk = await backups_at(with_records(1), 100), SimulatedDisk(seed=0)
+
+    restore_onto(cluster, disk)
+    disk.crash()
+
+    assert read_meta_properties(disk, DATA).requires_authentication
+    assert disk.exists(DATA / AUTHENTICATION_FILE)
 
 
 # --- Failures of the disk ---

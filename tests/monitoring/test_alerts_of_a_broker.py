@@ -10,7 +10,7 @@ import pytest
 from ottla.client import NewTopic, TopicPartition
 from ottla.client.blocking import Admin, Producer
 from ottla.model.errors import OttlaError
-from ottla.storage.directory.authentication_mark import AUTHENTICATION_FILE
+from tests.earlier_directories import as_of_0_2_0
 from tests.integration.closed_broker import closed_broker
 from tests.integration.small_disk import SmallDisk
 from tests.monitoring.brokers import broker_of, cluster_of, fall_behind
@@ -132,7 +132,7 @@ def test_upgraded_broker_accepts_unauthenticated_brokers(jobs, tmp_path):
     ):
         broker = cluster.brokers[1]
         broker.stop()
-        (cluster.directory_of(1) / AUTHENTICATION_FILE).unlink()  # as 0.2.0 leaves it
+        as_of_0_2_0(cluster.directory_of(1))
         broker.arguments = [*broker.arguments, "--set", "authorizer.enable=true"]
         broker.start()
 

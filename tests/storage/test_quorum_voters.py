@@ -76,13 +76,14 @@ def test_other_voters_are_refused_and_nothing_changes(
     assert read_voters(DATA, file_system=disk) == before
 
 
-def test_metadata_from_before_voters_were_written_down_is_of_its_broker_alone(
+def test_metadata_log_without_recorded_voters_is_rejected(
     disk: SimulatedDisk,
 ) -> None:
     write_meta(disk, 4)
     disk.make_directory(DATA / METADATA_DIRECTORY)
 
-    assert read_voters(DATA, file_system=disk) == frozenset({BrokerId(4)})
+    with pytest.raises(DamagedCheckpointError, match=f"{VOTERS_FILE} .* missing; copy it from"):
+        remember_voters(DATA, frozenset({BrokerId(4)}), file_system=disk)
 
 
 @pytest.mark.parametrize(

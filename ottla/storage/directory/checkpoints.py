@@ -281,6 +281,8 @@ class MetaProperties(Struct, frozen=True, kw_only=True):
     """The directory that it is a copy of, until the cluster knows this one."""
     broker_epoch: BrokerEpoch = NO_BROKER_EPOCH
     """The last broker epoch that used it."""
+    requires_authentication: bool = False
+    """See :mod:`ottla.storage.directory.authentication_mark`."""
 
     @property
     def copied_from_bytes(self) -> bytes:
@@ -291,6 +293,7 @@ class MetaProperties(Struct, frozen=True, kw_only=True):
         """Write the content of ``meta.properties``, a Java properties file."""
         known_incarnation = self.broker_epoch != NO_BROKER_EPOCH
         fields = {
+            "broker.authentication": "required" if self.requires_authentication else None,
             "broker.epoch": str(self.broker_epoch) if known_incarnation else None,
             "cluster.id": self.cluster_id,
             "copied.from": self.copied_from and uuid_to_text(self.copied_from),
@@ -326,6 +329,7 @@ class MetaProperties(Struct, frozen=True, kw_only=True):
                 int(broker_epoch) if broker_epoch.isdecimal() else NO_BROKER_EPOCH
             ),
             copied_from=uuid_from_text(copied_from) if copied_from else None,
+            requires_authentication="broker.authentication" in fields,
         )
 
 

@@ -78,7 +78,10 @@ def claim_directory(
             if present is None:
                 _refuse_orphaned_partitions(directory, file_system)
                 present = MetaProperties(
-                    cluster_id=cluster_id or "", node_id=node_id, directory_id=new_directory_id
+                    cluster_id=cluster_id or "",
+                    node_id=node_id,
+                    directory_id=new_directory_id,
+                    requires_authentication=True,
                 )
                 file_system.replace(directory / META_PROPERTIES_FILE, present.encode())
         if present.node_id != node_id:

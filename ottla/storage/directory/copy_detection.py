@@ -62,8 +62,7 @@ def as_original(
     if not file_system.exists(path) and not _is_written(path, _EXPLANATION, file_system):
         return meta
     noted = replace(meta, original_file=file_system.identity(path))
-    written = _is_written(directory / META_PROPERTIES_FILE, noted.encode(), file_system)
-    return noted if written else meta
+    return stored_if_possible(directory, meta, noted, file_system=file_system)
 
 
 def as_known(
@@ -75,8 +74,15 @@ def as_known(
     :exc:`OSError`.
     """
     known = replace(meta, broker_epoch=epoch, copied_from=None)
-    written = _is_written(directory / META_PROPERTIES_FILE, known.encode(), file_system)
-    return known if written else meta
+    return stored_if_possible(directory, meta, known, file_system=file_system)
+
+
+def stored_if_possible(
+    directory: Path, meta: MetaProperties, changed: MetaProperties, *, file_system: FileSystem
+) -> MetaProperties:
+    """Write and return ``changed``; return ``meta`` if the disk is full. Raises :exc:`OSError`."""
+    written = _is_written(directory / META_PROPERTIES_FILE, changed.encode(), file_system)
+    return changed if written else meta
 
 
 def _is_written(path: Path, content: bytes, file_system: FileSystem) -> bool:

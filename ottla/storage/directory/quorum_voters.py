@@ -8,8 +8,8 @@ Their addresses may change. Non-voting brokers record them too, and a broker tha
 bootstrap server records none. Once the metadata log has a set of voters, that counts instead
 (:mod:`ottla.broker.stored_voters`).
 
-A directory that predates this file belonged to a single-broker cluster, with that broker as its
-only voter.
+Every release writes this file before the metadata log, so a directory that has only the log is
+damaged. Its broker must not guess, because it could become the only voter of a second cluster.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from typing import Final
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId
 from ottla.runtime.files import FileSystem
-from ottla.storage.directory.checkpoints import DamagedCheckpointError, read_meta_properties
+from ottla.storage.directory.checkpoints import DamagedCheckpointError
 
 VOTERS_FILE: Final = "quorum-voters"
 METADATA_DIRECTORY: Final = "metadata"
@@ -50,10 +50,13 @@ def read_voters(directory: Path, *, file_system: FileSystem) -> frozenset[Broker
             remedy = "restore the original voter ids in it"
             reason = f"it does not have the format {_HEADER}, {_PREFIX}ID,ID,ID"
             raise DamagedCheckpointError(path, reason, remedy) from None
-    if not file_system.exists(directory / METADATA_DIRECTORY):
-        return None
-    meta = read_meta_properties(file_system, directory)
-    return None if meta is None else frozenset({meta.node_id})
+    if file_system.exists(directory / METADATA_DIRECTORY):
+        remedy = (
+            "copy it from another broker of the cluster, or create it with the lines "
+            f"{_HEADER} and {_PREFIX}ID,ID,ID for the original voters"
+        )
+        raise DamagedCheckpointError(path, "it is missing", remedy)
+    return None
 
 
 def remember_voters(
@@ -76,7 +79,7 @@ def remember_voters(
             "same brokers as before, then change the voters with 'ottla cluster voters set', or "
             "use another data directory for a new cluster"
         )
-    if known != voters or not file_system.exists(directory / VOTERS_FILE):
+    if known != voters:
         file_system.replace(directory / VOTERS_FILE, _encode(voters))
 
 
