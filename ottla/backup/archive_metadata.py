@@ -63,13 +63,14 @@ def source_metadata(
     description: Description, registry: Registry, leader_epochs: Mapping[str, Sequence[int]]
 ) -> MetadataState:
     """Return the source's state, as far as it is known; ``leader_epochs`` are by partition."""
+    settings = {**description.defaults, **description.cluster_settings}
     image = ClusterImage(
         cluster_id="",
         metadata_offset=MetadataOffset(1),
         brokers={each: _broker(each) for each in map(BrokerId, description.brokers)},
         voters=dict.fromkeys(map(BrokerId, description.voters), b""),
         topics={each.name: _topic(each, leader_epochs[each.name]) for each in description.topics},
-        broker_configs={None: description.defaults} if description.defaults else {},
+        broker_configs={None: settings} if settings else {},
         registry=replace(registry, next_id=max(registry.next_id, description.next_schema_id)),
         metadata_level=LATEST_LEVEL,
     )

@@ -239,6 +239,10 @@ class ArchiveSelection(Selection):
 
     # --- What is missing ---
 
+    @property
+    def had_access_control(self) -> bool:
+        return self._description.has_access_control
+
     def warnings(self, *, now_ms: int) -> Iterator[str]:
         for file, contents in self.manifest.contents().items():
             if file in self.skipped:

@@ -83,6 +83,11 @@ class Selection:
                     self.skipped.add(chunk.file)
                 advance(chunk.records, chunk.file.size_bytes)
 
+    @property
+    def had_access_control(self) -> bool:
+        """Whether the source had users or rules."""
+        return self.metadata.image.has_access_control
+
     def configs_of(self, topic: TopicBackup) -> dict[str, str]:
         """Return the settings that a topic is restored with."""
         configs = dict(self.metadata.image.topics[topic.name].configs)

@@ -265,6 +265,11 @@ class ClusterImage:
     metadata_level: int = FIRST_LEVEL
     """What the log may hold, and brokers say to each other: :mod:`ottla.model.metadata_levels`."""
 
+    @property
+    def has_access_control(self) -> bool:
+        """Whether there are users or rules. The brokers' own settings decide if they apply."""
+        return bool(self.acls or self.user_credentials)
+
     def settings_of_broker(
         self, broker_id: BrokerId | None, configured: Mapping[str, str]
     ) -> dict[str, str]:

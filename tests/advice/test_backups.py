@@ -32,6 +32,23 @@ def test_damaged_backup_is_replaced_and_the_restored_cluster_starts(user, tmp_pa
         assert "web" in user.run("topic", "list")
 
 
+def test_restored_cluster_is_started_as_secure_as_its_source(user, tmp_path):
+    backups, restored = tmp_path / "backups", tmp_path / "restored"
+    secure = {"data_directory": tmp_path / "source", "kafka_name": "SASL_SSL"}
+    with BrokerProcess(arguments=("--secure",), **secure):
+        user.set_variable("OTTLA_PROFILE", str(tmp_path / "source/certs/admin.toml"))
+        user.run("topic", "create", "web")
+        user.run("backup", "create", backups)
+
+    printed = user.run("restore", backups, "--data", restored)
+
+    up = user.copy("cli/backup/restoring.py", "up --data --brokers", printed)
+    assert "--secure" in up
+    with BrokerProcess(subcommand=up, data_directory=restored, kafka_name="SASL_SSL"):
+        user.set_variable("OTTLA_PROFILE", str(restored / "certs/admin.toml"))
+        assert "web" in user.run("topic", "list")
+
+
 def test_rejected_restore_recommends_replacing_the_recreated_topic(user, tmp_path):
     backups = tmp_path / "my backups"
     with BrokerProcess() as broker, Producer(broker.grpc_address) as producer:

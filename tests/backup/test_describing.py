@@ -2,8 +2,13 @@
 
 import pytest
 
+from ottla.backup.archive_metadata import source_metadata
+from ottla.cluster.archive.describing import described_cluster
 from ottla.model.ids import TopicPartition
+from ottla.model.image import ClusterImage
+from ottla.model.registry import EMPTY_REGISTRY
 from ottla.simulation.machines.store import SimulatedStore
+from ottla.storage.chunks.description import decode_description, json_line, with_checksum
 from tests.backup.lost_cluster import ARCHIVED, described, start_archiving, until, until_described
 
 WEB = TopicPartition("web", 0)
@@ -54,3 +59,21 @@ async def test_a_deletion_during_an_outage_succeeds_and_is_described_later(clust
     store.is_down = False
 
     await until(lambda: described(store)["web"].archives[0].start_offset == 1)
+
+
+def stored_description(**fields):
+    description = described_cluster(ClusterImage(cluster_id="shop", **fields), {})
+    return decode_description(with_checksum([json_line(description)]))
+
+
+def test_restore_gets_the_settings_that_were_set_for_the_whole_cluster():
+    settings = {None: {"default.replication.factor": "3", "min.insync.replicas": "2"}}
+
+    restored = source_metadata(stored_description(broker_configs=settings), EMPTY_REGISTRY, {})
+
+    assert restored.image.broker_configs == settings
+
+
+def test_description_tells_whether_there_were_users():
+    assert stored_description(user_credentials={("ann", 1): None}).has_access_control
+    assert not stored_description().has_access_control

@@ -172,12 +172,24 @@ def cluster(selection: Selection, target: Target, *, yes: bool) -> None:
         print(f"Its brokers need archive.location={location}.")
     if isinstance(selection, ArchiveSelection) and source_defaults:
         defaults = ", ".join(f"{key}={value}" for key, value in source_defaults.items())
-        print(f"Its topics have the source's defaults: {defaults}.")
+        print(f"It has the source's settings: {defaults}.")
     _print_omissions(selection)
+    _print_how_to_start(selection, layout, target)
+
+
+def _print_how_to_start(selection: Selection, layout: Layout, target: Target) -> None:
+    if selection.had_access_control:
+        print(
+            "The source had users or rules. Only the brokers' own settings enforce them, so start "
+            "the brokers with the source's security settings, or anyone can read the records."
+        )
+        if isinstance(selection, ArchiveSelection):
+            print("Keep allow.everyone.if.no.acl.found off until you have added the rules again.")
     count = len(layout.brokers)
     if target.node_id is None and layout.brokers == set(range(count)):
         data = shlex.quote(str(target.data))
-        print(f"Start it with: ottla up --data {data} --brokers {count}")
+        secure = " --secure" if selection.had_access_control else ""
+        print(f"Start it with: ottla up --data {data} --brokers {count}{secure}")
 
 
 def _print_omissions(selection: Selection) -> None:

@@ -33,6 +33,8 @@ def described_cluster(image: ClusterImage, configured: Mapping[str, str]) -> Des
             for row in TOPIC_SETTINGS.values()
             if settings.get(row.synonym, row.default) != row.default
         },
+        cluster_settings=dict(image.broker_configs.get(None, {})),
+        has_access_control=image.has_access_control,
         next_schema_id=image.registry.next_id,
     )
 

@@ -58,6 +58,10 @@ class Description(Struct, frozen=True, kw_only=True, omit_defaults=True):
     voters: tuple[int, ...] = ()
     defaults: Mapping[str, str] = {}
     """The brokers' settings that topics inherit."""
+    cluster_settings: Mapping[str, str] = {}
+    """Those that were set for all brokers while they ran."""
+    has_access_control: bool = False
+    """Whether there are users or rules. The archive does not store them."""
     next_schema_id: int
     deleted: tuple[TopicId, ...] = ()
     """Deleted topics that still have objects."""
