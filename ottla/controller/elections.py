@@ -55,8 +55,8 @@ Uncounted holders
 -----------------
 A leader may be elected while a holder is unavailable, after a timeout or by an operator. That
 holder's extra records may have been committed. So it is marked *uncounted* until it is in sync, and
-saves the records that it must truncate next to its log
-(:mod:`ottla.cluster.partitions.truncation`).
+saves the records that it must truncate next to its log (:mod:`ottla.replication.loss_risk`). If all
+holders may have lost records, every unavailable replica is marked.
 
 Epochs
 ------

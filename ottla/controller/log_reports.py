@@ -394,7 +394,10 @@ def _led_by_most_complete(
         or reports[holder].end_offset < committed
     }
     if all(reports[h].condition is not LogCondition.COMPLETE for h in holders & reports.keys()):
-        partition = without_logs_of(partition, holders - reports.keys())
+        # If no log is sound, even a replica that has left the ISR may have more.
+        is_sound = _sound_replicas(partition, reports) and not rules.write_caching
+        candidates = holders if is_sound else set(partition.replicas)
+        partition = without_logs_of(partition, candidates - reports.keys())
     deleted_before = partition.deleted_before
     if not in_sync <= holders:
         informed = {*_sound_holders(partition, reports), *_vouching_holders(partition, reports)}

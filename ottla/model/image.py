@@ -147,8 +147,8 @@ class PartitionImage:
     """The latest leader epoch that began with an unclean election. Records of earlier epochs may be
     lost, so a follower may cut what was committed in them."""
     uncounted_holders: tuple[BrokerId, ...] = ()
-    """Replicas that were in sync or eligible when a leader was elected without their logs. They may
-    have committed records that it lacks, and keep what they truncate, until they are in sync."""
+    """Replicas, usually holders, without whose logs a leader was elected. They may have committed
+    records that it lacks, and keep what they truncate, until they are in sync."""
     deleted_before: int = 0
     """The lowest log start offset that a leader may have. A replica can miss or lose a
     ``DeleteRecords``, so each new leader deletes the records before this offset."""

@@ -244,6 +244,21 @@ def test_holder_that_was_away_at_an_election_is_noted_until_it_is_in_sync() -> N
     assert cluster.partition("web").uncounted_holders == ()
 
 
+@pytest.mark.parametrize(
+    ("condition", "write_caching", "uncounted"),
+    [(RECOVERED, "false", ()), (SUSPECT, "false", (2, 3)), (RECOVERED, "true", (2, 3))],
+)
+def test_absent_replicas_are_noted_if_the_only_holder_may_have_lost_records(
+    condition, write_caching, uncounted
+):
+    cluster = Cluster(min_insync_replicas=1, **{"write.caching": write_caching})
+    cluster.fence(2, 3, 1)
+    cluster.begin(1)
+
+    assert cluster.report(1, cluster.held(40, condition)) == 1
+    assert cluster.partition("web").uncounted_holders == brokers(*uncounted)
+
+
 def test_holder_whose_absence_proves_nothing_is_not_noted() -> None:
     cluster = Cluster()
     cluster.begin_all()

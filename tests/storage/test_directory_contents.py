@@ -32,6 +32,7 @@ def measured(directory, path):
         (f"web-1.{UNIQUE}-stray/0.log", "kept_bytes"),
         (f"web-1.{UNIQUE}-damaged/0.log.deleted", "kept_bytes"),
         (f"web-1.{UNIQUE}-truncated/0.log", "kept_bytes"),
+        (f"web-1.{UNIQUE}-uncommitted/0.log", "kept_bytes"),
         ("archive-cache/1", "archive_cache_bytes"),
     ],
 )

@@ -8,6 +8,7 @@ batched.
 A leader that was elected without this replica's log may lack committed records. Then no other
 replica may have what is truncated here, so it is first copied to a directory that an operator can
 look into (:mod:`ottla.storage.directory.kept_records`). The truncation waits until that copy fits.
+It is an alarm only if the records may have been acknowledged (:mod:`ottla.replication.loss_risk`).
 """
 
 from __future__ import annotations
@@ -28,15 +29,26 @@ from ottla.model.ids import Offset
 from ottla.model.producers import EncodedProducers
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
-from ottla.storage.directory.kept_records import size_to_keep
+from ottla.storage.directory.kept_records import awaited_commits, size_to_keep
 from ottla.storage.directory.log_manager import LogManager
+from ottla.storage.directory.partition_directories import truncated_directory, uncommitted_directory
 from ottla.storage.log.log import PartitionLog
 
 TRUNCATIONS_AT_ONCE_MAX: Final = 64
 """Logs truncated in one job on the log thread before the waiting partitions are notified."""
 
 RECORDS_KEPT: Final = Event("replica.records_kept", Severity.ERROR)
+UNCOMMITTED_KEPT: Final = Event("replica.uncommitted_kept", Severity.WARNING)
 PRODUCERS_NOT_STORED: Final = Event("replica.producers_not_stored", Severity.WARNING)
+
+_PERHAPS_ACKNOWLEDGED: Final = (
+    "the leader was elected while this replica was unavailable, and lacks these records, which may "
+    "have been acknowledged"
+)
+_UNCOMMITTED: Final = (
+    "the leader lacks these records, so they were never acknowledged, unless its disk has lost "
+    "synced data or was rolled back; in any other case, remove the directory"
+)
 
 T = TypeVar("T")
 
@@ -50,6 +62,8 @@ class PlannedTruncation(Struct, frozen=True, kw_only=True):
     """Whether to empty the log and start it at the offset, instead of removing its end."""
     keeps_records: bool
     """Whether to save the removed records beside the log, because no other may have them."""
+    is_uncommitted: bool = False
+    """Whether those records were never committed, as far as any broker can tell."""
     done: Callable[[StorageError | None], None]
     """Called on the event loop when it is durable, or has failed."""
     producers: EncodedProducers | None = None
@@ -136,23 +150,29 @@ class LogTruncator:
     def _truncate_all(self, truncations: Sequence[PlannedTruncation]) -> list[StorageError | None]:
         return [self._truncate_one(planned) for planned in truncations]
 
+    def _keep(self, planned: PlannedTruncation, first_offset: Offset) -> None:
+        """Save the end of a log, and report it. Runs on the log thread."""
+        log = planned.log
+        if planned.is_uncommitted and awaited_commits(log, first_offset):
+            event, name, reason = UNCOMMITTED_KEPT, uncommitted_directory, _UNCOMMITTED
+        else:
+            event, name, reason = RECORDS_KEPT, truncated_directory, _PERHAPS_ACKNOWLEDGED
+        kept = self._logs.kept.keep_end(log, first_offset, name)
+        emit(
+            event,
+            partition=log.topic_partition,
+            first_offset=kept.first_offset,
+            end_offset=kept.end_offset,
+            kept_as=kept.directory,
+            reason=reason,
+        )
+
     def _truncate_one(self, planned: PlannedTruncation) -> StorageError | None:
         """Truncate a log and free the space. Runs on the log thread."""
         now_ms = self._clock.wall_ms()
         try:
             if (first_offset := planned.kept_from) is not None:
-                kept = self._logs.kept.keep_end(planned.log, first_offset)
-                emit(
-                    RECORDS_KEPT,
-                    partition=planned.log.topic_partition,
-                    first_offset=kept.first_offset,
-                    end_offset=kept.end_offset,
-                    kept_as=kept.directory,
-                    reason=(
-                        "the leader was elected while this replica was unavailable, and lacks "
-                        "these records, which may have been acknowledged"
-                    ),
-                )
+                self._keep(planned, first_offset)
             self._logs.before_truncation(planned.log.topic_partition, planned.offset)
             if planned.restarts:
                 removed = planned.log.start_at(

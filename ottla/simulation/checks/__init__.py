@@ -4,7 +4,8 @@ Read in this order:
 
 * While a seed runs, brokers report to the interface in ``watcher.py``. ``invariants.py`` checks
   each report against ``ledger.py``, which has every batch that was written.
-* ``archives.py``, ``lifetimes.py`` and ``demotions.py`` check one area each in the same way.
+* ``archives.py``, ``lifetimes.py``, ``demotions.py`` and ``loss_reports.py`` check one area each in
+  the same way.
 * Clients record their side in ``history.py``, ``transactions.py``, ``jobs.py`` and
   ``key_history.py``.
 * At the end, ``recovery.py`` waits for the cluster, and ``checker.py`` compares its logs with that

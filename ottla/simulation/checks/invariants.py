@@ -47,6 +47,7 @@ from ottla.simulation.checks.archives import Archives
 from ottla.simulation.checks.demotions import Demotions
 from ottla.simulation.checks.ledger import Ledger
 from ottla.simulation.checks.lifetimes import Lifetimes
+from ottla.simulation.checks.loss_reports import LossReports
 from ottla.simulation.checks.watcher import REUSED_NAME
 from ottla.simulation.workloads.clients.values import values_of
 from ottla.simulation.world import Violation
@@ -69,6 +70,7 @@ class Invariants:
         self.archives: Final = archives
         self._lifetimes = lifetimes
         self.demotions: Final = Demotions()
+        self._losses: Final = LossReports()
         self.ledgers: dict[TopicPartition, Ledger] = {}
         self.image = ClusterImage(cluster_id="")
         """The newest that any broker has."""
@@ -142,6 +144,7 @@ class Invariants:
         self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog
     ) -> None:
         """What was durable is still there."""
+        self._losses.opened(broker, topic_partition)
         ledger = self.ledger(topic_partition)
         ledger.opened(broker, log)
         ledger.journaled.pop(broker, None)
@@ -215,6 +218,7 @@ class Invariants:
         ledger = self.ledger(topic_partition)
         ledger.write(broker, base_offset, leader_epoch, next_offset, batch)
         self._held(ledger, broker, next_offset)
+        self._losses.produced(topic_partition, leader_epoch, batch, next_offset)
         if self.archives is not None and ledger.image and ledger.image.leader_epoch == leader_epoch:
             self.archives.appends(topic_partition, base_offset)
 
@@ -237,6 +241,16 @@ class Invariants:
             )
         # It may die in the midst of it.
         ledger.durable[broker] = min(ledger.durable.get(broker, Offset(0)), offset)
+
+    def diverged(
+        self, broker: BrokerId, log: PartitionLog, offset: Offset, followed: LeaderEpoch
+    ) -> None:
+        """Know what a follower must keep and report."""
+        self._losses.diverged(broker, self.ledger(log.topic_partition), log, offset, followed)
+
+    def kept(self, broker: BrokerId, topic_partition: TopicPartition, *, is_reported: bool) -> None:
+        """No alarm of loss is false."""
+        self._losses.kept(broker, topic_partition, is_reported=is_reported)
 
     def rebuilding(self, broker: BrokerId, topic_partition: TopicPartition) -> None:
         """Expect nothing of what a follower had."""
@@ -296,6 +310,7 @@ class Invariants:
         self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog
     ) -> None:
         """See what a log that was cut ends with."""
+        self._losses.truncated(broker, log)
         ledger = self.ledger(topic_partition)
         ledger.opened(broker, log)
         ledger.journaled.pop(broker, None)
@@ -385,6 +400,7 @@ class Invariants:
     ) -> None:
         """Compute what is committed; every replica that may be elected counts."""
         ledger = self.ledger(topic_partition)
+        self._losses.committed(log, leader.leader_epoch, leader.high_watermark)
         if leader.high_watermark > ledger.committed_end and not ledger.is_unclean:
             ledger.commit(log, leader.high_watermark)
         image = ledger.image

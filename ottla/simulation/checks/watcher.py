@@ -85,6 +85,14 @@ class Watcher(Protocol):
     ) -> None:
         """A replica is about to truncate its log, as a follower or as the next leader."""
 
+    def diverged(
+        self, broker: BrokerId, log: PartitionLog, offset: Offset, followed: LeaderEpoch
+    ) -> None:
+        """That truncation removes the end of a follower's log."""
+
+    def kept(self, broker: BrokerId, topic_partition: TopicPartition, *, is_reported: bool) -> None:
+        """It has saved the records, and reports them if they may have been acknowledged."""
+
     def truncated(
         self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog
     ) -> None:

@@ -24,10 +24,13 @@ from ottla.simulation.checks.watcher import REUSED_NAME
 from ottla.simulation.machines.disk import SimulatedCrash
 from ottla.simulation.machines.machine import Machine
 from ottla.simulation.world import Violation
+from ottla.storage.directory.kept_directories import KeptDirectories
+from ottla.storage.directory.kept_records import KeptRecords
 from ottla.storage.directory.log_creation import NewLog
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.directory.log_retention import LogRetention
 from ottla.storage.directory.opening_report import OpeningReport
+from ottla.storage.directory.partition_directories import truncated_partition
 from ottla.storage.journal.entries import Part
 from ottla.storage.log.log import Appended, PartitionLog
 from ottla.storage.log.removal import RemovedSegments
@@ -83,6 +86,8 @@ class WatchedFollowing(Following):
         else:
             offset = effect.offset if is_end else log.log_start_offset
             machine.watcher.truncating(machine.id, log, offset, self.leader_epoch)
+        if is_end:
+            machine.watcher.diverged(machine.id, log, effect.offset, self.leader_epoch)
         super()._truncate(effect)
 
     def _truncated(self, error: StorageError | None) -> None:
@@ -280,16 +285,31 @@ class WatchedRetention(LogRetention):
                     )
 
 
+class WatchedKeptDirectories(KeptDirectories):
+    """Tells the watcher which truncated records are kept."""
+
+    machine: Machine
+
+    def keep_end(self, *arguments: Any, **named: Any) -> KeptRecords:  # noqa: ANN401
+        kept, log = super().keep_end(*arguments, **named), arguments[0]
+        if log.topic_partition.topic != REUSED_NAME:
+            is_reported = truncated_partition(kept.directory.name) is not None
+            self.machine.watcher.kept(self.machine.id, log.topic_partition, is_reported=is_reported)
+        return kept
+
+
 class WatchedLogs(LogManager):
     """The logs of a simulated broker."""
 
     retention_type = WatchedRetention
+    kept_type = WatchedKeptDirectories
     machine: Machine
 
     def watch(self, machine: Machine) -> None:
         """Report to the watcher of this machine."""
         assert isinstance(self.retention, WatchedRetention)
-        self.machine = self.retention.machine = machine
+        assert isinstance(self.kept, WatchedKeptDirectories)
+        self.machine = self.retention.machine = self.kept.machine = machine
 
     def open_all(self, *arguments: Any, **named: Any) -> OpeningReport:  # noqa: ANN401
         report = super().open_all(*arguments, **named)

@@ -97,7 +97,12 @@ class KeptDirectories:
                 return target
             number += 1
 
-    def keep_end(self, log: PartitionLog, offset: Offset) -> KeptRecords:
+    def keep_end(
+        self,
+        log: PartitionLog,
+        offset: Offset,
+        name: Callable[[TopicPartition, UUID], str] = truncated_directory,
+    ) -> KeptRecords:
         """Copy what ``log`` has from ``offset`` on to a directory that is kept for the operator.
 
         Waits for the disk: when it returns, that may be truncated.
@@ -105,7 +110,7 @@ class KeptDirectories:
         Raises:
             StorageError: the log is damaged, or the disk is full or failed.
         """
-        target = self.unused_name(log.topic_partition, truncated_directory)
+        target = self.unused_name(log.topic_partition, name)
         try:
             return keep_records(log, offset, target, file_system=self._file_system)
         finally:

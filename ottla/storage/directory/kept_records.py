@@ -7,7 +7,8 @@
 A follower truncates what its leader lacks. If the leader was elected while this replica was
 unavailable, those records may have been acknowledged, and no other replica has them. So an operator
 decides what to do with them; ``ottla log dump --records`` shows them. A broker never reads or
-removes these files.
+removes these files. The name ends in ``-uncommitted`` instead if the copy is only a precaution, and
+:func:`list_kept` omits those.
 """
 
 from __future__ import annotations
@@ -18,8 +19,10 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from ottla.model.administration import KeptTruncation
-from ottla.model.ids import Offset
+from ottla.model.ids import NO_PRODUCER_ID, Offset
 from ottla.model.limits import MIB
+from ottla.model.topic_names import INTERNAL_TOPICS
+from ottla.record.batch import iterate_batches
 from ottla.runtime.files import File, FileSystem
 from ottla.storage.directory.partition_directories import truncated_partition
 from ottla.storage.format import LOG_SUFFIX, segment_file
@@ -62,6 +65,18 @@ def keep_records(
 def size_to_keep(log: PartitionLog, offset: Offset) -> int:
     """Return the bytes that :func:`keep_records` would write; raises as that does."""
     return sum(len(read.records) for read in _reads(log, offset))
+
+
+def awaited_commits(log: PartitionLog, offset: Offset) -> bool:
+    """Return whether all batches from ``offset`` on were acknowledged only if committed.
+
+    A log does not store ``acks``. But idempotent producers need ``acks=all``, and so do the
+    coordinators that write the internal topics. Raises as :func:`keep_records` does.
+    """
+    batches = (batch for read in _reads(log, offset) for batch in iterate_batches(read.records))
+    return log.topic_partition.topic in INTERNAL_TOPICS or all(
+        batch.header.producer_id != NO_PRODUCER_ID for batch in batches
+    )
 
 
 def list_kept(directory: Path, *, file_system: FileSystem) -> Iterator[KeptTruncation]:

@@ -5,6 +5,7 @@
     web-0.0f8fad5bd9cb469fa16570867728950e-stray     belongs to an unknown topic
     web-0.0f8fad5bd9cb469fa16570867728950e-damaged   damaged, being replicated again
     web-0.0f8fad5bd9cb469fa16570867728950e-truncated records truncated to match the leader
+    web-0.0f8fad5bd9cb469fa16570867728950e-uncommitted   the same, but never acknowledged
     orders-eu-12                                     partition 12 of topic orders-eu
 
 A deleted partition is renamed at once, so that a topic with the same name can be created before the
@@ -42,7 +43,9 @@ _PARTITION_NUMBER_MAX: Final = 2**31 - 1
 _DELETED: Final = re.compile(r"[A-Za-z0-9._-]*-[0-9]+\.[0-9a-f]{32}-delete\Z")
 _DAMAGED: Final = re.compile(r"[A-Za-z0-9._-]*-[0-9]+\.[0-9a-f]{32}-damaged\Z")
 _TRUNCATED: Final = re.compile(r"[A-Za-z0-9._-]*-[0-9]+\.[0-9a-f]{32}-truncated\Z")
-_KEPT: Final = re.compile(r"[A-Za-z0-9._-]*-[0-9]+\.[0-9a-f]{32}-(stray|damaged|truncated)\Z")
+_KEPT: Final = re.compile(
+    r"[A-Za-z0-9._-]*-[0-9]+\.[0-9a-f]{32}-(stray|damaged|truncated|uncommitted)\Z"
+)
 _PARTITION: Final = re.compile(r"([A-Za-z0-9._-]+)-(0|[1-9][0-9]{0,9})\Z")
 
 
@@ -110,6 +113,11 @@ def damaged_directory(topic_partition: TopicPartition, unique: UUID) -> str:
 def truncated_directory(topic_partition: TopicPartition, unique: UUID) -> str:
     """Return the name for records that were truncated and are kept, likewise shortened."""
     return _set_aside(topic_partition, f"{unique.hex}-truncated")
+
+
+def uncommitted_directory(topic_partition: TopicPartition, unique: UUID) -> str:
+    """Return the name for truncated records that are kept as a precaution, likewise shortened."""
+    return _set_aside(topic_partition, f"{unique.hex}-uncommitted")
 
 
 def truncated_partition(name: str) -> str | None:

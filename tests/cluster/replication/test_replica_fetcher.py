@@ -190,8 +190,9 @@ async def test_what_a_deposed_leader_alone_had_is_cut_off(pair: Pair) -> None:
     assert b"lost" not in pair.records(pair.one)
 
 
+@pytest.mark.parametrize("election", [{"uncounted_holders": (ME,)}, {"unclean_epoch": 1}])
 async def test_what_a_leader_lacks_that_was_elected_without_this_log_is_kept_beside_it(
-    pair: Pair,
+    pair: Pair, election
 ) -> None:
     await pair.put_orders()
     await pair.one.appended(batch(b"a"), name="orders")
@@ -199,7 +200,7 @@ async def test_what_a_leader_lacks_that_was_elected_without_this_log_is_kept_bes
     await pair.two.disconnect()
     for value in (b"only", b"here"):
         await pair.one.append(batch(value), name="orders", acks=1)
-    await pair.change(leader=OTHER, uncounted_holders=(ME,), to=(pair.two,))
+    await pair.change(leader=OTHER, **election, to=(pair.two,))
     await pair.two.append(batch(b"b", b"c", b"d"), name="orders", acks=1)
 
     await pair.change(to=(pair.one,))
