@@ -33,7 +33,7 @@ BULK_MTU: Final = 60_000
 
 _SOURCES: Final = Path(__file__).resolve().parent
 _LINK: Final = struct.Struct("3d")
-_DISK: Final = struct.Struct("2d")
+DISK: Final = struct.Struct("2d")
 _INTERFACE_REQUEST: Final = struct.Struct("16sH22x")
 _DEVICE: Final = "ottla"
 _CLONE_NEWNET: Final = 0x4000_0000
@@ -96,7 +96,7 @@ class Hosts:
 
     def set_disk(self, host: int, *, sync_ms: float = 0, syncs_per_s: float = 0) -> None:
         """Replace the time that is added to each sync of a host, and the limit of their rate."""
-        self._disks[host][: _DISK.size] = _DISK.pack(sync_ms, syncs_per_s)
+        self._disks[host][: DISK.size] = DISK.pack(sync_ms, syncs_per_s)
 
     def set_all(
         self, *, round_trip_ms: float = 0, sync_ms: float = 0, syncs_per_s: float = 0
@@ -159,6 +159,13 @@ class Hosts:
             return self._undo.enter_context(mmap.mmap(file.fileno(), size))
 
 
+def build_slow_syncs(directory: Path) -> Path:
+    """Compile the library that delays syncs; return its path."""
+    library = directory / "slow_syncs.so"
+    run("cc", "-O2", "-o", library, "-shared", "-fPIC", _SOURCES / "slow_syncs.c", "-ldl")
+    return library
+
+
 @contextmanager
 def connected(directory: Path, size: int, *, mtu: int = ETHERNET_MTU) -> Iterator[Hosts]:
     """Give hosts without delays, or raise :exc:`NotAvailableError`."""
@@ -168,8 +175,7 @@ def connected(directory: Path, size: int, *, mtu: int = ETHERNET_MTU) -> Iterato
     with ExitStack() as undo:
         home = Path(undo.enter_context(tempfile.TemporaryDirectory(dir=directory)))
         run("cc", "-O2", "-o", home / "router", _SOURCES / "router.c")
-        library = ("-shared", "-fPIC", _SOURCES / "slow_syncs.c", "-ldl")
-        run("cc", "-O2", "-o", home / "slow_syncs.so", *library)
+        build_slow_syncs(home)
         try:
             hosts = Hosts(home, size, mtu, undo)
         except OSError as error:

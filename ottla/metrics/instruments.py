@@ -94,6 +94,10 @@ class Instruments:
         self._metrics.flushed_logs.inc(logs)
         self._metrics.flush_seconds.observe(seconds)
 
+    def round_overlapped(self) -> None:
+        """Count a round that a follower was sent while rounds overlap, and it had another."""
+        self._metrics.overlapping_rounds.inc()
+
     def journal_written(self, size_bytes: int) -> None:
         """Count a round's entry in the journal."""
         self._metrics.load.round_written(size_bytes)

@@ -23,6 +23,9 @@ FALSE_ALARMS: Final = (
     "broker.log_offline",
     "broker.log_suspect",
     "broker.records_lost",
+    "replica.committed_differs",
+    "replica.committed_truncated",
+    "replica.records_kept",
     "is missing",
     "Traceback",
 )

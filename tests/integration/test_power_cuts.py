@@ -3,15 +3,22 @@
 from __future__ import annotations
 
 import asyncio
+import mmap
 import operator
 import random
+import re
+import shutil
 import time
+import urllib.request
 from contextlib import asynccontextmanager
 
 import pytest
 
+from benchmarks.hosts.network import DISK, build_slow_syncs
 from ottla.client import Admin, NewTopic, Producer, TopicPartition
+from ottla.testing.broker_process import spawn
 from ottla.testing.forked_brokers import launch
+from ottla.testing.workload import Workload
 from tests.chaos import applications, transaction_clients
 from tests.chaos.applications import Applications
 from tests.chaos.cluster import HEALED_TIMEOUT_S, controller_of, wait_healed
@@ -31,6 +38,8 @@ SETTINGS = {
     "log.flush.offset.checkpoint.interval.ms": "3000",  # so that cuts also meet checkpoints
 }
 PLAIN = "plain"
+SLOW_SYNC_MS = 40
+OVERLAPS_PER_POLL_MIN = 5
 COMPACTED = f"compaction.finished partition={transaction_clients.TOPIC}-0"
 
 
@@ -64,9 +73,8 @@ async def every_broker_logs(cluster, event, *, times=1):
     await until(lambda: all(map(operator.ge, counts(), goals)), event, timeout_s=60, interval_s=0.1)
 
 
-async def check_disks(cluster):
+async def check_disks(cluster, topics=(PLAIN, *applications.TOPICS)):
     """Stop the brokers; their replicas must be intact and have the same bytes."""
-    topics = (PLAIN, *applications.TOPICS)
     for topic in topics:
         await wait_healed(cluster.bootstrap, topic)
     assert await asyncio.to_thread(cluster.processes.stop) == [0, 0, 0]
@@ -113,6 +121,63 @@ async def test_power_cuts_under_load_lose_nothing_that_was_confirmed(cluster):
         assert verdict.is_clean, verdict.table()
 
     await check_disks(cluster)
+
+
+def with_slow_syncs(directory):
+    """Return a launcher of brokers whose rounds wait for the disk, so that they overlap."""
+    if not shutil.which("cc"):
+        pytest.skip("there is no C compiler")
+    disk = directory / "slow-disk"
+    disk.write_bytes(DISK.pack(SLOW_SYNC_MS, 0).ljust(mmap.PAGESIZE, b"\0"))
+    slowed = {"LD_PRELOAD": str(build_slow_syncs(directory)), "SLOW_SYNCS": str(disk)}
+    return lambda arguments, environment, stderr: spawn(
+        arguments, {**environment, **slowed}, stderr
+    )
+
+
+def overlapping_rounds(broker):
+    with urllib.request.urlopen(f"{broker.http_url}/metrics", timeout=20) as response:
+        page = response.read().decode()
+    return float(re.search(r"^ottla_overlapping_rounds_total (.*)", page, re.MULTILINE)[1])
+
+
+async def leader_of_overlapping_rounds(cluster):
+    """Return a broker whose rounds have overlapped within the last poll."""
+    counts = {}
+
+    async def find():
+        for broker_id, broker in enumerate(cluster.brokers):
+            count = await asyncio.to_thread(overlapping_rounds, broker)
+            if count >= counts.get(broker_id, count) + OVERLAPS_PER_POLL_MIN:
+                return [broker_id]
+            counts[broker_id] = count
+        return None
+
+    found = await until(find, "no rounds overlap", timeout_s=HEALED_TIMEOUT_S, interval_s=0.2)
+    return found[0]
+
+
+@pytest.mark.parametrize("kind", FILE_SYSTEMS)
+async def test_power_cuts_while_rounds_overlap_lose_nothing_that_was_confirmed(tmp_path, kind):
+    launcher = with_slow_syncs(tmp_path)
+    with powered_cluster(
+        tmp_path, kind, free_bytes=200 * MIB, settings=SETTINGS, launcher=launcher
+    ) as cluster:
+        # A light load, because a busy leader does not overlap its rounds.
+        async with Workload(
+            cluster.bootstrap,
+            topic=PLAIN,
+            partitions=1,
+            configs={"min.insync.replicas": "2"},
+            producers=3,
+            records_per_second=20,
+        ) as plain:
+            for others in ((), (1,), (1, 2)):  # the leader alone, with a follower, and with both
+                leader = await leader_of_overlapping_rounds(cluster)
+                await cluster.power_cycle(leader, *((leader + each) % 3 for each in others))
+                await healed(cluster.bootstrap, PLAIN, plain)
+            await account_is_clean(plain)
+        await check_disks(cluster, topics=(PLAIN,))
 
 
 async def test_disks_that_another_program_fills_lose_nothing_even_in_a_power_cut(cluster):

@@ -107,6 +107,10 @@ class OutgoingRounds(Generic[_Log]):
         self._awaited.clear()
         return waiting
 
+    def is_busy(self, follower: BrokerId) -> bool:
+        """Return whether a follower has unacknowledged rounds."""
+        return follower in self._busy
+
     def on_sent(self, follower: BrokerId, now_s: float) -> None:
         """Record that a follower was sent a round."""
         self._in_flight.setdefault(follower, []).append(now_s)

@@ -159,6 +159,11 @@ class Site:
         await let_pass(1)
         return hosted
 
+    overlapped = 0
+
+    def round_overlapped(self):
+        self.overlapped += 1
+
     def journal_written(self, size_bytes):
         pass
 
@@ -230,6 +235,20 @@ async def test_only_an_overlapping_round_is_sent_during_a_write_and_is_durable_a
     await let_pass(1)
 
     assert (led.told, site.sent) == ([2], 1)
+
+
+@pytest.mark.parametrize("overlaps", [False, True])
+@in_virtual_time
+async def test_round_counts_as_overlapping_only_if_it_did_not_wait_for_the_previous_one(overlaps):
+    site = Site()
+    site.flusher.outgoing.overlap.is_worthwhile = overlaps
+    led = site.host()
+
+    for _ in range(2):
+        led.lead()
+        await let_pass(100)
+
+    assert (site.sent, site.overlapped) == (2, overlaps)
 
 
 async def waiting_for_its_follower(site):
