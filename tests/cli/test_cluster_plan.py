@@ -27,7 +27,7 @@ from ottla.config.broker_config import broker_config
 from ottla.config.sources import Found
 from ottla.model.ids import BrokerId
 from ottla.runtime.posix import PosixFileSystem
-from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY, remember_voters
+from ottla.storage.directory.quorum_voters import remember_voters
 
 FILES = PosixFileSystem(sync=False)
 
@@ -253,10 +253,7 @@ def test_cluster_keeps_its_voters_when_it_grows(cluster: Cluster) -> None:
 def test_single_broker_stays_the_only_voter_of_three_until_the_cluster_grows(
     cluster: Cluster,
 ) -> None:
-    (cluster.directory / "broker-0" / METADATA_DIRECTORY).mkdir(parents=True)
-    (cluster.directory / "broker-0" / "meta.properties").write_text(
-        "cluster.id=c\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAQ\nnode.id=0\nversion=1\n"
-    )
+    cluster.remember(0, {0})
 
     plan = cluster.plan(3)
 
