@@ -155,6 +155,7 @@ class ConsumerOptions(SchemaOptions, total=False):
     group_instance_id: str | None
     group_assignor: Literal["uniform", "range"] | None
     enable_auto_commit: bool
+    strict_auto_commit: bool
     auto_commit_interval_ms: int
     max_poll_interval_ms: int
     auto_offset_reset: Literal["latest", "earliest", "none"]
@@ -525,6 +526,12 @@ class ConsumerSettings(SchemaSettings):
     enable_auto_commit: bool = True
     """Automatically commits processed records. A record counts as processed when the application
     asks for the next one. ``False``: only :meth:`~ottla.client.Consumer.commit` commits.
+    """
+
+    strict_auto_commit: bool = False
+    """Never commits the last record or batch automatically when the consumer stops or
+    unsubscribes. ``False``: it is committed, unless the client
+    [can tell](delivery.md#stopping-a-consumer) that its processing has not finished.
     """
 
     auto_commit_interval_ms: int = 5_000

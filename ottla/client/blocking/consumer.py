@@ -70,6 +70,7 @@ class Consumer(BlockingClient):
         self._consumer = AsyncioConsumer(*topics, bootstrap_servers=bootstrap_servers, **options)
         super().__init__(start=self._consumer.start, stop=self._consumer.stop)
         self._handed = self._consumer.delivered_records = DeliveredToThread()
+        self._is_strict = options.get("strict_auto_commit", False)
 
     def _after_fork(self, refusal: ClientClosedError | None) -> None:
         super()._after_fork(refusal)
@@ -78,8 +79,13 @@ class Consumer(BlockingClient):
 
     def stop(self) -> None:
         """Disconnect; a member leaves its group. See :meth:`ottla.client.Consumer.stop`."""
-        self._handed.settled()
-        super().stop()
+        self._note_stopping()
+        with self._handed.unlocked():
+            super().stop()
+
+    def _note_stopping(self) -> None:
+        if not self._is_stopped:
+            self._handed.thread_stopping(is_strict=self._is_strict)
 
     def __exit__(
         self,
@@ -122,7 +128,12 @@ class Consumer(BlockingClient):
         """Return the next record; the iteration ends when the consumer is stopped."""
         if self._is_stopped:
             raise StopIteration
-        return self.getone()
+        try:
+            return self.getone()
+        except ClientClosedError:
+            if self._is_stopped:  # by a signal handler or another thread
+                raise StopIteration from None
+            raise
 
     def batches(self) -> Iterator[list[ConsumerRecord]]:
         """Iterate over non-empty lists of records, each from one partition and in order."""
@@ -131,8 +142,12 @@ class Consumer(BlockingClient):
             taken = self._handed.take(None, partitions_max=1)
             if taken:
                 yield from taken.values()
-            else:
+                continue
+            try:
                 self._call(self._fetch, timeout_ms=_FOR_EVER_MS, max_records=None)
+            except ClientClosedError:
+                if not self._is_stopped:
+                    raise
 
     def process_span(self, record: ConsumerRecord) -> AbstractContextManager[None]:
         """Return a ``with`` block whose work belongs to the record's trace."""
@@ -167,7 +182,9 @@ class Consumer(BlockingClient):
         if self._thread is None and not self._is_stopped:
             self._consumer.unsubscribe()
         else:
-            self._call(leave)
+            self._note_stopping()
+            with self._handed.unlocked():
+                self._call(leave)
 
     def commit(
         self, offsets: Mapping[TopicPartition, int | OffsetAndMetadata] | None = None

@@ -15,11 +15,11 @@ Records are fetched ahead, up to ``prefetch_bytes``; see :mod:`ottla.client.cons
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Generator, Iterable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Coroutine, Generator, Iterable, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
 from types import TracebackType
-from typing import Final, Self, Unpack
+from typing import Any, Final, Self, Unpack
 
 from ottla.client import forks
 from ottla.client.clock import monotonic_ms
@@ -57,7 +57,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import check_topic_name
-from ottla.runtime.futures import may_go_unretrieved, shield
+from ottla.runtime.futures import as_coroutine_function, may_go_unretrieved, shield
 
 _ENDS_WAIT_MS: Final = 5_000
 """Longer than an election; a partition that is offline must not hold up the others for long."""
@@ -144,7 +144,7 @@ class Consumer:
                 subscription = Subscription(self._topics, self._pattern)
                 await session.start_in_group(subscription, self._listener)
         except BaseException:
-            await session.stop(is_settled=False)
+            await session.stop()
             raise
         self._session = session
 
@@ -159,24 +159,32 @@ class Consumer:
                         while reader.position is None and _hindrance(fetcher, reader) is None:
                             await fetcher.wait_for_updates()
 
-    async def stop(self) -> None:
+    @as_coroutine_function
+    def stop(self) -> Coroutine[Any, Any, None]:
         """Disconnect, and discard prefetched records. Does nothing if already stopped.
 
-        A group member leaves its group. With ``enable_auto_commit``, all records returned so far
-        count as processed and are committed first. Waits up to ``request_timeout_ms`` for an
-        unreachable coordinator, and likewise for a rebalance listener. If the listener fails,
-        raises :exc:`RebalanceListenerError` after the rest of the shutdown.
-        """
-        await self._stop(is_settled=True)
+        A group member leaves its group. With ``enable_auto_commit``, it first commits the records
+        returned so far. The last record or batch is left to the next member if this is called
+        during an exception, after a cancellation, in a signal handler, while another task or thread
+        has it, or with ``strict_auto_commit``.
 
-    async def _stop(self, *, is_settled: bool) -> None:
+        Waits up to ``request_timeout_ms`` for an unreachable coordinator, and likewise for a
+        rebalance listener. If the listener fails, raises :exc:`RebalanceListenerError` after the
+        rest of the shutdown.
+        """
+        # Not in the coroutine: gather() runs that in a task which cannot see the caller's exception.
+        if not self._is_stopped:
+            self.delivered_records.stopping(is_strict=self._settings.strict_auto_commit)
+        return self._stop()
+
+    async def _stop(self) -> None:
         session, was_stopped = self._session, self._is_stopped
         self._is_stopped = True
         if session is None or was_stopped:
             return
         try:
             # A rebalance listener may use the consumer until its group is left.
-            await session.stop(is_settled=is_settled)
+            await session.stop()
         finally:
             self._session = None
 
@@ -191,7 +199,7 @@ class Consumer:
         traceback: TracebackType | None,
     ) -> None:
         # Whatever the application was doing when it failed, it was not done with it.
-        await self._stop(is_settled=error is None)
+        await (Consumer.stop(self) if error is None else self._stop())
 
     # --- Reading ------------------------------------------------------------------------------
 

@@ -2,7 +2,7 @@
 
 A record counts as processed when the application asks for the next one. Committing it earlier would
 lose it if the process died. So automatic commits and partition revocations wait until the
-application asks again.
+application asks again. :mod:`~ottla.client.consumer.endings` decides for one that stops instead.
 
 An application in another thread receives records in lists, and the ones that it has not seen yet
 *wait* there. :class:`DeliveredToThread` both queues and tracks those records.
@@ -14,9 +14,11 @@ import asyncio
 import threading
 import time
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from typing import Final
 
+from ottla.client.consumer.endings import Recipient
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.model.ids import TopicPartition
 
@@ -34,6 +36,7 @@ class DeliveredRecords:
         self._has_lost = False
         self._polled = asyncio.Event()
         self._is_awaited = False
+        self._recipient = Recipient()
 
     # --- What the consumer reports ----------------------------------------------------------------
 
@@ -49,14 +52,21 @@ class DeliveredRecords:
         """The application is done with all it has."""
         self.polled()
 
+    def stopping(self, *, is_strict: bool) -> None:
+        """The calling code stops reading: it is done with what it has, unless it shows otherwise."""
+        if not is_strict and self._recipient.has_finished():
+            self.settled()
+
     def one(self, record: ConsumerRecord) -> None:
         """Hand out one record."""
         self._handed_at_s = time.monotonic()
+        self._recipient.note_task()
         self._record = record
 
     def next(self, record: ConsumerRecord) -> None:
         """Hand out one record to an application that is done with those it has."""
         self._handed_at_s = time.monotonic()
+        self._recipient.note_task()
         self._record = record
         if self._records or self._has_lost:
             self._records = {}
@@ -67,6 +77,7 @@ class DeliveredRecords:
     def many(self, records: Mapping[TopicPartition, list[ConsumerRecord]]) -> None:
         """Hand out several."""
         self._handed_at_s = time.monotonic()
+        self._recipient.note_task()
         self._records = records
 
     def pause(self, partitions: Iterable[TopicPartition]) -> None:
@@ -131,12 +142,13 @@ class DeliveredRecords:
 class DeliveredToThread(DeliveredRecords):
     """The same for an application in another thread, which is given records in pieces.
 
-    The lock is held for moments only, by either thread.
+    The lock is held for moments only, by either thread. A signal can interrupt the application's
+    thread at any line, so a record is in hand before it stops waiting.
     """
 
     def __init__(self) -> None:
         super().__init__()
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
         self._waiting: dict[TopicPartition, deque[ConsumerRecord]] = {}
         self._in_hand: dict[TopicPartition, int] = {}
         """What was handed out last, by first offset."""
@@ -150,12 +162,13 @@ class DeliveredToThread(DeliveredRecords):
             self._in_hand = {}
             self._has_lost = False
             for partition, records in self._waiting.items():
-                if partition not in self._paused:
+                if records and partition not in self._paused:
+                    self._handed_at_s = time.monotonic()
+                    self._recipient.note_thread()
+                    self._in_hand = {partition: records[0].offset}
                     record = records.popleft()
                     if not records:
                         del self._waiting[partition]
-                    self._in_hand = {partition: record.offset}
-                    self._handed_at_s = time.monotonic()
                     return record
         return None
 
@@ -164,16 +177,35 @@ class DeliveredToThread(DeliveredRecords):
     ) -> dict[TopicPartition, list[ConsumerRecord]]:
         """The application comes for records; ``None``: for all that wait."""
         with self._lock:
-            taken = self._take(records_max, partitions_max)
-            self._in_hand = {partition: records[0].offset for partition, records in taken.items()}
+            self._in_hand = {}
             self._has_lost = False
             self._handed_at_s = time.monotonic()
-        return taken
+            self._recipient.note_thread()
+            return self._take(records_max, partitions_max)
+
+    @contextmanager
+    def unlocked(self) -> Iterator[None]:
+        """Let the event loop's thread work, also if a signal handler has interrupted a take."""
+        try:
+            self._lock.release()
+        except RuntimeError:  # this thread does not hold it
+            was_held = False
+        else:
+            was_held = True
+        try:
+            yield
+        finally:
+            if was_held:
+                self._lock.acquire()
 
     def settled(self) -> None:
         """The application is done with all it has."""
         with self._lock:
             self._in_hand = {}
+
+    def thread_stopping(self, *, is_strict: bool) -> None:
+        """See :meth:`DeliveredRecords.stopping`."""
+        super().stopping(is_strict=is_strict)
 
     def _take(
         self, records_max: int | None, partitions_max: int | None
@@ -183,8 +215,10 @@ class DeliveredToThread(DeliveredRecords):
         for partition in [each for each in self._waiting if each not in self._paused]:
             if left == 0 or len(taken) == partitions_max:
                 break
-            waiting = self._waiting[partition]
+            if not (waiting := self._waiting.get(partition)):
+                continue
             count = len(waiting) if left is None else min(left, len(waiting))
+            self._in_hand[partition] = waiting[0].offset
             taken[partition] = [waiting.popleft() for _ in range(count)]
             left = None if left is None else left - count
             if not waiting:
@@ -201,6 +235,9 @@ class DeliveredToThread(DeliveredRecords):
 
     def polled(self) -> None:
         """Nothing: that is what :meth:`take` and :meth:`take_one` say."""
+
+    def stopping(self, *, is_strict: bool) -> None:
+        """Nothing: only the application's thread can tell, in :meth:`thread_stopping`."""
 
     def many(self, records: Mapping[TopicPartition, list[ConsumerRecord]]) -> None:
         """Nothing: they are not in the application's hands yet."""
@@ -250,7 +287,7 @@ class DeliveredToThread(DeliveredRecords):
             return self._first_waiting()
 
     def _first_waiting(self) -> dict[TopicPartition, int]:
-        return {partition: records[0].offset for partition, records in self._waiting.items()}
+        return {each: records[0].offset for each, records in self._waiting.items() if records}
 
     async def wait_polled(self) -> None:
         """Wait a moment: a thread takes records without saying so here."""

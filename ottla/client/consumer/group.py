@@ -180,11 +180,11 @@ class GroupSession:
                 self._fetcher.tasks.spawn(self._commit_regularly(), name="ottla-consumer-commits")
             )
 
-    async def stop(self, *, is_settled: bool) -> None:
+    async def stop(self) -> None:
         """Commit if that was asked for, call the listener, and leave.
 
-        ``is_settled``: all records are processed. Takes ``request_timeout_ms`` for each of the
-        first two at most. Raises what the listener raises, after everything else.
+        Takes ``request_timeout_ms`` for each of the first two at most. Raises what the listener
+        raises, after everything else.
         """
         owned = list(self._member.owned)
         for partition in owned:
@@ -194,8 +194,6 @@ class GroupSession:
             task.cancel()
         if self._tasks:
             await asyncio.wait(self._tasks)
-        if is_settled:
-            self._handed.polled()
         try:
             if self._member.is_joined:
                 await self._end(owned)

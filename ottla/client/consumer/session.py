@@ -119,7 +119,7 @@ class ConsumerSession:
             self._drop_partitions(topics)
         elif self.leaving is None:
             self._handed.pause(self.fetcher.readers)
-            self._handed.settled()
+            self._handed.stopping(is_strict=self._settings.strict_auto_commit)
             for reader in self.fetcher.readers.values():
                 self.fetcher.withhold(reader)
             leave = self._leave(self.group, topics)
@@ -127,13 +127,14 @@ class ConsumerSession:
 
     async def _leave(self, group: GroupSession, topics: Iterable[str]) -> None:
         try:
-            await group.stop(is_settled=False)
+            await group.stop()
         except OttlaError as error:
             self.fetcher.fail(error)
             raise
         finally:
             self.group = self.leaving = None
             self._drop_partitions(topics)
+            self._handed.settled()  # what was unfinished is the next member's
         if self._next is not None:
             (subscription, listener), self._next = self._next, None
             self.subscribe(subscription, listener)
@@ -174,8 +175,8 @@ class ConsumerSession:
             )
         return self._coordinator
 
-    async def stop(self, *, is_settled: bool) -> None:
-        """End all of it; ``is_settled``: the application is done with all it was handed.
+    async def stop(self) -> None:
+        """End all of it.
 
         Raises what a rebalance listener raises, at the end.
         """
@@ -184,7 +185,7 @@ class ConsumerSession:
                 self._next = None
                 await self.leaving
             if self.group is not None:
-                await self.group.stop(is_settled=is_settled)
+                await self.group.stop()
         finally:
             self.fetcher.fail(ClientClosedError("the consumer was stopped"))
             await self.fetcher.stop()

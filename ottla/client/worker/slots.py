@@ -17,7 +17,7 @@ from contextlib import suppress
 from queue import SimpleQueue
 from typing import Final
 
-from ottla.client.worker.delivery import RETURNED, Delivery, Outcome
+from ottla.client.worker.delivery import ACCEPTED, RETURNED, Delivery, Outcome
 from ottla.client.worker.handler import Handler
 from ottla.client.worker.time_limit import CANCEL_TIMEOUT_MS
 
@@ -89,6 +89,8 @@ class TaskSlots(Slots):
     async def _run(self, delivery: Delivery) -> None:
         began_s = time.perf_counter()
         outcome = await self._handler.run_async(delivery) if delivery.is_confirmed else RETURNED
+        if self._is_closed and outcome is ACCEPTED:
+            return  # it has caught its cancellation, which is not success
         self.finished.append((delivery, outcome, (time.perf_counter() - began_s) * 1000))
 
     def _ended(self, delivery: Delivery) -> None:
