@@ -12,6 +12,10 @@ from typing import Final, NamedTuple
 
 import hpack
 
+from ottla.runtime.hpack_logs import hide_headers_from_log
+
+hide_headers_from_log()
+
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 DATA: Final = 0

@@ -51,6 +51,11 @@ MAY_CATCH_EVERYTHING = {
     PACKAGE / "streams" / "schemas.py",
 }
 MAY_PRINT = PACKAGE / "cli"
+MAY_WARN = {  # Any new warning breaks the programs that turn warnings into errors; log it instead.
+    PACKAGE / "celery" / "_internal" / "routing.py",  # as kombu's own transports do
+    PACKAGE / "client" / "serialization.py",  # only if the application's filters ask for it
+    PACKAGE / "tables" / "writing.py",  # since its first release, and before it sends anything
+}
 FOUND_BY_CONVENTION = {
     "ottla.__main__",
     "ottla.django.apps",
@@ -226,6 +231,12 @@ def test_only_the_command_line_prints() -> None:
     ]
 
     assert printed == []
+
+
+def test_no_further_module_issues_warnings() -> None:
+    pattern = re.compile(r"\bwarnings\.warn\w*\(|^from warnings import", re.MULTILINE)
+
+    assert {module.path for module in OURS if pattern.search(module.text)} == MAY_WARN
 
 
 def test_what_is_imported_from_our_folders_is_there() -> None:
