@@ -15,7 +15,7 @@ from ottla.eventsourcing.recorders import (
     OttlaRecorder,
     OttlaTrackingRecorder,
 )
-from ottla.eventsourcing.topic import EventTopic, persistence_errors
+from ottla.eventsourcing.topic import SNAPSHOT_SETTINGS, EventTopic, persistence_errors
 
 Recorder = TypeVar("Recorder", bound=OttlaRecorder)
 
@@ -72,5 +72,8 @@ class OttlaFactory(InfrastructureFactory[OttlaTrackingRecorder]):
         with persistence_errors():
             topic = EventTopic(name, load_profile(environment=self.env).options())
             self._topics.append(topic)
-            topic.prepare(may_create=strtobool(self.env.get("CREATE_TABLE") or "yes"))
+            topic.prepare(
+                SNAPSHOT_SETTINGS if purpose == "snapshots" else {},
+                may_create=strtobool(self.env.get("CREATE_TABLE") or "yes"),
+            )
         return topic

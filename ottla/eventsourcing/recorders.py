@@ -7,18 +7,23 @@ selection reads a key's history from the end, so events before a snapshot cost n
 
 from __future__ import annotations
 
+import inspect
+import logging
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
+from traceback import walk_stack
 from typing import Any, Final
 from uuid import UUID
 
+from eventsourcing.application import Application
 from eventsourcing.persistence import (
     AggregateRecorder,
     ApplicationRecorder,
     IntegrityError,
     Notification,
     OperationalError,
+    PersistenceError,
     ProcessRecorder,
     StoredEvent,
     Subscription,
@@ -31,6 +36,8 @@ from ottla.eventsourcing import records
 from ottla.eventsourcing.topic import EventTopic, persistence_errors
 from ottla.model.keys import HISTORY_RECORDS_MAX
 from ottla.record.records import Record
+
+_log = logging.getLogger("ottla.eventsourcing")
 
 _ATTEMPTS_MAX: Final = 100
 """Of an insert whose keys keep changing although its versions stay new."""
@@ -122,7 +129,15 @@ class OttlaAggregateRecorder(OttlaRecorder, AggregateRecorder):
         stored_events: Sequence[StoredEvent],
         **kwargs: Any,  # noqa: ANN401
     ) -> list[int] | None:
-        self._insert(stored_events, kwargs.get("tracking"))
+        try:
+            self._insert(stored_events, kwargs.get("tracking"))
+        except PersistenceError as error:
+            if not _is_automatic_snapshot():
+                raise
+            _log.warning(
+                "the events of aggregate %s are saved, but its snapshot in topic %s is skipped: %s",
+                *(stored_events[0].originator_id, self._topic.name, error),
+            )
         return None
 
     @persistence_errors()
@@ -220,6 +235,15 @@ class _Subscription(Subscription[ApplicationRecorder]):
                 self._fetched = iter(list(_notifications(found, self._topics)))
                 self._offset = next_offset
         raise StopIteration
+
+
+def _is_automatic_snapshot() -> bool:
+    """Return whether the caller is a ``save`` whose events are stored, so that it must succeed.
+
+    Only the stack shows that: the library makes the same call for an explicit ``take_snapshot``.
+    """
+    automatic = Application._take_snapshots.__code__  # noqa: SLF001
+    return any(frame.f_code is automatic for frame, _ in walk_stack(inspect.currentframe()))
 
 
 def _checked_tracking(tracking: Tracking, last: KeyRecord | None) -> records.NewRecord:

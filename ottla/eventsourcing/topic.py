@@ -23,7 +23,7 @@ from ottla.client.routing import leaders_in
 from ottla.client.sockets.local_client import LocalClient
 from ottla.model import errors
 from ottla.model.ids import TopicPartition
-from ottla.model.limits import KIB
+from ottla.model.limits import KIB, MIB
 from ottla.record.batch import split_batches
 from ottla.record.records import Record, iterate_records
 from ottla.v1.log_pb2 import FetchPartition
@@ -36,6 +36,9 @@ _SETTINGS: Final = {
     "retention.ms": "-1",
     "retention.bytes": "-1",
 }
+
+SNAPSHOT_SETTINGS: Final = {"max.message.bytes": str(16 * MIB)}
+"""A snapshot has a whole aggregate, which may be much larger than any of its events."""
 
 _FETCH_BYTES: Final = 64 * KIB
 """Small, because the library's followers select ten notifications at a time."""
@@ -71,14 +74,17 @@ class EventTopic:
         # The garbage collector would otherwise finalize the loop and its sockets in any order.
         weakref.finalize(self, self._client.stop).atexit = False
 
-    def prepare(self, *, may_create: bool) -> None:
-        """Create the topic if it is missing, and reject one that could lose or reorder events."""
+    def prepare(self, defaults: Mapping[str, str], *, may_create: bool) -> None:
+        """Create the topic if it is missing, and reject one that could lose or reorder events.
+
+        ``defaults`` has further settings for a new topic.
+        """
         try:
             found = self._call(self._describe)
         except errors.UnknownTopicOrPartitionError:
             if not may_create:
                 raise self._unsuitable("does not exist") from None
-            wanted = NewTopic(self.name, partitions=1, configs=_SETTINGS)
+            wanted = NewTopic(self.name, partitions=1, configs={**defaults, **_SETTINGS})
             with suppress(errors.TopicAlreadyExistsError):  # by another process of the application
                 self._call(Admin.create_topics, [wanted])
             return

@@ -51,6 +51,7 @@ PRIVATE_NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         "cryptography.hazmat.primitives.asymmetric.padding:PSS": "_salt_length",
     },
     "eventsourcing for ottla.eventsourcing": {
+        "eventsourcing.application:Application": "_take_snapshots",
         "eventsourcing.persistence:Subscription": "_has_been_stopped _topics",
     },
     "grpcio for clients that survive a fork": {"grpc._cython.cygrpc": "reset_grpc_config_vars"},
