@@ -4,6 +4,8 @@ Its value is JSON in the shape of the record's value, with the name of a type in
 ``{"total":"decimal(12,2)","days":["date"],"payment":{"at":"timestamptz"}}``. A field that it does
 not list is what its JSON shows, so a string is text even if it has only digits.
 
+The value ``"csv"`` declares no types. It marks a row of a CSV file, in which an empty text is null.
+
 Each record has the header, because compaction and retention may remove any other. So it also
 follows a changed table, and survives backups and mirrors.
 """
@@ -20,6 +22,9 @@ Declared: TypeAlias = "str | list[Declared] | Mapping[str, Declared]"
 """The name of a type, a list of one type for an array, or the fields of an object."""
 
 TYPES_HEADER: Final = "ottla.types"
+
+CSV_ROW: Final = b'"csv"'
+"""Readers before 0.7.0 ignore this value, because it is not an object."""
 
 DEPTH_MAX: Final = 20
 """Deeper values are not columns of a table."""
@@ -38,7 +43,7 @@ def types_header(fields: Mapping[str, Declared]) -> tuple[str, bytes]:
 
 
 def declared_types(content: bytes | None) -> dict[str, Declared] | None:
-    """Return the types in a header's value, or ``None`` if it is malformed.
+    """Return the types in a header's value, or ``None`` if it is not an object.
 
     Unknown types are omitted, because a later release may add some.
     """

@@ -9,6 +9,7 @@ The extra ``tables`` installs what this package needs. Read its source in this o
 **Irregular values**
 
 * Mixed types, integers above 2^53 among fractions, recursive types and unions become JSON text.
+* A JSON object may have ``NaN`` and ``Infinity`` as numbers, as Python writes them.
 * An object with a few of many keys, such as article numbers, is a map if the read is typed or a
   struct would take over 4 MiB. Above 1,000 keys, it is JSON text.
 * With more than 1,000 different fields, only the frequent and the named ones are columns, and

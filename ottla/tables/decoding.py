@@ -36,6 +36,7 @@ from ottla.tables.batches import TIME
 from ottla.tables.census import Census, frequent_fields
 from ottla.tables.cluster import Cluster
 from ottla.tables.column_types import JSON, NULL, array_of, fields_of, fitter, united
+from ottla.tables.empty_cells import with_null_cells
 from ottla.tables.errors import ColumnMismatchError
 from ottla.tables.formats import (
     NO_FIELDS,
@@ -409,7 +410,8 @@ class Decoder:
         result = parts[0] if len(parts) == 1 else pa.concat_arrays([pa.nulls(0, wanted), *parts])
         if not np.array_equal(places, np.arange(len(raw))):
             result = result.take(pa.array(places, mask=places < 0))
-        return struct_of(result.flatten(), wanted, len(raw)), groups
+        columns = with_null_cells(result.flatten(), _array(raw[HEADERS]))
+        return struct_of(columns, wanted, len(raw)), groups
 
     def _groups(self, raw: pa.Table) -> Iterator[_Group]:
         """Group the values that are not null by format."""

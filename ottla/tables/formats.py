@@ -6,6 +6,8 @@ a native library, but only where that is known to give the same.
 
 from __future__ import annotations
 
+import json
+import re
 from abc import ABC, abstractmethod
 from collections.abc import Collection
 from contextlib import suppress
@@ -30,7 +32,8 @@ TYPE: Final = "_type"
 """The column with the name of a value's record or message, unless it has such a field."""
 
 _NATIVE: Final = (NULL, pa.bool_(), pa.int32(), pa.int64(), pa.float64(), pa.string())
-_parse: Final = msgspec.json.Decoder(float_hook=Decimal).decode
+_NOT_FINITE: Final = re.compile(rb"NaN|Infinity")
+_parse_strictly: Final = msgspec.json.Decoder(float_hook=Decimal).decode
 
 
 class Format(ABC):
@@ -187,6 +190,17 @@ def joined(one: pa.Array, other: pa.Array | pa.Scalar) -> pa.Buffer:
 def struct_of(columns: list[pa.Array], kind: pa.StructType, length: int) -> pa.StructArray:
     """Return columns as one array, which has this length even without a column."""
     return pa.Array.from_buffers(kind, length, [None], children=columns)
+
+
+def _parse(body: bytes) -> Any:
+    """An object may have NaN and Infinity, which Python writes and ``ottla produce`` accepts."""
+    try:
+        return _parse_strictly(body)
+    except msgspec.DecodeError:
+        if not body.lstrip().startswith(b"{") or not _NOT_FINITE.search(body):
+            raise
+    _parse_strictly(_NOT_FINITE.sub(b"0", body))  # Python's parser also accepts invalid Unicode
+    return json.loads(body, parse_float=Decimal)
 
 
 def _may_be_rounded(column: pa.Array) -> bool:

@@ -191,7 +191,7 @@ def test_binary_key_beyond_the_sample_widens_a_read(topics):
     assert topics.read(topic)["_key"].drop_null().to_pylist() == [b"\xff"]
 
 
-MALFORMED = [b'{"n":', b'{"n":1}{"n":2}', b'{"n":{}', b"}", b"", b'{"n":"\xff"}', b'{"n":NaN}']
+MALFORMED = [b'{"n":', b'{"n":1}{"n":2}', b'{"n":{}', b"}", b"", b'{"n":"\xff"}', b'{"n":nan}']
 
 
 def test_malformed_record_fails_the_read_with_its_place(topics):

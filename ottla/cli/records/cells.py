@@ -72,6 +72,16 @@ class Cells:
                 members.append(f"{_quoted(name)}: {value}")
         return f"{{{', '.join(members)}}}".encode()
 
+    def has_null_as_text(self, cells: Mapping[str, str]) -> bool:
+        """Return whether a cell is null, although :meth:`as_json` gives an empty text for it.
+
+        If the user has specified the text of null, an empty text is a value.
+        """
+        if self._spelling.is_typed or self._spelling.nulls or "" not in cells.values():
+            return False
+        empty = (name for name, cell in cells.items() if not cell)
+        return any("text" in self._types.get(name, _TEXT).kinds for name in empty)
+
     def number(self, text: str) -> int | float | None:
         """Return what readers of JSON make of a finite number that has only one reading."""
         try:

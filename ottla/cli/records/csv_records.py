@@ -1,8 +1,11 @@
 """Turns the rows of a CSV file into records whose values are JSON objects.
 
 Without a schema or ``--typed``, every field becomes a JSON string, because ``007`` and ``1.234``
-mean different things in different files. Lines arrive in chunks, so a row with a quoted line break
-waits until its closing quote has arrived. Nothing is returned until the layout is detected.
+mean different things in different files. A row with an empty cell gets a header, by which queries
+read that cell as null.
+
+Lines arrive in chunks, so a row with a quoted line break waits until its closing quote has arrived.
+Nothing is returned until the layout is detected.
 
 Spreadsheets quote the fields of TSV, but databases do not. Where the two readings of a row differ,
 another row must show which is right, or the user must specify it.
@@ -21,6 +24,7 @@ from ottla.cli.records.line_records import BadLineError, LineRecords, timestamp_
 from ottla.cli.records.record_json import InputRecord
 from ottla.model.limits import MIB
 from ottla.model.wording import counted
+from ottla.record.declared_types import CSV_ROW, TYPES_HEADER
 
 SAMPLE_LINES: Final = 100
 """Lines from which the layout is detected."""
@@ -89,6 +93,7 @@ class CsvRecords(LineRecords):
         timestamp_field: str | None,
         empty_is_tombstone: bool,
         deletes: bool,
+        declares_types: bool,
     ) -> None:
         super().__init__(None)
         csv.field_size_limit(ROW_CHARACTERS_MAX)
@@ -99,6 +104,7 @@ class CsvRecords(LineRecords):
         self._timestamp_field = timestamp_field
         self._empty_is_tombstone = empty_is_tombstone
         self._deletes = deletes
+        self._declares_types = declares_types
         self.observe: Callable[[int, Mapping[str, str], Cells], None] | None = None
         """Is called with the line number and the cells of each value."""
         self._decoder = _Decoder()
@@ -339,7 +345,11 @@ class CsvRecords(LineRecords):
         if self.observe is not None and not is_tombstone:
             self.observe(number, fields, converter)
         value = None if is_tombstone else converter.as_json(fields)
-        return InputRecord(value, None if key is None else key.encode(), (), None, timestamp_ms)
+        is_marked = value and self._declares_types and converter.has_null_as_text(fields)
+        headers = ((TYPES_HEADER, CSV_ROW),) if is_marked else ()
+        return InputRecord(
+            value, None if key is None else key.encode(), headers, None, timestamp_ms
+        )
 
 
 def _has_quoted_field(cells: Sequence[str]) -> bool:

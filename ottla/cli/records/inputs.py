@@ -141,6 +141,7 @@ class InputFormat:
             timestamp_field=self.timestamp_field,
             empty_is_tombstone=self.empty_is_tombstone,
             deletes=self.deletes,
+            declares_types=self.declares_types,
         )
 
     def _line_parser(self) -> Parse | None:

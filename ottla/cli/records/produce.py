@@ -20,6 +20,7 @@ from ottla.cli.records.inputs import STANDARD_INPUT, InputFormat, Syntax
 from ottla.cli.records.schema_choice import SchemaChoice, schema_options
 from ottla.config.quantities import duration_ms_of
 from ottla.record.builder import Headers
+from ottla.record.declared_types import TYPES_HEADER
 
 COMPRESSIONS: Final = ("none", "gzip", "snappy", "lz4", "zstd")
 
@@ -284,8 +285,8 @@ def _parse_time_zone(
     "--declare-types/--no-declare-types",
     "declares_types",
     default=True,
-    help="Parquet and --text-column: name the types that JSON cannot show in the header "
-    "ottla.types.  [default: declare]",
+    help="Parquet and CSV: add the header ottla.types, which gives queries the types that JSON "
+    "cannot show, and makes them read an empty cell as null.  [default: declare]",
 )
 @click.option(
     "--typed",
@@ -398,6 +399,7 @@ def produce(
 ) -> int:
     """Send records."""
     names, parts = files or (STANDARD_INPUT,), schemas.parts if schemas else ()
+    format_options["declares_types"] &= TYPES_HEADER not in dict(headers)  # the user's counts
     input_format = _input_format(names, with_schemas=parts, **format_options)
     _check(input_format, names, is_delayed=delay_ms is not None)
     from ottla.cli.records.produce_run import Sending, run_sending  # noqa: PLC0415 -- imports gRPC
