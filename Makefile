@@ -109,7 +109,7 @@ slow: $(FRAMEWORKS)  ## tests that take long, or need more than Python packages
 	  -m "(slow or hypothesis) and not (faults or upgrade)"
 
 faults: $(READY)     ## brokers that are killed, hung, cut off, filled up, flooded, lose power or have wrong clocks; run it as root
-	@$(PY) -m compat.system_packages mkfs.ext4=e2fsprogs mkfs.xfs=xfsprogs losetup=mount faketime tc=iproute2 $(JAVA) || [ $$? = 77 ]
+	@$(PY) -m compat.system_packages mkfs.ext4=e2fsprogs mkfs.xfs=xfsprogs mkfs.btrfs=btrfs-progs losetup=mount faketime tc=iproute2 $(JAVA) || [ $$? = 77 ]
 	@$(PYTEST) --slowest 20 -m "faults and not upgrade" $(IN_TESTS)
 
 containers: $(READY) ## docker-compose.yml as it is, plain and with TLS, and a broker in 512 MiB; needs a container engine

@@ -74,6 +74,14 @@ groups:
         annotations:
           summary: "A disk write or sync failed; the broker rejects all writes."
           description: "Replace the disk (docs/operations.md#replacing-a-disk), or restart the broker."
+      - alert: OttlaDiskDamaged
+        expr: 'ottla_directory_damaged_files{job=~"ottla.*"} > 0'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A disk has returned read errors or wrong data."
+          description: "`ottla doctor` names the file; see a bad sector (docs/operations.md#a-bad-sector)."
       - alert: OttlaDiskStalled
         expr: 'ottla_directory_is_stalled{job=~"ottla.*"} > 0'
         for: 1m

@@ -13,6 +13,7 @@ from typing import Final
 from monitoring_backups import BACKUP_SIGNALS
 from monitoring_coordinators import COORDINATOR_SIGNALS
 from monitoring_degradation import DEGRADATION_SIGNALS, ONLY_DEMOTED_LAG, demoted_for
+from monitoring_disk_failures import DISK_FAILURE_SIGNALS
 from monitoring_mirrors import MIRROR_SIGNALS
 from monitoring_missed_records import GROUP_MISSED_RECORDS, QUEUE_MISSED_RECORDS
 from monitoring_omissions import OMISSION_SIGNALS, rate_of_queues
@@ -140,32 +141,7 @@ ROWS: Final = {
                 "matter again before you remove the copy",
             ),
         ),
-        Signal(
-            "Failed disks",
-            "ottla_directory_has_failed{$job}",
-            is_tile=True,
-            alert=Alert(
-                "OttlaDiskFailed",
-                "> 0",
-                "1m",
-                CRITICAL,
-                "a disk write or sync failed; the broker rejects all writes",
-                "[replace the disk](operations.md#replacing-a-disk), or restart the broker",
-            ),
-        ),
-        Signal(
-            "Stalled disks",
-            "ottla_directory_is_stalled{$job}",
-            is_tile=True,
-            alert=Alert(
-                "OttlaDiskStalled",
-                "> 0",
-                "1m",
-                CRITICAL,
-                "a disk operation hangs; the broker rejects records",
-                "[check the disk and its connection](operations.md#a-stalled-disk)",
-            ),
-        ),
+        *DISK_FAILURE_SIGNALS,
         Signal(
             "Full disks",
             "ottla_directory_is_full{$job}",

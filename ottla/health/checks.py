@@ -54,6 +54,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     archive_checks.check_store,
     machine_checks.check_addresses,
     disk_checks.check_failures,
+    disk_checks.check_damage,
     disk_checks.check_space,
     disk_checks.check_inodes,
     machine_checks.check_shared_disks,

@@ -1,4 +1,4 @@
-"""Checks of disks: failures, free space and inodes."""
+"""Checks of disks: failures, damage, free space and inodes."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from typing import Final
 from ottla.health.disk_remedies import Remedy, Shortage, remedy_for
 from ottla.health.disks import Disk, disks_of
 from ottla.health.facts import Facts, number
-from ottla.health.finding import Finding, Severity
+from ottla.health.finding import Finding, Severity, first_topics
 from ottla.model.administration import BrokerDescription
 from ottla.model.limits import DISK_GROWTH_MEASURED_MIN_MS
-from ottla.model.wording import as_size, duration
+from ottla.model.wording import as_size, counted, duration, named
 
 DISK_LEFT_SHARE_MIN: Final = 0.1
 """Of the bytes, and of the inodes."""
@@ -58,6 +58,36 @@ def check_failures(facts: Facts) -> Iterator[Finding]:
                     f"{directory.error}.",
                     remedy="Replace the disk, or restart the broker if the disk is healthy.",
                 )
+
+
+def check_damage(facts: Facts) -> Iterator[Finding]:
+    """Find disks that have returned read errors or wrong data, even if that has been repaired."""
+    for broker_id, answer in sorted(facts.answers.items()):
+        for directory in answer.broker.log_directories:
+            if not directory.damaged_files:
+                continue
+            problem = (
+                f"The disk of broker {broker_id} with {directory.path} has damaged "
+                f"{counted(directory.damaged_files, 'file')}: {directory.latest_damage}."
+            )
+            remedy = (
+                "Check the disk, and replace it if it has bad sectors. This finding lasts until "
+                "the broker restarts."
+            )
+            if unrepaired := directory.damaged_partitions:
+                problem += (
+                    f" Consumers cannot read past the damage in {named(list(unrepaired))}, because "
+                    "no other replica was in sync."
+                )
+                remedy = f"Start the other replicas' brokers, or restore the file. {remedy}"
+            yield Finding(
+                severity=Severity.ERROR if unrepaired else Severity.WARNING,
+                check="disks",
+                broker_id=broker_id,
+                problem=problem,
+                remedy=remedy,
+                topics=first_topics(name.rpartition("-")[0] for name in unrepaired),
+            )
 
 
 def check_space(facts: Facts) -> Iterator[Finding]:

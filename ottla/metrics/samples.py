@@ -43,6 +43,7 @@ class DirectorySample(Struct, frozen=True, kw_only=True):
     has_failed: bool
     is_full: bool = False
     is_stalled: bool = False
+    damaged_files: int = 0
 
 
 class GroupLagSample(NamedTuple):

@@ -224,6 +224,7 @@ _DIRECTORY_GAUGES: Final = (
     ("is_full", "1 if the disk is full and the broker rejects records until space is freed."),
     ("is_stalled", "1 while a disk operation has taken longer than log.disk.timeout.ms."),
     ("has_failed", "1 if the data directory failed; the broker rejects writes until it restarts."),
+    ("damaged_files", "Files with read errors or wrong checksums since the broker started."),
 )
 
 

@@ -5,6 +5,7 @@ error                   meaning                    consequence
 ======================  =========================  ========================================
 ``ENOSPC``, ``EDQUOT``  no free space              nothing was written; a retry may succeed
 ``EMFILE``, ``ENFILE``  no free file descriptor    nothing was done; a retry may succeed
+``EIO`` of a *read*     a bad sector               the file is damaged
 any other               the disk has failed        its contents are unknown
 any error of a *sync*   records in the page cache  no later sync reports it
                         may be lost
@@ -20,6 +21,13 @@ from typing import Final
 NO_ROOM: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
 NO_DESCRIPTOR: Final = frozenset({errno.EMFILE, errno.ENFILE})
 
+_MEDIUM_ERRORS: Final = frozenset(
+    getattr(errno, name)
+    for name in ("EIO", "ENODATA", "EBADMSG", "EUCLEAN", "EBADE")
+    if hasattr(errno, name)
+)
+"""After ``EIO``: a drive's medium error, and the checksum errors of ext4, XFS and ZFS."""
+
 
 class SyncFailedError(OSError):
     """What reached the disk is not known, whatever ``errno`` is."""
@@ -33,6 +41,11 @@ def synced(sync: Callable[[], None]) -> None:
         if error.errno in NO_DESCRIPTOR:  # it was not tried
             raise
         raise SyncFailedError(error.errno, error.strerror) from error
+
+
+def is_medium_error(error: OSError) -> bool:
+    """Whether the error of a read means that the disk could not return the stored bytes."""
+    return error.errno in _MEDIUM_ERRORS
 
 
 def passes(error: OSError) -> bool:

@@ -34,7 +34,7 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from ottla.runtime.disk_waits import DiskCalls
-from ottla.runtime.file_errors import NO_DESCRIPTOR
+from ottla.runtime.file_errors import NO_DESCRIPTOR, is_medium_error
 from ottla.runtime.files import Buffer, DirectoryLock, File, FileSystem
 
 DESCRIPTORS_TAKEN_BACK: Final = 16
@@ -132,7 +132,12 @@ class OpenFile:
             self.is_writing = False
 
     def read_at(self, position: int, size: int) -> bytes:
-        return self._all.calls.run("a read", self.path_now, partial(self._read_at, position, size))
+        read = partial(self._read_at, position, size)
+        try:
+            return self._all.calls.run("a read", self.path_now, read)
+        except OSError as error:
+            self._all.note_read_error(self.path_now, error)
+            raise
 
     def _read_at(self, position: int, size: int) -> bytes:
         inner = self.inner
@@ -176,8 +181,18 @@ class OpenFile:
 class OpenFiles:
     """The files of one process on top of another file system; see the module."""
 
-    def __init__(self, file_system: FileSystem, *, descriptors_max: int) -> None:
-        """Take at most so many descriptors for files that stay open."""
+    def __init__(
+        self,
+        file_system: FileSystem,
+        *,
+        descriptors_max: int,
+        read_failed: Callable[[Path, str], None] = lambda _path, _reason: None,
+    ) -> None:
+        """Take at most so many descriptors for files that stay open.
+
+        ``read_failed`` is called on the reader's thread when the medium fails a read.
+        """
+        self._read_failed = read_failed
         assert descriptors_max > 0, descriptors_max
         self._file_system = file_system
         self._descriptors_max = descriptors_max
@@ -205,7 +220,16 @@ class OpenFiles:
             return file
 
     def read(self, path: Path) -> bytes:
-        return self._sparing("a read", path, self._file_system.read)
+        try:
+            return self._sparing("a read", path, self._file_system.read)
+        except OSError as error:
+            self.note_read_error(path, error)
+            raise
+
+    def note_read_error(self, path: Path, error: OSError) -> None:
+        """Report the error of a read if it is the medium's."""
+        if is_medium_error(error):
+            self._read_failed(path, str(error.strerror))
 
     def replace(self, path: Path, content: bytes) -> None:
         with self._lock:

@@ -20,6 +20,7 @@ from typing import Final
 from zlib import crc32
 
 from ottla.runtime.files import FileSystem
+from ottla.runtime.unreadable import read_file_around_bad_sectors
 
 _SECTOR_BYTES: Final = 512
 _FILE_BYTES: Final = 2 * _SECTOR_BYTES
@@ -31,7 +32,7 @@ class Witness:
 
     def __init__(self, path: Path, *, file_system: FileSystem) -> None:
         """Open the file, or create it without statements. Raises :exc:`OSError`."""
-        if not file_system.exists(path) or len(file_system.read(path)) != _FILE_BYTES:
+        if not file_system.exists(path) or len(_read(path, file_system)) != _FILE_BYTES:
             file_system.replace(path, bytes(_FILE_BYTES))
         self._file = file_system.open(path)
         self._synced: bytes | None = None
@@ -57,7 +58,7 @@ def read_statements(path: Path, *, file_system: FileSystem) -> list[bytes] | Non
     """Return the intact statements; ``None`` if there is no such file. Raises :exc:`OSError`."""
     if not file_system.exists(path):
         return None
-    content = file_system.read(path)
+    content = _read(path, file_system)
     statements = []
     for start in (0, _SECTOR_BYTES):
         sector = content[start : start + _SECTOR_BYTES]
@@ -66,6 +67,11 @@ def read_statements(path: Path, *, file_system: FileSystem) -> list[bytes] | Non
         if sector.startswith(_encode(statement)):
             statements.append(statement)
     return statements
+
+
+def _read(path: Path, file_system: FileSystem) -> bytes:
+    """A statement in a bad sector is ignored, like a torn one."""
+    return read_file_around_bad_sectors(file_system, path).content
 
 
 def _encode(statement: bytes) -> bytes:

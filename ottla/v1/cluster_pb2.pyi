@@ -329,7 +329,7 @@ class KafkaListener(_message.Message):
     def __init__(self, name: _Optional[str] = ..., host: _Optional[str] = ..., port: _Optional[int] = ..., security_protocol: _Optional[str] = ..., any_address: _Optional[bool] = ...) -> None: ...
 
 class LogDirectory(_message.Message):
-    __slots__ = ("path", "error", "total_bytes", "usable_bytes", "partitions", "full", "kept_truncations", "stalled", "contents", "stray_directories")
+    __slots__ = ("path", "error", "total_bytes", "usable_bytes", "partitions", "full", "kept_truncations", "stalled", "contents", "stray_directories", "damaged_files", "latest_damage", "damaged_partitions")
     PATH_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     TOTAL_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -340,6 +340,9 @@ class LogDirectory(_message.Message):
     STALLED_FIELD_NUMBER: _ClassVar[int]
     CONTENTS_FIELD_NUMBER: _ClassVar[int]
     STRAY_DIRECTORIES_FIELD_NUMBER: _ClassVar[int]
+    DAMAGED_FILES_FIELD_NUMBER: _ClassVar[int]
+    LATEST_DAMAGE_FIELD_NUMBER: _ClassVar[int]
+    DAMAGED_PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     path: str
     error: _types_pb2.Error
     total_bytes: int
@@ -350,7 +353,10 @@ class LogDirectory(_message.Message):
     stalled: bool
     contents: DirectoryContents
     stray_directories: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, path: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., total_bytes: _Optional[int] = ..., usable_bytes: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[HostedPartition, _Mapping]]] = ..., full: _Optional[bool] = ..., kept_truncations: _Optional[_Iterable[_Union[KeptTruncation, _Mapping]]] = ..., stalled: _Optional[bool] = ..., contents: _Optional[_Union[DirectoryContents, _Mapping]] = ..., stray_directories: _Optional[_Iterable[str]] = ...) -> None: ...
+    damaged_files: int
+    latest_damage: str
+    damaged_partitions: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, path: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., total_bytes: _Optional[int] = ..., usable_bytes: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[HostedPartition, _Mapping]]] = ..., full: _Optional[bool] = ..., kept_truncations: _Optional[_Iterable[_Union[KeptTruncation, _Mapping]]] = ..., stalled: _Optional[bool] = ..., contents: _Optional[_Union[DirectoryContents, _Mapping]] = ..., stray_directories: _Optional[_Iterable[str]] = ..., damaged_files: _Optional[int] = ..., latest_damage: _Optional[str] = ..., damaged_partitions: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class DirectoryContents(_message.Message):
     __slots__ = ("live_bytes", "deleted_bytes", "kept_bytes", "archive_cache_bytes", "files")

@@ -5,6 +5,8 @@ from __future__ import annotations
 import shlex
 from uuid import UUID
 
+import pytest
+
 from ottla.cli.doctor.run import report
 from ottla.client.addresses import Address
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
@@ -457,6 +459,21 @@ def test_name_of_a_group_does_not_steer_the_terminal() -> None:
     facts = behind("a\n\x1b[2J")
 
     assert all(line.isprintable() for line in report(facts, examine(facts)))
+
+
+@pytest.mark.parametrize(
+    ("in_use", "severity"), [((), Severity.WARNING), (("web-0",), Severity.ERROR)]
+)
+def test_damaging_disk_is_named_and_is_an_error_while_it_stops_consumers(in_use, severity):
+    directory = LogDirectory(
+        "/data", None, 1000 * GB, 500 * GB, (), damaged_files=1, damaged_partitions=in_use
+    )
+    answer = replace(answered(0), broker=replace(answered(0).broker, log_directories=(directory,)))
+
+    found = only(replace(SOUND, answers={**SOUND.answers, 0: answer}))
+
+    assert found.severity is severity
+    assert found.problem.startswith("The disk of broker 0 with /data has damaged 1 file")
 
 
 def test_broker_that_is_fenced_for_a_stalled_disk_is_reported_with_that_reason() -> None:

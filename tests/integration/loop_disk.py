@@ -1,4 +1,4 @@
-"""A real file system on a loop device, which a test can fill, and whose power it can cut.
+"""A real file system on a loop device, which a test can fill, damage, or cut the power of.
 
 The power cut is the shutdown ioctl of ext4 and xfs, without a flush of their journal. From then on
 nothing reaches the image, so the next mount finds only what was synced or written back. It does not
@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import errno
 import fcntl
+import mmap
 import os
 import shutil
 import struct
@@ -25,10 +26,10 @@ from tests.polling import wait_until
 MIB: Final = 2**20
 FILE_SYSTEMS: Final = ("ext4", "xfs")
 
-_MAKE: Final = {"ext4": ("-q", "-m0", "-b4096"), "xfs": ("-q",)}
+_MAKE: Final = {"ext4": ("-q", "-m0", "-b4096"), "xfs": ("-q",), "btrfs": ("-q",)}
 """Options of mkfs. Brokers run as root here, so ext4 must not keep blocks for root."""
-_IMAGE_BYTES_MIN: Final = {"ext4": 32 * MIB, "xfs": 300 * MIB}
-_OVERHEAD_BYTES: Final = {"ext4": 32 * MIB, "xfs": 128 * MIB}
+_IMAGE_BYTES_MIN: Final = {"ext4": 32 * MIB, "xfs": 300 * MIB, "btrfs": 128 * MIB}
+_OVERHEAD_BYTES: Final = {"ext4": 32 * MIB, "xfs": 128 * MIB, "btrfs": 128 * MIB}
 """More than the journal and the tables take, besides a quarter of the image."""
 
 _SHUTDOWN: Final = 0x8004587D
@@ -61,7 +62,8 @@ class LoopDisk:
                 image.truncate(max(size, _IMAGE_BYTES_MIN[self.kind]))
             _run(f"mkfs.{self.kind}", *_MAKE[self.kind], self._image)
             self._mount()
-            self._occupy("ballast", self._initial_free_bytes)
+            if self.kind != "btrfs":  # it updates its free space too late for that
+                self._occupy("ballast", self._initial_free_bytes)
             undo.pop_all()
         return self
 
@@ -84,6 +86,18 @@ class LoopDisk:
         """Delete the file that :meth:`fill` wrote, so that no power cut brings it back."""
         (self.directory / "filler").unlink()
         _run("sync", self.directory)
+
+    def flip_bit(self, file: Path, content: bytes) -> None:
+        """Flip a bit of ``content``, a unique part of ``file``, beneath the file system."""
+        _run("sync", "--file-system", self.directory)
+        with self._image.open("r+b") as image, mmap.mmap(image.fileno(), 0) as medium:
+            position = medium.find(content)
+            assert position >= 0, f"{self._image} does not have that part of {file}"
+            while position >= 0:  # the journal may have it too
+                medium[position] ^= 1
+                position = medium.find(content, position)
+        with file.open("rb") as cached:
+            os.posix_fadvise(cached.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
     def cut_power(self) -> None:
         """Let nothing more reach the disk. Kill its users next, then call :meth:`restore_power`."""

@@ -8,7 +8,7 @@ from contextlib import ExitStack, suppress
 import pytest
 
 from ottla.client import NewTopic, TopicPartition
-from ottla.client.blocking import Admin, Producer
+from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.model.errors import OttlaError
 from tests.earlier_directories import as_of_0_2_0
 from tests.integration.closed_broker import closed_broker
@@ -44,6 +44,24 @@ def test_compaction_fails_that_cannot_write_its_checkpoint(jobs, broker):
         (log / "log-compaction-checkpoint.tmp").mkdir()
         for _ in range(3):
             producer.send_and_wait("table", os.urandom(600_000), key=b"key")
+
+
+def test_flipped_bit_raises_the_alert_for_its_disk(jobs, tmp_path):
+    job = jobs["broken"]
+    with broker_of(job, tmp_path) as broker, Producer(broker.grpc_address) as producer:
+        producer.send_and_wait("web", os.urandom(200_000))  # too large for the tail in memory
+        (segment,) = tmp_path.rglob("web-0/*.log")
+        with job.causing("OttlaDiskDamaged"):
+            with segment.open("r+b") as file:
+                file.seek(100)
+                file.write(b"wrong")
+            with (
+                suppress(OttlaError),
+                Consumer(
+                    "web", bootstrap_servers=broker.grpc_address, auto_offset_reset="earliest"
+                ) as consumer,
+            ):
+                consumer.getmany(timeout_ms=2_000)
 
 
 def test_directory_that_vanishes_has_failed_and_takes_no_replica(jobs, tmp_path):

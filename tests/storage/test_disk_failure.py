@@ -165,7 +165,7 @@ def test_failed_append_leaves_epochs_as_they_were() -> None:
 def test_failed_read_is_a_storage_error_and_does_not_stop_appends() -> None:
     world = World()
     world.append_each(3)
-    world.disk.fail("read", errno.EIO, name_suffix=".log")
+    world.disk.fail("read", errno.ENOMEM, name_suffix=".log")
 
     with pytest.raises(StorageError, match="reading web-0"):
         world.log.read(Offset(1), max_bytes=10, end_offset=Offset(3))
@@ -178,7 +178,7 @@ def test_failure_while_opening_is_a_storage_error() -> None:
     world = World()
     world.append_each(3)
     world.log.abandon()
-    world.disk.fail("read", errno.EIO, name_suffix=".log")
+    world.disk.fail("read", errno.ENOMEM, name_suffix=".log")
 
     with pytest.raises(StorageError, match="opening web-0 in /data/web-0 failed"):
         world.open(clean=False)

@@ -471,7 +471,11 @@ class Archiver:
             # If the commit could not read these pages, every retry would upload more garbage.
             load = self._objects.loader(partition)
             await trimmed(await load(archive.manifest), archive.start_offset, load)
-        aborted = await loop.run_in_executor(self._readers, aborted_in, log, offsets)
+        try:
+            aborted = await loop.run_in_executor(self._readers, aborted_in, log, offsets)
+        except DamagedLogError as error:
+            partition.damage_found(error)
+            raise
         job = UploadJob(
             log_directory=str(log.directory),
             segments=tuple(segments),

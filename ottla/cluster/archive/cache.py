@@ -361,7 +361,7 @@ class ChunkCache:
             )
         except ArchiveReadError as error:
             cached.failure = str(error)
-        except (OSError, CorruptMessageError) as error:
+        except (OSError, CorruptMessageError, StorageError) as error:
             cached.failure = str(self._copy_failed(chunk, error))
         if cached.claim is not None:
             cached.claim.release()

@@ -41,7 +41,7 @@ from ottla.replication.leader import PartitionLeader
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.storage.keys.entries import Entry
-from ottla.storage.keys.index_file import IndexFile
+from ottla.storage.keys.index_file import IndexFile, UnreadableIndexError
 from ottla.storage.keys.listing import Listed
 from ottla.storage.keys.merging import due_merge
 from ottla.storage.keys.runs import Checkpoint, DamagedIndexError
@@ -447,6 +447,8 @@ class KeyIndex:
 
     def _damaged(self, error: DamagedIndexError) -> None:
         previous_ms, now_ms = self._rebuilt_at_ms, self._context.clock.now_ms()
+        if isinstance(error, UnreadableIndexError):
+            self.partition.directory.damaged.read_failed(error.path, str(error))
         self.rebuild(str(error))
         if previous_ms is not None and now_ms - previous_ms < REPEATED_DAMAGE_MS:
             self._fail(_Activity.SCAN, f"{error}, soon after a rebuild; check the disk")

@@ -35,7 +35,8 @@ A log that lacks durable records is offline, and this broker reports that to the
 leads, the log is set aside and the partition is replicated again; the damaged log is removed when
 the new one is in sync. If an operator elects this broker anyway, the intact part becomes the log.
 
-Damage that a reader finds in an open log is treated the same way, if other replicas are in sync.
+Damage that a reader finds in an open log, be it a wrong checksum or a bad sector, is treated the
+same way, if other replicas are in sync.
 """
 
 from __future__ import annotations
@@ -81,8 +82,9 @@ from ottla.runtime.scheduler import SLICE_S, Work, paced
 from ottla.storage.directory.log_creation import NewLog
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.log import PartitionLog
-from ottla.storage.segment.damage import DamagedLogError
+from ottla.storage.segment.damage import Damage, DamagedLogError
 
+DAMAGE_FOUND = Event("replica.damage_found", Severity.ERROR)
 PARTITION_OFFLINE = Event("replica.partition_offline", Severity.ERROR)
 PARTITION_DELETED = Event("replica.partition_deleted")
 DAMAGED_REPLACED = Event("replica.damaged_replaced", Severity.WARNING)
@@ -159,6 +161,8 @@ class ReplicaManager:
         """Whether the next image has interrupted it."""
         self._may_resume = False
         self._has_new_defaults = False
+        self._damage: dict[TopicPartition, Damage] = {}
+        """The latest damage that readers have found in each hosted partition."""
         self._rebuilding: set[TopicPartition] = set()
         self._leaderless: set[TopicPartition] = set()
         self._settings = TopicSettingsCache(settings_of)
@@ -381,6 +385,7 @@ class ReplicaManager:
             return
         async for topic_partition in paced(gone, Work.BROKER):
             self._offline.pop(topic_partition, None)
+            self._damage.pop(topic_partition, None)
             partition = self._partitions.pop(topic_partition, None)
             if partition is not None:
                 await self._let_go(partition, image)
@@ -447,18 +452,31 @@ class ReplicaManager:
             or partition.is_truncating
         ):
             return
+        self._context.directory.damaged.add(error.damage.path, str(error.damage))
+        known = self._damage.get(topic_partition)
+        if known is None or known.path != error.damage.path:
+            emit(DAMAGE_FOUND, partition=topic_partition, reason=str(error))
+        self._damage[topic_partition] = error.damage
         if not serving_brokers(self._metadata.image).intersection(image.in_sync_replicas) - {
             self._broker_id
         }:
             return
         emit(PARTITION_OFFLINE, partition=topic_partition, reason=str(error))
         self._by_topic_id.pop((partition.topic_id, topic_partition.partition), None)
-        del self._partitions[topic_partition]
+        del self._partitions[topic_partition], self._damage[topic_partition]
         self._leaderless.discard(topic_partition)
         self._offline[topic_partition] = error
         partition.resign(StorageError(f"{topic_partition} is offline: {error}"))
         self._went_offline()
         self._arrived.set()
+
+    def damaged_in_use(self) -> list[TopicPartition]:
+        """Return the hosted partitions with damage that retention has not removed yet."""
+        return sorted(
+            name
+            for name, damage in self._damage.items()
+            if damage.offset >= self._partitions[name].log.segments.all[0].base_offset
+        )
 
     async def _replace(self, damaged: Sequence[TopicPartition]) -> None:
         """Set damaged logs aside, so that others can be made in their place."""

@@ -1,6 +1,6 @@
 """Reads closed segments in the background, to detect corruption early.
 
-A flipped bit in an old segment goes unnoticed until it is read, and by then the other replicas may
+A flipped bit or a bad sector goes unnoticed until it is read, and by then the other replicas may
 be gone. So each closed segment is read once per ``log.verification.interval.ms``, at most at
 ``log.verification.max.bytes.per.second``, on the threads for slow reads. Damage is handled as if a
 reader had found it (:meth:`~ottla.cluster.partitions.partition.Partition.damage_found`): if other
@@ -23,7 +23,7 @@ from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.scheduler import paced
 from ottla.storage.segment.damage import DamagedLogError
 
-DAMAGE_FOUND: Final = Event("replica.damage_found", Severity.ERROR)
+NOT_VERIFIED: Final = Event("replica.not_verified", Severity.WARNING)
 VERIFIED: Final = Event("broker.logs_verified")
 
 START_DELAY_MS: Final = 60_000
@@ -66,7 +66,7 @@ class Verifier:
             await asyncio.sleep(max(1_000, self._interval_ms - took_ms) / 1000)
 
     async def _is_sound(self, name: TopicPartition) -> bool:
-        """Verify the closed segments of one log; a failed disk is reported elsewhere."""
+        """Verify the closed segments of one log; return whether no damage was found."""
         offset: Offset | None = None
         while (partition := self._hosted.partitions.get(name)) is not None:
             log = partition.log
@@ -78,12 +78,13 @@ class Verifier:
                     self._readers, partial(log.verify, offset, max_bytes=STEP_BYTES)
                 )
             except DamagedLogError as error:
-                emit(DAMAGE_FOUND, partition=name, reason=str(error))
                 partition.damage_found(error)
                 return False
             except OffsetOutOfRangeError:
                 continue  # deleted meanwhile
-            except StorageError:
+            except StorageError as error:
+                if self._hosted.partitions.get(name) is partition:
+                    emit(NOT_VERIFIED, partition=name, reason=str(error))
                 break
             await asyncio.sleep(STEP_BYTES / self._bytes_per_second)
         return True

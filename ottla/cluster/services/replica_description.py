@@ -113,6 +113,9 @@ class ReplicaDescription:
                 is_stalled=self._directory.stall is not None,
                 kept_truncations=self._kept_truncations(),
                 stray_directories=self._stray_directories(),
+                damaged_files=len(self._directory.damaged),
+                latest_damage=self._directory.damaged.latest,
+                damaged_partitions=tuple(map(str, self._replicas.damaged_in_use())),
                 total_bytes=total_bytes,
                 usable_bytes=usable_bytes,
                 partitions=tuple(partitions),
@@ -152,6 +155,7 @@ class ReplicaDescription:
                     total_bytes=total_bytes,
                     usable_bytes=usable_bytes,
                     has_failed=self._directory.failure is not None,
+                    damaged_files=len(self._directory.damaged),
                     is_stalled=self._directory.stall is not None,
                     is_full=self._directory.is_full,
                 )

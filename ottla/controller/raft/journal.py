@@ -49,6 +49,7 @@ from ottla.controller.raft.journal_format import (
     split_groups,
 )
 from ottla.controller.raft.messages import NO_OPERATION, Entry
+from ottla.controller.raft.reading import read_metadata_file
 from ottla.controller.raft.snapshots import SnapshotId
 from ottla.controller.raft.voters import KnownVoters, VoterHistory, VoterSet
 from ottla.model.errors import StorageError
@@ -129,7 +130,7 @@ class Journal:
         statements = read_statements(witness, file_system=file_system) or ()
         content = b""
         if file_system.exists(self._path):
-            content = file_system.read(self._path)
+            content = read_metadata_file(file_system, self._path)
             self._replay(content)
         for statement in statements:
             if statement[_PROGRESS.size :] != file_system.identity(witness).encode():

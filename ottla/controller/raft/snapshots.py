@@ -33,6 +33,7 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.controller.raft.fatal import Fatal, stop_on_disk_error
+from ottla.controller.raft.reading import read_metadata_file
 from ottla.controller.raft.voters import VoterSet
 from ottla.model.errors import StorageError
 from ottla.runtime.files import FileSystem
@@ -157,8 +158,9 @@ class SnapshotStore:
         if self._latest is None:
             return None
         path = self._directory / self._latest.file_name
+        content = read_metadata_file(self._file_system, path)
         try:
-            snapshot = Snapshot.parse(self._file_system.read(path))
+            snapshot = Snapshot.parse(content)
         except StorageError as error:
             raise StorageError(f"{path}: {error}; give this node an empty directory") from error
         if snapshot.id != self._latest:

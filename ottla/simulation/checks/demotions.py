@@ -28,6 +28,7 @@ NOT_DEGRADING: Final = frozenset(
         "wipe",
         "wrong files",
         "wrong journal",
+        "bad sector",
         "wrong index",
         "wrong settings",
         "restored backup",

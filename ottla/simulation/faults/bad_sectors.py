@@ -19,18 +19,29 @@ from ottla.simulation.machines.inodes import SECTOR_BYTES
 from ottla.simulation.machines.node import DATA, BrokerMachine
 from ottla.storage.directory.partition_files import KEY_INDEX_FILE
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY
-from ottla.storage.format import LOG_SUFFIX
+from ottla.storage.format import (
+    LOG_SUFFIX,
+    OFFSET_INDEX_SUFFIX,
+    TIME_INDEX_SUFFIX,
+    TRANSACTION_SUFFIXES,
+)
 from ottla.storage.journal.contents import JOURNAL_DIRECTORY
 
 SEGMENT: Final = "segment"
 INDEX: Final = "index"
-"""Also the other files beside the segments, and the checkpoints."""
 KEY_INDEX: Final = "key index"
 JOURNAL: Final = "journal"
+CHECKPOINT: Final = "checkpoint"
+"""Also the small files beside the segments, such as snapshots of producers."""
 METADATA_LOG: Final = "metadata log"
 
-READ_WHILE_RUNNING: Final = (SEGMENT, INDEX, KEY_INDEX)
-"""The others are read at the next start."""
+READ_WHILE_RUNNING: Final[Collection[str]] = (SEGMENT, INDEX, KEY_INDEX)
+READ_AT_START: Final = (JOURNAL, CHECKPOINT, METADATA_LOG)
+"""The broker may lose records or its disk to these, so strike them only while it is down."""
+OF_LOGS: Final = (*READ_WHILE_RUNNING, JOURNAL, CHECKPOINT)
+ALL: Final = (*OF_LOGS, METADATA_LOG)
+
+_INDEX_SUFFIXES: Final = (OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, *TRANSACTION_SUFFIXES)
 
 
 def strike(
@@ -43,7 +54,7 @@ def strike(
     random = machine.world.random
     committed = {str(name): ledger.committed_end for name, ledger in invariants.ledgers.items()}
     sizes = _sizes(wrong_files.save(machine.disk, DATA), committed)
-    present = sorted({_kind_of(path) for path in sizes}.intersection(kinds))
+    present = sorted(set(kinds).intersection(map(_kind_of, sizes)))
     if not present:
         return None
     kind = random.choice(present)
@@ -53,7 +64,8 @@ def strike(
     machine.disk.make_unreadable(path, range(start, end))
     machine.has_wrong_files = machine.may_be_damaged = True
     machine.durable_before_damage = {}
-    invariants.got_wrong_files(machine.id)
+    if kind in READ_AT_START:
+        invariants.got_wrong_files(machine.id)
     machine.has_unreadable_metadata |= kind == METADATA_LOG
     machine.world.counts["bad sectors"] += 1
     return f"bytes {start} to {end} of {path} on broker {machine.id}"
@@ -67,10 +79,12 @@ def _kind_of(path: Path) -> str | None:
     if top == JOURNAL_DIRECTORY:
         return JOURNAL
     if path.parent == DATA:
-        return INDEX if top.endswith("-checkpoint") else None
+        return CHECKPOINT if top.endswith("-checkpoint") else None
     if path.name == KEY_INDEX_FILE:
         return KEY_INDEX
-    return SEGMENT if path.suffix == LOG_SUFFIX else INDEX
+    if path.suffix in _INDEX_SUFFIXES:
+        return INDEX
+    return SEGMENT if path.suffix == LOG_SUFFIX else CHECKPOINT
 
 
 def _sizes(files: wrong_files.Files, committed: Mapping[str, Offset]) -> Mapping[Path, int]:

@@ -27,6 +27,8 @@ wrong files         one broker restarts with an older copy of its data, truncate
                     files or flipped bits; sometimes all other brokers restart too
 wrong journal       one broker is killed, and restarts with a truncated, zeroed, missing or outdated
                     journal, or with another broker's; sometimes all other brokers restart too
+bad sector          a range of one broker's segment, index or key index becomes unreadable; or it is
+                    killed, and restarts with such a range in any file, also of its metadata log
 restored backup     one broker restarts with an older copy of its whole data directory, either
                     before all other brokers start or while they keep running
 preferred leaders   an operator elects the preferred leaders
@@ -51,7 +53,7 @@ from ottla.controller.raft.messages import Message, VoteResponse
 from ottla.controller.requests import ElectLeaders, ReadmitVoter, Reassign, Reassignment, Request
 from ottla.model.ids import NO_BROKER, BrokerId, Offset, TopicPartition
 from ottla.simulation.checks.invariants import Invariants
-from ottla.simulation.faults import wrong_files, wrong_journal
+from ottla.simulation.faults import bad_sectors, wrong_files, wrong_journal
 from ottla.simulation.faults.late_calls import LateCalls
 from ottla.simulation.faults.people import Maintenance
 from ottla.simulation.faults.wrong_clocks import WrongClocks
@@ -86,6 +88,7 @@ WEIGHTS: Final[Mapping[str, int]] = {
     "wipe": 3,
     "wrong files": 3,
     "wrong journal": 2,
+    "bad sector": 3,
     "restored backup": 2,
     "preferred leaders": 2,
     "reassignment": 2,
@@ -109,6 +112,7 @@ _UNCLEAN_ENDS: Final = frozenset(
         "wipe",
         "wrong files",
         "wrong journal",
+        "bad sector",
         "restored backup",
         "contested election",
         "hanging disk",
@@ -161,6 +165,7 @@ class Nemesis:
             "wipe": self._wipe,
             "wrong files": self._wrong_files,
             "wrong journal": self._wrong_journal,
+            "bad sector": self._bad_sector,
             "restored backup": self._restored_backup,
             "preferred leaders": self._preferred_leaders,
             "demotion": self._maintenance.begin,
@@ -429,24 +434,9 @@ class Nemesis:
                 other.kill(power=False)
             self._start_later(other)
         self._mend(machine)
-        disk, random = machine.disk, self._world.random
-        match random.randrange(6):
-            case 0:
-                wrong_files.restore(disk, DATA, machine.backup, whole=False)
-            case 1:
-                wrong_files.shorten(disk, DATA, random)
-            case 2:
-                wrong_files.lose_logs(disk, DATA)
-            case 3:
-                wrong_files.lose_checkpoints(disk, DATA)
-            case _:
-                ledgers = self._invariants.ledgers.items()
-                committed = {str(partition): ledger.committed_end for partition, ledger in ledgers}
-                # Compaction and uploads copy a batch's epoch from its segment.
-                plain = {str(name) for name, ledger in ledgers if not ledger.is_compacted}
-                with_epochs = plain if self._invariants.archives is None else ()
-                wrong_files.flip_bits(disk, DATA, random, committed, with_epochs=with_epochs)
-                machine.may_be_damaged = True
+        machine.may_be_damaged |= wrong_files.change(
+            machine.disk, DATA, self._world.random, machine.backup, self._invariants
+        )
         self._got_wrong_files(machine)
 
     def _wrong_journal(self) -> None:
@@ -473,6 +463,19 @@ class Nemesis:
         wrong_journal.damage(machine.disk, DATA, self._world.random, backups)
         self._got_wrong_files(machine)
         machine.durable_before_damage = durable
+
+    def _bad_sector(self) -> None:
+        machine = self._one([m for m in self._running() if self._may_have_wrong_files(m)])
+        if machine is None:
+            return
+        kinds = bad_sectors.READ_WHILE_RUNNING
+        if self._world.chance(1 / 2):
+            kinds = bad_sectors.ALL if self._may_lose_its_votes(machine) else bad_sectors.OF_LOGS
+            self._count("kills", f"kills broker {machine.id}")
+            machine.kill(power=False)
+            self._start_later(machine)
+        if (what := bad_sectors.strike(machine, self._invariants, kinds)) is not None:
+            self._note(f"makes {what} unreadable")
 
     def _got_wrong_files(self, machine: BrokerMachine) -> None:
         machine.has_wrong_files = True

@@ -13,6 +13,7 @@ from typing import Final
 
 from ottla.model.ids import Offset
 from ottla.record.batch import BASE_BYTES, HEADER, HEADER_BYTES, BatchHeader
+from ottla.simulation.checks.invariants import Invariants
 from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE
 from ottla.storage.directory.copy_detection import ORIGINAL_FILE
@@ -32,6 +33,30 @@ Files = Mapping[Path, bytes]
 def save(disk: SimulatedDisk, directory: Path) -> Files:
     """Copy a data directory, as a backup does."""
     return {path: disk.stored(path) for path in _files(disk, directory, kept=frozenset({_LOCK}))}
+
+
+def change(
+    disk: SimulatedDisk, directory: Path, random: Random, backup: Files, invariants: Invariants
+) -> bool:
+    """Do one of the faults below; return whether its damage shows only when it is read."""
+    match random.randrange(6):
+        case 0:
+            restore(disk, directory, backup, whole=False)
+        case 1:
+            shorten(disk, directory, random)
+        case 2:
+            lose_logs(disk, directory)
+        case 3:
+            lose_checkpoints(disk, directory)
+        case _:
+            ledgers = invariants.ledgers.items()
+            committed = {str(partition): ledger.committed_end for partition, ledger in ledgers}
+            # Compaction and uploads copy a batch's epoch from its segment.
+            plain = {str(name) for name, ledger in ledgers if not ledger.is_compacted}
+            with_epochs = plain if invariants.archives is None else ()
+            flip_bits(disk, directory, random, committed, with_epochs=with_epochs)
+            return True
+    return False
 
 
 def restore(disk: SimulatedDisk, directory: Path, files: Files, *, whole: bool) -> None:

@@ -60,10 +60,18 @@ class _Database:
     def execute(self, sql: str, parameters: Sequence[object] = ()) -> sqlite3.Cursor:
         if not self._copy.in_transaction:
             self._counts["index queries"] += sql.startswith("SELECT")
-            if (content := self._file.read_at(0, self._file.size)) != self._content:
+            if (content := self._read()) != self._content:
                 self.close()
                 self._load(content)
         return self._copy.execute(sql, parameters)
+
+    def _read(self) -> bytes:
+        try:
+            return self._file.read_at(0, self._file.size)
+        except OSError as error:
+            failure = sqlite3.OperationalError("disk I/O error")
+            failure.sqlite_errorname = "SQLITE_IOERR_READ"
+            raise failure from error
 
     def commit(self) -> None:
         self._copy.commit()

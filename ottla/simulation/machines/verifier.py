@@ -52,6 +52,9 @@ class Verifier:
             while offset < log.closed_end_offset:
                 offset = Offset(log.verify(offset, max_bytes=READ_BYTES))
             batches = read_whole_log(log)
+            log.aborted_transactions(
+                start_offset=log.log_start_offset, end_offset=log.log_end_offset
+            )
         except DamagedLogError as error:
             partition.damage_found(error)
             return False

@@ -29,6 +29,7 @@ from ottla.model.limits import MIB
 from ottla.record.batch import BatchHeader
 from ottla.record.checksum import crc32c
 from ottla.runtime.files import File, FileSystem
+from ottla.runtime.unreadable import read_around_bad_sectors
 from ottla.storage.compaction.space import AskForSpace, WritePlanned, unlimited
 
 FILE_NAME: Final = "log-compaction-keys"
@@ -146,7 +147,8 @@ class KeyHashes:
             if self._old is None or self._position + size > self._old.size:
                 self._end()
                 return None
-            self._content = self._old.read_at(self._position, max(size, _BUFFER_BYTES))
+            wanted = max(size, _BUFFER_BYTES)
+            self._content, _ = read_around_bad_sectors(self._old, self._position, wanted)
             self._inside = 0
         taken = self._content[self._inside : self._inside + size]
         self._inside += size

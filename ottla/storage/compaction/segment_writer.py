@@ -31,6 +31,7 @@ from ottla.storage.format import (
     TRANSACTION_SUFFIXES,
     segment_file,
 )
+from ottla.storage.segment.batch_scan import read_bytes
 from ottla.storage.segment.indexes import SegmentIndexes
 from ottla.storage.segment.transaction_index import AbortedTransaction, TransactionIndex
 
@@ -197,7 +198,7 @@ class SegmentWriter:
         self._unchanged = None
         for position in range(0, self.size_bytes, _WRITE_BYTES):
             size = min(_WRITE_BYTES, self.size_bytes - position)
-            self._append([source.read_at(position, size)])
+            self._append([read_bytes(source, position, size)])
 
     def _flush(self) -> None:
         if self._waiting:

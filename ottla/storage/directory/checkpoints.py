@@ -41,6 +41,7 @@ from ottla.model.ids import (
 )
 from ottla.record.checksum import crc32c
 from ottla.runtime.files import FileSystem
+from ottla.runtime.unreadable import UnreadableFileError, read_whole_file
 from ottla.storage.text_checkpoint import decode_lines, encode_lines
 from ottla.storage.uuid_text import uuid_from_text, uuid_to_text
 
@@ -106,8 +107,11 @@ class OffsetCheckpoint:
         """
         if not self._file_system.exists(self._path):
             return {}
-        content = self._file_system.read(self._path)
         remedy = "you can remove it; the broker then reads the logs instead"
+        try:
+            content = read_whole_file(self._file_system, self._path)
+        except UnreadableFileError as error:
+            raise DamagedCheckpointError(self._path, str(error), remedy) from None
         if checksum is not None and crc32c(content) != checksum:
             reason = "it differs from what the last clean shutdown wrote"
             raise DamagedCheckpointError(self._path, reason, remedy)
@@ -210,7 +214,7 @@ class CleanShutdownMarker:
         if not self._file_system.exists(self._path):
             return None
         try:
-            return decode_clean_shutdown(self._file_system.read(self._path))
+            return decode_clean_shutdown(read_whole_file(self._file_system, self._path))
         except ValueError:
             return None
 
@@ -218,14 +222,14 @@ class CleanShutdownMarker:
         """Return the checkpoints' checksums at the stop, by name; earlier versions write none."""
         if self.read() is None:
             return {}
-        checksums = json.loads(self._file_system.read(self._path)).get("checksums")
+        checksums = json.loads(read_whole_file(self._file_system, self._path)).get("checksums")
         return checksums if isinstance(checksums, dict) else {}
 
     def read_last_epochs(self) -> dict[TopicPartition, LeaderEpoch]:
         """Return each log's last leader epoch at the stop; none if they are missing or damaged."""
         if self.read() is None:
             return {}
-        text = json.loads(self._file_system.read(self._path)).get("lastEpochs")
+        text = json.loads(read_whole_file(self._file_system, self._path)).get("lastEpochs")
         try:
             entries = decode_offsets(text.encode()) if isinstance(text, str) else {}
         except ValueError:
@@ -343,7 +347,7 @@ def read_meta_properties(file_system: FileSystem, directory: Path) -> MetaProper
     if not file_system.exists(path):
         return None
     try:
-        return MetaProperties.decode(file_system.read(path))
+        return MetaProperties.decode(read_whole_file(file_system, path))
     except ValueError as error:
         remedy = "restore the original cluster.id, node.id and directory.id in it"
         raise DamagedCheckpointError(path, str(error), remedy) from None

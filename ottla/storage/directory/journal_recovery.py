@@ -16,6 +16,7 @@ from typing import Final
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.runtime.file_errors import NO_ROOM
 from ottla.runtime.files import FileSystem
+from ottla.runtime.unreadable import read_file_around_bad_sectors
 from ottla.storage.journal.contents import read_journal
 from ottla.storage.journal.entries import PART_HEADER, LogKey, Part, log_key, partition_of, parts_in
 from ottla.storage.journal.journal import Journal
@@ -50,10 +51,11 @@ class HeldParts:
         directory, file_system = self._directory, self._file_system
         names = file_system.list(directory) if file_system.exists(directory) else ()
         for name in filter(_HELD_NAME.fullmatch, names):
-            key, content = bytes.fromhex(name), file_system.read(directory / name)
+            key = bytes.fromhex(name)
+            content, failure = read_file_around_bad_sectors(file_system, directory / name)
             held[key] = parts = [part for part in parts_in(memoryview(content)) if part.key == key]
             size_bytes = sum(PART_HEADER.size + len(part.batches) for part in parts)
-            if not parts or size_bytes != len(content):
+            if failure or not parts or size_bytes != len(content):
                 damage = f"{directory / name} is truncated or damaged"
         return held, damage
 
@@ -62,7 +64,7 @@ class HeldParts:
         path = self._directory / key.hex()
         if not self._file_system.exists(path):
             return []
-        parts = parts_in(memoryview(self._file_system.read(path)))
+        parts = parts_in(memoryview(read_file_around_bad_sectors(self._file_system, path).content))
         return [part for part in parts if part.key == key]
 
     def hold(self, key: LogKey, parts: Sequence[Part]) -> None:
@@ -97,6 +99,7 @@ class JournalRecovery:
             stopped_cleanly=stopped_cleanly,
         )
         self._parts = contents.parts
+        self._has_bad_sectors = contents.has_bad_sectors
         self.damage: Final = contents.damage or held_damage
         """If so, any log may lack acknowledged records."""
         if self.damage is None and contents.parts:
@@ -139,7 +142,7 @@ class JournalRecovery:
                 journaled.append(log)
         if self.damage is None:
             return journaled
-        self._journal.remove()
+        self._journal.remove(keeps_files=self._has_bad_sectors)
         return []
 
     def _mark_suspect(self, offline: Collection[TopicPartition]) -> None:

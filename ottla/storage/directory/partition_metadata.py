@@ -15,6 +15,7 @@ from typing import Final
 from ottla.model.errors import StorageError
 from ottla.model.ids import TopicId
 from ottla.runtime.files import FileSystem
+from ottla.runtime.unreadable import read_whole_file
 from ottla.storage.io_errors import storage_error
 from ottla.storage.uuid_text import uuid_from_text, uuid_to_text
 
@@ -66,7 +67,7 @@ def read_topic_id(directory: Path, file_system: FileSystem) -> TopicId | None:
     """
     path = directory / FILE_NAME
     try:
-        return decode_partition_metadata(file_system.read(path))
+        return decode_partition_metadata(read_whole_file(file_system, path))
     except FileNotFoundError:
         return None
     except OSError as error:

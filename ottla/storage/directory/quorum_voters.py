@@ -21,6 +21,7 @@ from typing import Final
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId
 from ottla.runtime.files import FileSystem
+from ottla.runtime.unreadable import read_whole_file
 from ottla.storage.directory.checkpoints import DamagedCheckpointError
 
 VOTERS_FILE: Final = "quorum-voters"
@@ -45,7 +46,7 @@ def read_voters(directory: Path, *, file_system: FileSystem) -> frozenset[Broker
     path = directory / VOTERS_FILE
     if file_system.exists(path):
         try:
-            return _decode(file_system.read(path))
+            return _decode(read_whole_file(file_system, path))
         except ValueError:
             remedy = "restore the original voter ids in it"
             reason = f"it does not have the format {_HEADER}, {_PREFIX}ID,ID,ID"

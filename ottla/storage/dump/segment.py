@@ -16,6 +16,7 @@ from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.record.batch import BatchHeader, RecordBatch
 from ottla.record.records import Record, iterate_records
 from ottla.runtime.files import FileSystem
+from ottla.runtime.unreadable import UnreadableFileError, read_whole_file
 from ottla.storage.dump.items import BatchItem, FileItem, Finding, Item
 from ottla.storage.format import (
     LOG_SUFFIX,
@@ -33,6 +34,7 @@ from ottla.storage.format import (
 from ottla.storage.log.earlier_batches import decode_earlier
 from ottla.storage.log.producer_state import decode_entries
 from ottla.storage.segment.batch_scan import BatchScan, walk_headers
+from ottla.storage.segment.damage import UnreadableError
 from ottla.storage.segment.offset_index import OffsetPosition
 from ottla.storage.segment.time_index import TimestampOffset
 from ottla.storage.segment.transaction_index import AbortedTransaction, TransactionIndex
@@ -75,8 +77,10 @@ class SegmentDump:
         file.close()
         try:
             yield from dumps[suffix](path)
-        except CorruptFileError as error:
+        except (CorruptFileError, UnreadableFileError) as error:
             yield Finding(path, None, str(error))
+        except UnreadableError as error:
+            yield Finding(error.damage.path, error.damage.position, error.damage.reason)
 
     # --- The log --------------------------------------------------------------------------
 
@@ -172,7 +176,7 @@ class SegmentDump:
 
     def _entries(self, path: Path, entry: Struct) -> Iterator[tuple[int, tuple[int, ...]]]:
         """Yield (position, entry) of a file of entries of one size."""
-        content = self._file_system.read(path)
+        content = read_whole_file(self._file_system, path)
         whole = len(content) - len(content) % entry.size
         for position in range(0, whole, entry.size):
             yield position, entry.unpack_from(content, position)
@@ -197,15 +201,19 @@ class SegmentDump:
 
     def _snapshot(self, path: Path) -> Iterator[Item]:
         try:
-            yield from decode_entries(self._file_system.read(path))
+            yield from decode_entries(read_whole_file(self._file_system, path))
         except ValueError as error:
             raise CorruptFileError(str(error)) from None
 
     def _earlier_batches(self, path: Path) -> Iterator[Item]:
         snapshot = path.with_suffix(SNAPSHOT_SUFFIX)
-        content = self._file_system.read(snapshot) if self._file_system.exists(snapshot) else None
+        content = (
+            read_whole_file(self._file_system, snapshot)
+            if self._file_system.exists(snapshot)
+            else None
+        )
         try:
-            yield from decode_earlier(self._file_system.read(path), snapshot=content)
+            yield from decode_earlier(read_whole_file(self._file_system, path), snapshot=content)
         except ValueError as error:
             raise CorruptFileError(str(error)) from None
 

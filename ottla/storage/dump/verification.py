@@ -19,6 +19,7 @@ from msgspec import Struct, field
 
 from ottla.model.ids import TopicPartition
 from ottla.runtime.files import FileSystem
+from ottla.runtime.unreadable import read_file_around_bad_sectors
 from ottla.storage.directory.checkpoints import (
     META_PROPERTIES_FILE,
     CleanShutdownMarker,
@@ -128,11 +129,11 @@ def _verify_journal(path: Path, *, file_system: FileSystem) -> Verified:
 def _verify_file(path: Path, *, file_system: FileSystem) -> Verified:
     verified = Verified(path, files=1)
     try:
-        content = file_system.read(path)
+        content, failure = read_file_around_bad_sectors(file_system, path)
     except FileNotFoundError:
         return Verified(path)  # such as the note of a cut, which comes and goes
     verified.size_bytes = len(content)
-    reason = check_file(path.name, content)
+    reason = failure or check_file(path.name, content)
     if reason is not None:
         verified.findings.append(Finding(path, None, reason))
     return verified

@@ -11,7 +11,8 @@ while the journal has files, and records only what is durable, so no crash leave
     statement   8 token | uint64 number of the next entry | uint64 total size of the files
 
 Two more signs of damage need no witness. A file gets its full size before its first entry, and a
-clean shutdown removes the journal before it writes its marker.
+clean shutdown removes the journal before it writes its marker. A bad sector counts as damage
+wherever it is, and the entries around it are used.
 
 Reading changes nothing, so tools may read the journal of a running broker.
 """
@@ -28,6 +29,7 @@ from msgspec import Struct, field
 
 from ottla.model.limits import KIB, MIB
 from ottla.runtime.files import FileSystem
+from ottla.runtime.unreadable import read_file_around_bad_sectors
 from ottla.runtime.witness import read_statements
 from ottla.storage.journal.entries import TOKEN_BYTES, Entry, LogKey, Part, entries_in, parts_in
 
@@ -63,6 +65,7 @@ class JournalContents(Struct, kw_only=True):
     parts: dict[LogKey, list[Part]] = field(default_factory=dict)
     """Of each log, in the order in which they were written."""
     has_witness: bool = False
+    has_bad_sectors: bool = False
     damage: str | None = None
 
 
@@ -95,7 +98,10 @@ def read_journal(
     found: dict[bytes, dict[Path, list[Entry]]] = {}
     size_bytes = 0
     for path, of_file in tokens.items():
-        content = file_system.read(path)
+        content, failure = read_file_around_bad_sectors(file_system, path)
+        if failure is not None:
+            contents.has_bad_sectors = True
+            damage.append(f"{path} is damaged: {failure}")
         found.setdefault(of_file, {})[path] = list(entries_in(content, of_file))
         size_bytes += len(content)
         if of_file != token:

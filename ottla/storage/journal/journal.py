@@ -47,6 +47,9 @@ from ottla.storage.journal.entries import ENTRY_HEADER_BYTES, TOKEN_BYTES, encod
 JOURNAL_SHARE_OF_FREE_SPACE: Final = 16
 """A new journal file takes at most 1/N of the disk's free space."""
 
+UNREADABLE_DIRECTORY: Final = "journal.unreadable"
+"""The latest journal with a bad sector. It may have records that could not be replayed."""
+
 REMOVED_DIRECTORY: Final = "journal.removed"
 
 _OVERHEAD_BYTES: Final = 5 * ENTRY_HEADER_BYTES
@@ -250,15 +253,18 @@ class Journal:
             self._witness.close()
         self._witness, self._size_bytes = None, 0
 
-    def remove(self) -> None:
+    def remove(self, *, keeps_files: bool = False) -> None:
         """Remove all files at once, because every log is synced. Raises :exc:`OSError`.
 
         A part of the files could show void entries as needed, so the directory is renamed first.
+        With ``keeps_files`` it stays, as :data:`UNREADABLE_DIRECTORY`.
         """
         self.close()
         if self.is_pinned:
             return
-        file_system, removed = self._file_system, self.directory.with_name(REMOVED_DIRECTORY)
+        file_system = self._file_system
+        name = UNREADABLE_DIRECTORY if keeps_files else REMOVED_DIRECTORY
+        removed = self.directory.with_name(name)
         witness = self.directory.with_name(WITNESS_FILE)
         if file_system.exists(removed):
             file_system.remove(removed)
@@ -267,4 +273,5 @@ class Journal:
         if file_system.exists(self.directory):
             file_system.rename(self.directory, removed)
             file_system.sync_directory(self.directory.parent)
-            file_system.remove(removed)
+            if not keeps_files:
+                file_system.remove(removed)

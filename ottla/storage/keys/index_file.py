@@ -63,6 +63,15 @@ _NOT_DAMAGE: Final = (
     "SQLITE_IOERR_FSYNC",
     "SQLITE_IOERR_WRITE",
 )
+_READ_ERRORS: Final = ("SQLITE_IOERR_READ", "SQLITE_IOERR_CORRUPTFS")
+
+
+class UnreadableIndexError(DamagedIndexError):
+    """The disk fails to read a key index."""
+
+    def __init__(self, path: Path, reason: str) -> None:
+        super().__init__(f"the disk cannot read the database ({reason})")
+        self.path = path
 
 
 class Connections:
@@ -264,6 +273,8 @@ class IndexFile:
                     f"{self._path} cannot be used ({error}); check the disk, its free space, and "
                     "the broker's limit of open files"
                 ) from error
+            if name in _READ_ERRORS:
+                raise UnreadableIndexError(self._path, str(error)) from error
             raise DamagedIndexError(f"the database is damaged ({error})") from error
 
 

@@ -20,6 +20,7 @@ from typing import Final
 
 from ottla.record.checksum import crc32c
 from ottla.runtime.files import FileSystem
+from ottla.runtime.unreadable import read_whole_file
 from ottla.storage.compaction.rules import CompactedTo
 from ottla.storage.text_checkpoint import decode_lines, encode_lines
 
@@ -42,7 +43,7 @@ def read_compacted_to(directory: Path, *, file_system: FileSystem) -> CompactedT
     if not file_system.exists(path):
         return CompactedTo()
     try:
-        return decode_compacted_to(file_system.read(path))
+        return decode_compacted_to(read_whole_file(file_system, path))
     except ValueError:
         return CompactedTo()
 

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from ottla.runtime.files import FileSystem
+from ottla.runtime.unreadable import read_whole_file
 from ottla.storage.log_config import INT64_MAX
 from ottla.storage.text_checkpoint import decode_lines, encode_lines
 
@@ -66,7 +67,7 @@ def read_loss_mark(directory: Path, *, file_system: FileSystem) -> LossMark | No
     if not file_system.exists(path):
         return None
     try:
-        return decode_loss_mark(file_system.read(path))
+        return decode_loss_mark(read_whole_file(file_system, path))
     except ValueError:
         return LossMark(0, INT64_MAX)
 

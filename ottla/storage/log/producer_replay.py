@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from ottla.record.batch import RecordBatch
 from ottla.record.transaction_markers import read_marker
 from ottla.storage.log.producer_state import ProducerStates
-from ottla.storage.segment.batch_scan import BatchScan
+from ottla.storage.segment.batch_scan import BatchScan, read_bytes
 from ottla.storage.segment.reader import SegmentReader, trusting_index_first
 from ottla.storage.segment.segment import Segment
 from ottla.storage.segment.transaction_index import AbortedTransaction
@@ -95,7 +95,7 @@ def _replay_segment(
         if header.base_offset >= end_offset:
             return
         if header.is_control:
-            content = segment.log.read_at(at, header.size_bytes)
+            content = read_bytes(segment.log, at, header.size_bytes)
             remember(producers, RecordBatch.of(header, memoryview(content)))
         elif header.has_producer:
             producers.append(header)

@@ -19,6 +19,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from ottla.runtime.files import FileSystem
+from ottla.runtime.unreadable import read_whole_file
 from ottla.storage.format import PRODUCERS_SUFFIX, SNAPSHOT_SUFFIX, segment_file
 from ottla.storage.log.earlier_batches import EarlierBatch, decode_earlier, encode_earlier
 from ottla.storage.log.producer_state import ProducerStates
@@ -81,7 +82,7 @@ class ProducerSnapshots:
             if offset < offset_min:
                 break
             try:
-                snapshot = self._file_system.read(self._path(offset))
+                snapshot = read_whole_file(self._file_system, self._path(offset))
                 producers.load(snapshot)
             except ValueError:
                 self._remove([offset])
@@ -96,7 +97,7 @@ class ProducerSnapshots:
         if not self._file_system.exists(path):
             return ()
         try:
-            return decode_earlier(self._file_system.read(path), snapshot=snapshot)
+            return decode_earlier(read_whole_file(self._file_system, path), snapshot=snapshot)
         except ValueError:
             return ()
 

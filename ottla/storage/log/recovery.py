@@ -27,7 +27,8 @@ Then the journal's batches that continue the log are appended to it, and scanned
 (:mod:`ottla.storage.journal.replay`).
 
 If ``x`` is below the recovery point, durable records were lost. Then nothing is changed, and
-:exc:`~ottla.storage.segment.damage.DamagedLogError` says where.
+:exc:`~ottla.storage.segment.damage.DamagedLogError` says where. The same holds for a bad sector
+anywhere in the scan: no crash causes one, so it is no reason to truncate.
 
 After either kind of stop, an index is rebuilt if it is missing, has a partial entry, is out of
 order or points past the log. So are leader epochs that begin after the log's start, or that do not
@@ -51,6 +52,7 @@ from ottla.model.errors import InvalidRecordError, StorageError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.log_condition import LogCondition
 from ottla.runtime.files import FileSystem
+from ottla.runtime.unreadable import read_whole_file
 from ottla.storage.format import LOG_SUFFIX, TIME_INDEX_SUFFIX, segment_file
 from ottla.storage.io_errors import storage_error
 from ottla.storage.journal.entries import NO_EPOCH, Part
@@ -427,7 +429,7 @@ class _Recovery:
         if not self._file_system.exists(path):
             return False
         try:
-            self._epochs = LeaderEpochs.decode(self._file_system.read(path))
+            self._epochs = LeaderEpochs.decode(read_whole_file(self._file_system, path))
         except ValueError:
             return False
         stored = self._epochs.entries

@@ -23,7 +23,9 @@ from typing import Final, NamedTuple
 
 from ottla.model.limits import KIB
 from ottla.record.checksum import crc32c
+from ottla.runtime.file_errors import is_medium_error
 from ottla.runtime.files import FileSystem
+from ottla.runtime.unreadable import read_whole_file
 from ottla.storage.format import (
     LOG_SUFFIX,
     OFFSET_INDEX_SUFFIX,
@@ -119,7 +121,7 @@ def read_restart_point(
     ``only`` restricts it to the files with these suffixes.
     """
     try:
-        content = file_system.read(directory / FILE_NAME)
+        content = read_whole_file(file_system, directory / FILE_NAME)
         (base_offset, offset, _), *lines = decode_lines(content, tuple)
         files = {suffix: Prefix(int(size), int(checksum, 16)) for suffix, size, checksum in lines}
         point = RestartPoint(int(base_offset), int(offset), files)
@@ -130,6 +132,10 @@ def read_restart_point(
         return point if with_checksums(point, directory, file_system=file_system) == point else None
     except (FileNotFoundError, ValueError):
         return None
+    except OSError as error:
+        if not is_medium_error(error):
+            raise
+        return None  # Recovery then scans the segment, and rebuilds the other files.
 
 
 def cut_indexes(directory: Path, point: RestartPoint, *, file_system: FileSystem) -> None:

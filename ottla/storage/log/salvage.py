@@ -1,6 +1,6 @@
 """Salvages the intact part of a damaged log, after an operator found no better replica.
 
-Corrupt batches are removed. All others keep their offsets, including those after the damage. A
+Corrupt and unreadable batches are removed. All others keep their offsets, also after the damage. A
 *gap* replaces the lost records, as after compaction (:mod:`ottla.record.rewriting`).
 
     before    [ 0 .. 9 ][ ???????? ][ 30 .. 41 ]            [ 90 .. 99 ] ????
@@ -11,7 +11,8 @@ Only damaged segments are rewritten. Each is written next to the old one, and th
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing
 from itertools import pairwise
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -19,6 +20,7 @@ from typing import Final, NamedTuple
 from ottla.model.limits import MIB
 from ottla.record.rewriting import gap
 from ottla.runtime.files import File, FileSystem
+from ottla.runtime.unreadable import Readable, read_around_bad_sectors
 from ottla.storage.directory.partition_files import TEMPORARY_SUFFIX, remove_key_index
 from ottla.storage.format import LOG_SUFFIX, RELATIVE_OFFSET_MAX, segment_file
 from ottla.storage.log.listing import tidy_directory
@@ -84,15 +86,22 @@ class _Salvage:
 
     def run(self, successor: int | None) -> None:
         """Keep what is sound; ``successor`` is where the next segment begins."""
+        self._zero_bad_sectors()
         log = self._file_system.open(self._path)
         try:
             self._look_through(log)
             if successor is not None and self.next_offset < successor:
                 self._lose_up_to(successor)
             if self._pieces != [_Range(0, log.size)] and (self._pieces or log.size):
-                self._write(log)
+                self._replace_with(self._kept(log))
         finally:
             log.close()
+
+    def _zero_bad_sectors(self) -> None:
+        """Rewrite the segment if it has any, so that only the batches in them are lost."""
+        with closing(self._file_system.open(self._path)) as log:
+            if any(piece.failure is not None for piece in _readable_pieces(log)):
+                self._replace_with(piece.content for piece in _readable_pieces(log))
 
     def _look_through(self, log: File) -> None:
         position: int | None = 0
@@ -120,23 +129,31 @@ class _Salvage:
         self._pieces.append(bytes(gap(self.next_offset, offset, leader_epoch=self._epoch).view))
         self.next_offset = offset
 
-    def _write(self, log: File) -> None:
+    def _kept(self, log: File) -> Iterator[bytes]:
+        for piece in self._pieces:
+            if isinstance(piece, bytes):
+                yield piece
+                continue
+            for position in range(piece.position, piece.end, _COPY_BYTES):
+                yield log.read_at(position, min(_COPY_BYTES, piece.end - position))
+
+    def _replace_with(self, contents: Iterable[bytes]) -> None:
         path = self._path.with_name(self._path.name + TEMPORARY_SUFFIX)
         copy = self._file_system.open(path, create=True)
         try:
             copy.truncate(0)
-            for piece in self._pieces:
-                if isinstance(piece, bytes):
-                    copy.append([piece])
-                    continue
-                for position in range(piece.position, piece.end, _COPY_BYTES):
-                    size = min(_COPY_BYTES, piece.end - position)
-                    copy.append([log.read_at(position, size)])
+            for content in contents:
+                copy.append([content])
             copy.sync()
         finally:
             copy.close()
         self._file_system.rename(path, self._path)
         self._file_system.sync_directory(self._path.parent)
+
+
+def _readable_pieces(log: File) -> Iterator[Readable]:
+    for position in range(0, log.size, _COPY_BYTES):
+        yield read_around_bad_sectors(log, position, _COPY_BYTES)
 
 
 def total(losses: Sequence[Loss]) -> int:

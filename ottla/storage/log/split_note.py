@@ -23,6 +23,7 @@ from typing import Final
 from ottla.model.errors import CorruptMessageError
 from ottla.record.batch import HEADER_BYTES, read_header
 from ottla.runtime.files import FileSystem
+from ottla.runtime.unreadable import read_whole_file
 from ottla.storage.format import (
     LOG_SUFFIX,
     OFFSET_INDEX_SUFFIX,
@@ -59,7 +60,7 @@ def finish_interrupted_split(
         return names
     starts: list[OffsetPosition] = []
     with suppress(ValueError):
-        starts = decode_lines(file_system.read(directory / FILE_NAME), _start)
+        starts = decode_lines(read_whole_file(file_system, directory / FILE_NAME), _start)
     positions = dict(starts[1:])
     files = filter(None, map(parse_name, names))
     for base_offset, successor in pairwise(base for base, suffix in files if suffix == LOG_SUFFIX):

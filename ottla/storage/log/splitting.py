@@ -47,6 +47,7 @@ from ottla.storage.log.producer_replay import replay
 from ottla.storage.log.producer_state import ProducerStates
 from ottla.storage.log.state import LogState
 from ottla.storage.segment.batch_scan import BatchScan
+from ottla.storage.segment.damage import UnreadableError
 from ottla.storage.segment.offset_index import OffsetPosition
 from ottla.storage.segment.reader import trusting_index_first
 from ottla.storage.segment.segment import Segment
@@ -196,7 +197,7 @@ class Split:
             segment.counted.clear()
             try:
                 segment.truncate_to(*piece.start)
-            except OSError as error:
+            except (OSError, UnreadableError) as error:
                 raise state.failed_midway(error, "splitting a segment of") from error
             segment.synced = True
             segment.finish()

@@ -105,7 +105,7 @@ class LogState:
             self.failure = failure
         return failure
 
-    def failed_midway(self, error: OSError, doing: str) -> StorageError:
+    def failed_midway(self, error: Exception, doing: str) -> StorageError:
         """As :meth:`failed`, but something was done, and how much is not known: it is final."""
         self.failure = StorageError(
             f"{doing} {self.topic_partition} in {self.directory} failed partway ({error}); check "

@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from ottla.runtime.files import FileSystem
+from ottla.runtime.unreadable import read_whole_file
 from ottla.storage.log_config import INT64_MAX
 from ottla.storage.text_checkpoint import decode_lines, encode_lines
 
@@ -86,7 +87,7 @@ def read_truncation_mark(directory: Path, *, file_system: FileSystem) -> Truncat
     path = directory / FILE_NAME
     if not file_system.exists(path):
         return None
-    return decode_truncation_mark(file_system.read(path))
+    return decode_truncation_mark(read_whole_file(file_system, path))
 
 
 def decode_truncation_mark(content: bytes) -> TruncationMark:

@@ -24,7 +24,9 @@ from ottla.record.batch import (
     crc_matches,
     read_header,
 )
+from ottla.runtime.file_errors import is_medium_error
 from ottla.runtime.files import File
+from ottla.storage.segment.damage import Damage, read_after_error
 from ottla.storage.segment.entry_file import WouldWaitError
 
 _WALK_BYTES: Final = 16 * 1024
@@ -33,14 +35,24 @@ _SCAN_BYTES: Final = 4 * MIB
 """Read at a time when scanning: large enough for a disk to stream."""
 
 
-def read_bytes(file: File, position: int, size: int, *, cached_only: bool = False) -> bytes:
+def read_bytes(
+    file: File, position: int, size: int, *, cached_only: bool = False, needed: int | None = None
+) -> bytes:
     """Read ``size`` bytes at ``position``, which must be there.
+
+    If only the first ones are ``needed``, the result ends before a bad sector that follows them.
 
     Raises:
         WouldWaitError: ``cached_only``, and they have to come from the disk.
         CorruptMessageError: the file is shorter.
+        UnreadableError: the disk cannot read them.
     """
-    content = file.read_cached(position, size) if cached_only else file.read_at(position, size)
+    try:
+        content = file.read_cached(position, size) if cached_only else file.read_at(position, size)
+    except OSError as error:
+        if cached_only and is_medium_error(error):
+            raise WouldWaitError from None
+        return read_after_error(file, position, size, error, needed=needed or size)
     if content is None:
         raise WouldWaitError
     if len(content) != size:
@@ -64,7 +76,7 @@ def walk_headers(
     while position < end:
         if position - window_start + HEADER_BYTES > len(window):
             size = min(window_bytes, end - position)
-            window = read_bytes(file, position, size, cached_only=cached_only)
+            window = read_bytes(file, position, size, cached_only=cached_only, needed=HEADER_BYTES)
             window_start = position
         header = read_header(window, position - window_start)
         if position + header.size_bytes > end:
@@ -88,7 +100,7 @@ class BatchScan:
     """Iterates over (position, batch) of a file, up to the first batch that is not sound.
 
     Afterwards ``position`` and ``next_offset`` say how far it got, and ``unsound`` why it did not
-    get to ``end``; ``None`` if it did.
+    get to ``end``; ``None`` if it did. A bad sector raises :exc:`UnreadableError` instead.
     """
 
     __slots__ = ("_content", "_content_start", "_file", "end", "next_offset", "position", "unsound")
@@ -120,7 +132,7 @@ class BatchScan:
     def size_claimed(self) -> int | None:
         """Return the size of the batch at ``position`` if its header can be read at all."""
         try:
-            header = _parse(self._read(self.position, HEADER_BYTES))
+            header = _parse(self._read(HEADER_BYTES, needed=HEADER_BYTES))
         except CorruptMessageError:
             return None
         return header.size_bytes
@@ -153,12 +165,33 @@ class BatchScan:
         """Return the ``size`` bytes at ``position``, or the fewer that there are."""
         inside = self.position - self._content_start
         if inside + size > len(self._content):
-            self._content = self._read(self.position, max(size, _SCAN_BYTES))
+            self._content = self._read(max(size, _SCAN_BYTES), needed=size)
             self._content_start, inside = self.position, 0
         return self._content[inside : inside + size]
 
-    def _read(self, position: int, size: int) -> memoryview:
-        return memoryview(self._file.read_at(position, min(size, self.end - position)))
+    def _read(self, size: int, *, needed: int) -> memoryview:
+        file, position, size = self._file, self.position, min(size, self.end - self.position)
+        try:
+            return memoryview(file.read_at(position, size))
+        except OSError as error:
+            return memoryview(read_after_error(file, position, size, error, needed=needed))
+
+
+def find_damage(log: File, base_offset: int, *, end: int, end_offset: int) -> Damage | None:
+    """Read a segment up to ``end``, where ``end_offset`` must be, and report what is wrong.
+
+    Returns ``None`` if all of it is sound. Waits for the disk.
+    """
+    scan = BatchScan(log, next_offset=base_offset, end=end)
+    next_offset = base_offset
+    for _, batch in scan:
+        next_offset = batch.header.next_offset
+    reason = scan.unsound
+    if reason is None and next_offset != end_offset:
+        reason = f"it ends there, but the next segment begins at offset {end_offset}"
+    if reason is None:
+        return None
+    return Damage(path=log.path, position=scan.position, offset=next_offset, reason=reason)
 
 
 def _parse(content: memoryview) -> BatchHeader:

@@ -1,4 +1,4 @@
-"""Damage: bytes that were once intact on disk and no longer are.
+"""Damage: bytes that were once intact on disk and no longer are, or that the disk cannot read.
 
 A torn tail is not damage: it was never acknowledged, and recovery truncates it. Every other defect
 of a log is damage, and nothing in this package skips over it.
@@ -11,8 +11,10 @@ from pathlib import Path
 from msgspec import Struct
 
 from ottla.model.errors import StorageError
+from ottla.runtime.file_errors import is_medium_error
 from ottla.runtime.files import File
-from ottla.storage.segment.batch_scan import BatchScan
+from ottla.runtime.unreadable import read_until_bad_sector
+from ottla.storage.format import parse_name
 
 
 class Damage(Struct, frozen=True, kw_only=True):
@@ -46,18 +48,27 @@ class DamagedLogError(StorageError):
         self.damage = damage
 
 
-def find_damage(log: File, base_offset: int, *, end: int, end_offset: int) -> Damage | None:
-    """Read a segment up to ``end``, where ``end_offset`` must be, and report what is wrong.
+class UnreadableError(DamagedLogError):
+    """The disk fails to read a part of a segment or of an index.
 
-    Returns ``None`` if all of it is sound. Waits for the disk.
+    Unlike wrong bytes, this is never taken for a torn tail: the records there may be intact.
     """
-    scan = BatchScan(log, next_offset=base_offset, end=end)
-    next_offset = base_offset
-    for _, batch in scan:
-        next_offset = batch.header.next_offset
-    reason = scan.unsound
-    if reason is None and next_offset != end_offset:
-        reason = f"it ends there, but the next segment begins at offset {end_offset}"
-    if reason is None:
-        return None
-    return Damage(path=log.path, position=scan.position, offset=next_offset, reason=reason)
+
+
+def read_after_error(file: File, position: int, size: int, error: OSError, *, needed: int) -> bytes:
+    """Repeat a read that raised ``error``; return what precedes the first bad sector.
+
+    Raises:
+        UnreadableError: that is less than ``needed``.
+        OSError: the error is not the medium's.
+    """
+    if not is_medium_error(error):
+        raise error
+    content, failure = read_until_bad_sector(file, position, size)
+    if failure is None or len(content) >= needed:
+        return content
+    base_offset, _ = parse_name(file.path.name) or (0, "")
+    position += len(content)
+    raise UnreadableError(
+        Damage(path=file.path, position=position, offset=base_offset, reason=failure)
+    ) from error

@@ -21,7 +21,9 @@ from pathlib import Path
 from struct import Struct
 from typing import Final
 
+from ottla.runtime.file_errors import is_medium_error
 from ottla.runtime.files import File, FileSystem
+from ottla.storage.segment.damage import read_after_error
 
 TAIL_ENTRIES: Final = 512
 """Entries waiting in memory: at most 6 KiB of a time index for each partition."""
@@ -94,7 +96,13 @@ class EntryFile:
         if start < written:
             file = self._file()
             read = file.read_cached if cached_only else file.read_at
-            content = read(start * size, (min(end, written) - start) * size)
+            position, wanted = start * size, (min(end, written) - start) * size
+            try:
+                content = read(position, wanted)
+            except OSError as error:
+                if cached_only and is_medium_error(error):
+                    raise WouldWaitError from None
+                content = read_after_error(file, position, wanted, error, needed=wanted)
         if content is None:
             raise WouldWaitError
         if end <= written:

@@ -19,6 +19,7 @@ from ottla.record.batch import HEADER_BYTES, BatchHeader, RecordBatch, crc_match
 from ottla.runtime.files import File, FileSystem
 from ottla.storage.format import OFFSET_ENTRY, TIME_ENTRY
 from ottla.storage.segment.batch_scan import read_bytes, walk_headers
+from ottla.storage.segment.damage import UnreadableError
 from ottla.storage.segment.entry_file import TAIL_ENTRIES
 from ottla.storage.segment.offset_index import OffsetIndex, OffsetPosition
 from ottla.storage.segment.time_index import TimeIndex, TimestampOffset
@@ -109,13 +110,14 @@ class SegmentIndexes:
         not grow with the index, so damage inside it does not show; the user of an entry checks it
         against the batch that it names.
         """
-        reason = self.offset.unsound(log_bytes=size_bytes) or self.time.unsound()
-        if reason is not None:
-            return reason
         try:
-            return self._disagreement(log, size_bytes)
+            reason = self.offset.unsound(log_bytes=size_bytes) or self.time.unsound()
+            return reason or self._disagreement(log, size_bytes)
         except CorruptMessageError as error:
             return str(error)
+        except UnreadableError as error:
+            # A bad sector in the log does not overrule the index, which leads readers past it.
+            return str(error) if error.damage.path in self.paths else None
 
     def last_time_position(self) -> int:
         """Return an indexed position at or before the batch of the time index's last entry."""
@@ -131,7 +133,7 @@ class SegmentIndexes:
         """
         start, end = self.unverified.start, self.unverified.stop
         largest_ms, rest = (self.time.last() or NO_LARGEST).timestamp_ms, end
-        with suppress(CorruptMessageError):
+        with suppress(CorruptMessageError, UnreadableError):
             for position, header in walk_headers(log, position=start, end=end):
                 if position - start >= bytes_max:
                     rest = position
@@ -245,11 +247,11 @@ class SegmentIndexes:
     def _disagreement(self, log: File, size_bytes: int) -> str | None:
         """Say what the last entries, or the lack of any, have wrong about the log."""
         entry, largest = self.offset.last(), self.time.last()
+        self.unverified = range(self.last_time_position(), size_bytes)
         if entry is not None:
             check_entry(entry, read_header(read_bytes(log, entry.position, HEADER_BYTES)), log)
         elif self._entry_is_due(log, size_bytes):
             return "the offset index has no entries"
-        self.unverified = range(self.last_time_position(), size_bytes)
         if largest is not None:
             if self._has_later_batch(log, size_bytes, largest, entry):
                 return "the end of the time index is missing"

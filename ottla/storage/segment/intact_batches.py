@@ -14,7 +14,7 @@ from typing import Final
 from ottla.model.limits import MIB
 from ottla.record.batch import HEADER_BYTES
 from ottla.runtime.files import File
-from ottla.storage.segment.batch_scan import BatchScan
+from ottla.storage.segment.batch_scan import BatchScan, read_bytes
 
 DAMAGE_SEARCH_BYTES_MAX: Final = 64 * MIB
 """Bytes searched for intact batches after damage: more than is ever written between two syncs, and
@@ -56,7 +56,7 @@ def next_sound_batch(
     )
     limit = min(file.size, position + bytes_max)
     while position + HEADER_BYTES <= limit:
-        window = file.read_at(position, _WINDOW_BYTES)
+        window = read_bytes(file, position, min(_WINDOW_BYTES, file.size - position))
         for match in pattern.finditer(window):
             at = position + match.start()
             batch = next(iter(BatchScan(file, next_offset=None, position=at)), None)

@@ -10,9 +10,9 @@ stopped at that position. The records themselves take one read.
 
 Each batch's checksum is verified on every read, because data that was written or verified earlier
 may now come from the disk, and many clients do not verify it. The checksum does not cover offsets,
-so each batch must also follow the previous one. A read stops before a corrupt batch, and a read
-that starts there fails. So does a read at the end of a closed segment that does not reach the next
-one. Small batches are verified in runs (:mod:`ottla.storage.segment.verified_runs`).
+so each batch must also follow the previous one. A read stops before a corrupt or unreadable batch,
+and a read that starts there fails. So does a read at the end of a closed segment that does not
+reach the next one. Small batches are verified in runs (:mod:`ottla.storage.segment.verified_runs`).
 
 Every index entry is checked against the header that it points to. If they disagree, the index of a
 closed segment is rebuilt, and that of the active segment is bypassed.
@@ -30,6 +30,7 @@ from ottla.model.limits import KIB
 from ottla.record.batch import HEADER_BYTES, BatchHeader, read_header
 from ottla.record.rewriting import gap, has_removal_mark, is_gap
 from ottla.storage.segment.batch_scan import read_bytes, walk_headers
+from ottla.storage.segment.damage import UnreadableError
 from ottla.storage.segment.entry_file import WouldWaitError
 from ottla.storage.segment.indexes import check_entry
 from ottla.storage.segment.offset_index import OffsetPosition
@@ -109,7 +110,7 @@ class SegmentReader:
             return nothing
         wanted = min(available, max(max_bytes, HEADER_BYTES))
         header_first = _HEADER_FIRST_BYTES_MIN <= wanted < available
-        content = self._read(start, HEADER_BYTES if header_first else wanted)
+        content = self._read(start, HEADER_BYTES if header_first else wanted, needed=HEADER_BYTES)
         first = read_header(content)
         self._check_first(first, base_offset, offset)
         if first.size_bytes > self._extent.size_bytes - start:
@@ -125,7 +126,7 @@ class SegmentReader:
             )
         wanted = max(wanted, first.size_bytes)
         if len(content) < wanted:
-            content = self._read(start, wanted)
+            content = self._read(start, wanted, needed=first.size_bytes)
         sound, is_cut_short = self._segment.log.verified.sound_prefix(
             content,
             start,
@@ -231,8 +232,9 @@ class SegmentReader:
             f"offset {self._extent.next_offset}"
         )
 
-    def _read(self, position: int, size: int) -> bytes:
-        return read_bytes(self._segment.log, position, size, cached_only=self._cached_only)
+    def _read(self, position: int, size: int, *, needed: int) -> bytes:
+        log = self._segment.log
+        return read_bytes(log, position, size, cached_only=self._cached_only, needed=needed)
 
 
 def read_segment(
@@ -295,7 +297,7 @@ def _from_within_gap(read: LogRead, offset: int) -> LogRead:
 def trusting_index_first(
     segment: Segment, operation: Callable[[SegmentReader], Result], *, closed: bool
 ) -> Result:
-    """Do ``operation``; if it finds an index wrong, do it again without that index.
+    """Do ``operation``; if it finds an index wrong or unreadable, do it again without that index.
 
     Raises:
         DamagedLogError: it was not the index.
@@ -304,6 +306,9 @@ def trusting_index_first(
         return operation(SegmentReader(segment))
     except CorruptMessageError:
         segment.positions = KnownPositions()
+    except UnreadableError as error:
+        if error.damage.path not in segment.indexes.paths:
+            raise
     if closed:
         segment.rebuild_indexes()
     try:

@@ -30,8 +30,8 @@ from ottla.runtime.files import FileSystem
 from ottla.storage.format import LOG_SUFFIX, POSITION_MAX, RELATIVE_OFFSET_MAX, segment_file
 from ottla.storage.locks import Lock
 from ottla.storage.log_config import LogConfig
-from ottla.storage.segment.batch_scan import read_bytes, walk_headers
-from ottla.storage.segment.damage import DamagedLogError, find_damage
+from ottla.storage.segment.batch_scan import find_damage, read_bytes, walk_headers
+from ottla.storage.segment.damage import DamagedLogError, UnreadableError
 from ottla.storage.segment.entry_file import WouldWaitError
 from ottla.storage.segment.indexes import SegmentIndexes
 from ottla.storage.segment.tail import SegmentFile
@@ -400,10 +400,16 @@ class Segment:
             return self.indexes.catch_up(self.log, size_bytes=size)
 
     def oldest_ms(self) -> int:
-        """Return the timestamp of its first batch; it must have one. May wait for the disk."""
+        """Return the timestamp of its first batch; it must have one. May wait for the disk.
+
+        An unreadable batch has none, so that appends continue until a reader reports it.
+        """
         if self._first_timestamp_ms is None:
-            content = read_bytes(self.log, 0, HEADER_BYTES)
-            self._first_timestamp_ms = read_header(content).max_timestamp
+            try:
+                content = read_bytes(self.log, 0, HEADER_BYTES)
+                self._first_timestamp_ms = read_header(content).max_timestamp
+            except UnreadableError:
+                self._first_timestamp_ms = NO_TIMESTAMP_MS
         return self._first_timestamp_ms
 
 

@@ -20,6 +20,7 @@ from typing import NamedTuple
 
 from ottla.record.checksum import crc32c
 from ottla.runtime.files import FileSystem
+from ottla.runtime.unreadable import UnreadableFileError, read_whole_file
 from ottla.storage.format import (
     TRANSACTION_CHECKSUM,
     TRANSACTION_CHECKSUMS_SUFFIX,
@@ -96,7 +97,10 @@ class TransactionIndex:
             return None
         if not all(map(self._file_system.exists, self.paths)):
             return self._damage(0, "it or its checksum file is missing")
-        entries, checksums = map(self._file_system.read, self.paths)
+        try:
+            entries, checksums = (read_whole_file(self._file_system, path) for path in self.paths)
+        except UnreadableFileError as error:
+            return self._damage(0, str(error))
         if len(entries) % TRANSACTION_ENTRY.size or _checksums_of(entries) != checksums:
             return self._damage(0, "its entries do not match their checksums")
         return None

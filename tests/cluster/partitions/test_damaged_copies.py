@@ -172,6 +172,29 @@ async def test_damaged_replica_that_an_operator_elects_leads_with_what_is_sound(
     assert "replica.loss_accepted" in caplog.messages
 
 
+@pytest.mark.parametrize("was_elected_uncleanly", [False, True])
+async def test_leader_accepts_no_loss_while_another_is_in_sync(pair, caplog, was_elected_uncleanly):
+    if was_elected_uncleanly:
+        await pair.change(leader=OTHER, in_sync_replicas=(OTHER, ME), unclean_epoch=1)
+    leading = pair.two if was_elected_uncleanly else pair.one
+
+    damage(leading)
+    await pair.change()
+
+    assert [str(partition) for partition in leading.replicas.offline] == ["orders-0"]
+    assert "replica.loss_accepted" not in caplog.messages
+
+
+async def test_damage_in_the_only_replica_in_sync_is_logged_once_and_listed(pair, caplog):
+    await pair.change(in_sync_replicas=(ME,))
+
+    damage(pair.one)
+    damage(pair.one)
+
+    assert caplog.messages.count("replica.damage_found") == 1
+    assert list(map(str, pair.one.replicas.damaged_in_use())) == ["orders-0"]
+
+
 async def test_damage_found_during_a_truncation_leaves_the_log_alone(pair: Pair) -> None:
     await pair.two.disconnect()
     await pair.one.appended(name="orders", acks=1)
@@ -254,7 +277,7 @@ async def test_elected_damaged_replica_leads_when_a_transient_error_has_passed(p
 
 
 async def test_elected_damaged_replica_stays_offline_if_its_disk_fails(pair):
-    await elect_damaged_replica_on_a_disk_that_fails_with(pair, errno.EIO)
+    await elect_damaged_replica_on_a_disk_that_fails_with(pair, errno.ENXIO)
 
     (reason,) = pair.two.replicas.offline.values()
     assert "opening orders-0" in str(reason)

@@ -56,14 +56,22 @@ def found_within(world: World, time_ms: int) -> list[int]:
     return found
 
 
-def test_flipped_bit_in_a_closed_segment_is_found(caplog) -> None:
+def test_flipped_bit_in_a_closed_segment_is_found() -> None:
     world = World(segment_bytes=800)
     world.append_each(60)
     third = world.segment_bases()[2]
     world.disk.flip_bit(world.file(third, ".log"), 65)
 
     assert found_within(world, START_DELAY_MS + 60_000) == [third]
-    assert "replica.damage_found" in caplog.messages
+
+
+def test_bad_sector_in_a_closed_segment_is_found() -> None:
+    world = World(segment_bytes=800)
+    world.append_each(60)
+    third = world.segment_bases()[2]
+    world.disk.make_unreadable(world.file(third, ".log"), range(512, 800))
+
+    assert found_within(world, START_DELAY_MS + 60_000) == [third]
 
 
 def test_sound_log_is_read_once_in_an_interval() -> None:

@@ -357,7 +357,7 @@ async def test_partition_that_cannot_be_read_is_refused_and_others_go_on(
     await leading.flushed()
     path = segment_file(DIRECTORY / "orders-0", 0, ".log")
     leading.make_cold(path)
-    leading.disk.fail("read", errno.EIO, name_suffix=str(path))
+    leading.disk.fail("read", errno.ENOMEM, name_suffix=str(path))
     follower = leading.follower()
     follower.begin(0, 1)
     append(leading, number=1)

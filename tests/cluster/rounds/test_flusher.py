@@ -279,7 +279,7 @@ async def test_damage_in_the_journal_makes_logs_suspect():
 
 async def test_records_of_a_log_that_cannot_be_opened_are_held_until_it_can():
     disk = without_unsynced_records(await crashed_after(three_more))
-    disk.fail("read", errno.EIO, name_suffix=".log")
+    disk.fail("read", errno.ENOMEM, name_suffix=".log")
     async with running(disk) as world:
         assert WEB in world.logs.offline
         await world.flusher.checkpoint()

@@ -174,7 +174,7 @@ async def test_negative_timestamp_is_a_position_that_this_version_does_not_know(
 
 async def test_disk_that_cannot_be_read_is_an_error_of_the_partition(filled: World) -> None:
     filled.write_behind()
-    filled.disk.fail("read", errno.EIO, name_suffix=".log")
+    filled.disk.fail("read", errno.ENOMEM, name_suffix=".log")
 
     assert code(await find(filled, START_MS)) == "KAFKA_STORAGE_ERROR"
 

@@ -50,6 +50,7 @@ from ottla.simulation.faults.planted.in_replication import (
     CountsCommittedIsrOnly,
     DoesNotWaitForShrink,
     ForgetsItsVote,
+    IgnoresBadSectors,
     LeavesClosedSegmentsUnsynced,
     RemovesByTheClock,
     ServesStaleEpochs,
@@ -464,6 +465,13 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         ),
         found_by=frozenset({"LossIsReported"}),
         seeds_max=30,
+    ),
+    "ignored-bad-sector": PlantedFault(
+        what="a replica stays in use although its disk cannot read a segment",
+        profile=replace(
+            SMALL, machinery=Machinery(partition=IgnoresBadSectors), weights={"bad sector": 1}
+        ),
+        found_by=frozenset({"Recovers"}),
     ),
     **QUEUE_FAULTS,
     **KEY_FAULTS,

@@ -22,6 +22,7 @@ from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.simulation.machines.watched import WatchedPartition
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log_config import INT64_MAX
+from ottla.storage.segment.damage import DamagedLogError, UnreadableError
 
 # ruff: noqa: SLF001 -- a mistake is made inside
 
@@ -176,3 +177,11 @@ class LeavesClosedSegmentsUnsynced(WatchedPartition):
     def __init__(self, **arguments: Any) -> None:  # noqa: ANN401 -- passed through
         arguments["log"].__class__ = _SyncsNewRecordsOnly
         super().__init__(**arguments)
+
+
+class IgnoresBadSectors(WatchedPartition):
+    """Takes only wrong bytes for damage."""
+
+    def damage_found(self, error: DamagedLogError) -> None:
+        if not isinstance(error, UnreadableError):
+            super().damage_found(error)
