@@ -2,16 +2,28 @@
 
 from __future__ import annotations
 
-import threading
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager
 from types import TracebackType
-from typing import Any, Self, TypeVar
+from typing import Any, Final, Self, TypeVar
 
 from ottla.client import forks, host_process
 from ottla.client.errors import ClientClosedError
 from ottla.client.loop_thread import LoopThread
 
 Result = TypeVar("Result")
+
+CONNECTS_MAX: Final = 5
+"""For one call. It keeps its client connected, so only a fork that began earlier costs another."""
+
+
+def connection_attempts() -> Iterator[int]:
+    """Count the attempts of one call, and raise :exc:`ClientClosedError` after the last."""
+    yield from range(CONNECTS_MAX)
+    raise ClientClosedError(
+        f"other threads disconnected the client {CONNECTS_MAX} times during one call, by a fork, a "
+        "pause or an interruption; repeat the call"
+    )
 
 
 class BlockingClient:
@@ -33,8 +45,8 @@ class BlockingClient:
         self._thread: LoopThread | None = None
         self._is_stopped = False
         self._refusal: ClientClosedError | None = None
-        self._callers: set[int] = set()
-        """Threads that wait for an answer."""
+        self._callers: set[object] = set()
+        """Calls that are under way. While there is one, the client stays connected."""
 
     def start(self) -> None:
         """Connect now instead of at first use. Does nothing if already connected.
@@ -115,12 +127,8 @@ class BlockingClient:
         **options: Any,  # noqa: ANN401  # the method's own
     ) -> Result:
         """Call a waiting method of the client behind, where it belongs, and wait for it."""
-        caller = threading.get_ident()
-        self._callers.add(caller)
-        try:
+        with self._in_use():
             return self._running().call(method(*arguments, **options))
-        finally:
-            self._callers.discard(caller)
 
     def _call_nowait(
         self,
@@ -133,10 +141,25 @@ class BlockingClient:
         async def run() -> Result:
             return method(*arguments, **options)
 
-        return self._running().call(run())
+        return self._call(run)
 
     def _running(self) -> LoopThread:
         host_process.notice_fork()
-        while (thread := self._thread) is None:  # repeats only after another thread's fork
-            self.start()
-        return thread
+        return self._thread or self._start_for(lambda: self._thread)
+
+    def _start_for(self, needed: Callable[[], Result | None]) -> Result:
+        """Start, and return a part of the running client, which another thread's fork can end."""
+        attempts = connection_attempts()
+        with self._in_use():
+            while (found := needed()) is None:
+                next(attempts)
+                self.start()
+        return found
+
+    @contextmanager
+    def _in_use(self) -> Iterator[None]:
+        self._callers.add(call := object())
+        try:
+            yield
+        finally:
+            self._callers.discard(call)

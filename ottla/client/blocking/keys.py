@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
 from functools import partial, wraps
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar, Unpack
 
+from ottla.client.blocking.client import connection_attempts
 from ottla.client.errors import DeliveryTimeoutError
 from ottla.client.keys.keys import Keys as AsyncKeys
 from ottla.client.keys.session import KeysSession
@@ -43,7 +44,9 @@ class _InCaller(AsyncKeys):
 
     async def _run(self, work: Callable[..., Awaitable[T]], *arguments: object) -> T:
         self._is_used = True
+        attempts = connection_attempts()
         while True:
+            next(attempts)
             self._check_open()
             try:
                 return self._local.call(work, *arguments)

@@ -14,7 +14,7 @@ from contextlib import contextmanager, suppress
 from typing import Any, Final, Self, Unpack
 
 from ottla.client import host_process
-from ottla.client.blocking.client import BlockingClient
+from ottla.client.blocking.client import BlockingClient, connection_attempts
 from ottla.client.errors import BufferFullError, ClientClosedError
 from ottla.client.group_offsets import ConsumerGroupMetadata, OffsetAndMetadata
 from ottla.client.loop_thread import LoopThread
@@ -325,8 +325,7 @@ class Producer(BlockingClient):
 
     def _usable(self) -> ProducerSession[DeliveryHandle]:
         host_process.notice_fork()
-        while (session := self._session) is None:  # repeats only after another thread's fork
-            self.start()
+        session = self._session or self._start_for(lambda: self._session)
         if session.failure is not None:
             raise session.failure.with_traceback(None)
         return session
@@ -340,16 +339,20 @@ class Producer(BlockingClient):
         **details: object,
     ) -> DeliveryHandle:
         """Wait for space, in a new session whenever :meth:`pause` has ended the current one."""
-        while True:
-            if isinstance(error, ClientClosedError):
-                if self._is_stopped or self._session is session:
-                    raise error
-                session = self._usable()
-                queues = self._call(session.load_topic, queues.topic)
-            try:
-                return self._call(session.append_when_there_is_space, queues, *record, **details)
-            except ClientClosedError as closed:
-                error = closed
+        attempts = connection_attempts()
+        with self._in_use():
+            while True:
+                if isinstance(error, ClientClosedError):
+                    if self._is_stopped or self._session is session:
+                        raise error
+                    next(attempts)
+                    session = self._usable()
+                    queues = self._call(session.load_topic, queues.topic)
+                append = session.append_when_there_is_space
+                try:
+                    return self._call(append, queues, *record, **details)
+                except ClientClosedError as closed:
+                    error = closed
 
     async def _open(self) -> None:
         self._has_background = host_process.allows_threads()

@@ -14,6 +14,7 @@ import pytest
 import ottla.client
 from ottla.client.admin.values import NewTopic
 from ottla.client.blocking import Admin, Consumer, DeliveryHandle, Producer
+from ottla.client.blocking.client import CONNECTS_MAX
 from ottla.client.errors import ClientClosedError, NoBrokersAvailableError
 from ottla.model.errors import InvalidTimestampError, TopicAlreadyExistsError
 from tests.client.consumer.test_consumer import WEB_0
@@ -137,21 +138,34 @@ def test_paused_producer_connects_again_when_it_is_used(served: ServedCluster) -
     assert values(served) == [b"1", b"2"]
 
 
-def test_producer_that_is_paused_just_as_it_has_connected_connects_again(served) -> None:
-    class BesideFork(Producer):
-        has_forked = False
+def test_producer_that_is_paused_whenever_it_has_connected_sends_with_one_connection(served):
+    class BesideForks(Producer):
+        starts = 0
 
         def start(self):
             super().start()
-            if not self.has_forked:
-                self.has_forked = True
-                self.pause()
+            self.starts += 1
+            assert self.starts == 1
+            self.pause()
 
-    producer = BesideFork(served.bootstrap)
+    producer = BesideForks(served.bootstrap)
     producer.send("web", b"1")
     producer.stop()
 
     assert values(served) == [b"1"]
+
+
+@pytest.mark.parametrize("call", [Producer.statistics, Admin.list_topics])
+def test_call_fails_if_its_client_never_stays_connected(call):
+    class Disconnected(Producer if call is Producer.statistics else Admin):
+        starts = 0
+
+        def start(self):
+            self.starts += 1
+            assert self.starts <= CONNECTS_MAX
+
+    with pytest.raises(ClientClosedError, match="repeat the call"):
+        call(Disconnected("127.0.0.1:1"))
 
 
 def test_producer_is_not_paused_while_a_record_waits(served: ServedCluster) -> None:
