@@ -76,6 +76,8 @@ class ManualClock:
         self.is_confirmed = True
         self.jumped_by_ms = 0
         """A jump ahead that deletions do not follow yet."""
+        self.doubt_ms = 0
+        """How far the confirmed time is behind the wall time."""
         self.machine_ahead_ms = 0
         """How far the machine's own clock is from the wall time, which is the cluster's."""
 
@@ -86,14 +88,14 @@ class ManualClock:
         return START_MS + self.passed_ms + self.wall_set_by_ms + self.jumped_by_ms
 
     def confirmed_ms(self) -> int:
-        return self.wall_ms() if self.is_confirmed else 0
+        return self.wall_ms() - self.doubt_ms if self.is_confirmed else 0
 
     def expiry_ms(self) -> int:
-        return self.wall_ms() - self.jumped_by_ms if self.is_confirmed else 0
+        return self.confirmed_ms() - self.jumped_by_ms if self.is_confirmed else 0
 
     @property
     def postpones_expiry(self) -> bool:
-        return self.expiry_ms() < self.wall_ms()
+        return self.expiry_ms() < self.wall_ms() - self.doubt_ms
 
     def possible_times_ms(self) -> tuple[int, ...]:
         times_ms = self.wall_ms(), self.wall_ms() + self.machine_ahead_ms

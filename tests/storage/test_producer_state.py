@@ -406,6 +406,15 @@ def test_silence_does_not_depend_on_what_the_records_say(
     assert states.expire(51 * DAY_MS) == 1
 
 
+def test_silence_of_a_restored_producer_begins_at_the_later_of_two_clocks(
+    states: ProducerStates,
+) -> None:
+    states.append(batch(0, at_ms=1000))
+    states.expire(DAY_MS, latest_ms=50 * DAY_MS)
+
+    assert states.expire(51 * DAY_MS - 1) == 0
+
+
 def test_producer_that_is_known_from_the_log_is_silent_from_the_first_look_on(
     states: ProducerStates,
 ) -> None:

@@ -172,11 +172,10 @@ class LifetimeWorkload:
         for broker, log in logs_of(machines, FLEETING).items():
             if log.log_start_offset < log.log_end_offset:
                 return f"broker {broker} keeps the expired records of {log}"
-        for broker, log in logs_of(machines, SCRATCH).items():
-            batches = read_whole_log(log)
-            if may_have_stamped_ahead(self._world):
-                batches = [each for each in batches if not each.header.has_delete_horizon]
-            for tombstone in Table(batches).tombstones:
+        # After a doubt, the delete horizons of a quiet log are late, or wait for its next records.
+        scratch = {} if may_have_stamped_ahead(self._world) else logs_of(machines, SCRATCH)
+        for broker, log in scratch.items():
+            for tombstone in Table(read_whole_log(log)).tombstones:
                 if tombstone.offset < log.log_end_offset - 3:  # The last batch always stays.
                     return f"broker {broker} keeps {tombstone} in {log}"
         for broker, log in logs_of(machines, UNHURRIED).items():
@@ -196,6 +195,13 @@ class LifetimeWorkload:
             "Recovers",
         )
         writer.die()
+
+        def uncommitted() -> str | None:  # Such a record would keep its whole segment.
+            logs = logs_of(self._plan.machines, FLEETING).values()
+            is_left = max(log.log_end_offset for log in logs) > ledger.committed_end
+            return f"{FLEETING} has uncommitted records" if is_left else None
+
+        world.run_until_nothing(uncommitted, DUE_MAX_MS, "Recovers")
         assert ledger.image is not None
         leader, end_offset = ledger.image.leader, ledger.committed_end
         peers: list[BrokerProcess] = [

@@ -257,7 +257,9 @@ async def fill_with_tombstone(world: World) -> None:
     await fill_more(world, b"b", b"c")
 
 
-@pytest.mark.parametrize("doubt", [{"is_confirmed": False}, {"jumped_by_ms": 10**10}])
+@pytest.mark.parametrize(
+    "doubt", [{"is_confirmed": False}, {"jumped_by_ms": 10**10}, {"doubt_ms": 10**10}]
+)
 async def test_doubtful_time_writes_no_delete_horizon(world: World, doubt) -> None:
     await fill_with_tombstone(world)
     vars(world.clock).update(doubt)
@@ -266,6 +268,15 @@ async def test_doubtful_time_writes_no_delete_horizon(world: World, doubt) -> No
 
     assert keys_in(world)[0] == (1, b"a")
     assert not tombstone_header(world).has_delete_horizon
+
+
+async def test_delete_horizon_counts_from_the_later_of_two_clocks(world: World) -> None:
+    await fill_with_tombstone(world)
+    world.clock.doubt_ms = 60_000
+
+    await compactor_of(world).run_due()
+
+    assert tombstone_header(world).base_timestamp == world.clock.wall_ms() + 1_000
 
 
 async def test_jump_of_the_clock_removes_no_tombstone(world: World) -> None:

@@ -60,6 +60,12 @@ def test_a_summary_keeps_each_brokers_settings_and_nearly_its_clock(seed):
         assert view.clock_ms == pytest.approx(sent.clock_ms, abs=CLOCKS_APART_MAX_MS)
 
 
+def test_a_summary_shows_no_clock_later_than_it_is():
+    views = [BrokerView(each, 100 * each, is_confirmed=True, settings={}) for each in range(9)]
+
+    assert all(it.clock_ms <= 100 * it.broker_id for it in received(views).all_views())
+
+
 @pytest.mark.parametrize("seed", range(5))
 def test_a_summary_keeps_each_brokers_offset_and_nearly_its_times(seed):
     chance = random.Random(seed)

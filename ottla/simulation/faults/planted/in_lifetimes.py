@@ -127,12 +127,12 @@ def _shortage(remedy: str, *, ballast: str = "") -> Profile:
 
 
 def _fault(
-    what: str, profile: Profile, plant: Callable[[BrokerParts], None], invariant: str
+    what: str, profile: Profile, plant: Callable[[BrokerParts], None], *invariants: str
 ) -> PlantedFault:
     return PlantedFault(
         what=what,
         profile=replace(profile, machinery=Machinery(plant=plant)),
-        found_by=frozenset({invariant}),
+        found_by=frozenset(invariants),
         seeds_max=20,
     )
 
@@ -167,6 +167,7 @@ LIFETIME_FAULTS: Final[Mapping[str, PlantedFault]] = {
         _clocks("wrong clock", "two clocks"),
         _in_clock(_StampsByItsMachine),
         "TimestampsAreNotOld",
+        "NothingGoesEarly",
     ),
     "forgotten-confirmation": _fault(
         "retention stops while a peer is down",

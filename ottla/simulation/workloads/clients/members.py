@@ -85,6 +85,8 @@ class Group:
     def assigned(self, member: Member, partitions: Sequence[TopicPartition]) -> None:
         """Note what a member is given in its epoch."""
         self.members = [each for each in self.members if each.alive]
+        if member.epoch == 1 and self.members == [member]:
+            self._owners.clear()  # An empty group without offsets expires, and begins again.
         for partition in partitions:
             owner = member.name
             if not self.is_mixed:
