@@ -9,4 +9,5 @@ Read in this order:
 * ``checks.py`` lists them all. Each module that ends in ``_checks`` has one area;
   ``mirror_checks.py`` is a short example.
 * ``disks.py``, ``kept_topics.py`` and ``disk_remedies.py``: the advice for a full disk.
+* ``status.py``: the figures of ``ottla cluster status``, and when it fails.
 """

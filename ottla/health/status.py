@@ -305,18 +305,7 @@ def cluster_status(
             )
             for copy in copies
         ),
-        kept_truncations=tuple(
-            KeptStatus(
-                partition=kept.partition,
-                broker_id=broker.broker_id,
-                first_offset=kept.first_offset,
-                size_bytes=kept.size_bytes,
-                path=kept.path,
-            )
-            for broker in described
-            for directory in broker.log_directories
-            for kept in directory.kept_truncations
-        ),
+        kept_truncations=_kept_truncations(described),
         disks=tuple(
             DiskStatus(broker_id=broker.broker_id, state=_disk_state(each), reason=str(each.error))
             for broker in described
@@ -333,6 +322,21 @@ def cluster_status(
             linked=tuple(n.broker_id for n in quorum.nodes if n.is_voter and n.is_connected),
             wiped=tuple(node.broker_id for node in quorum.nodes if node.offered_directory_id),
         ),
+    )
+
+
+def _kept_truncations(described: Sequence[BrokerDescription]) -> tuple[KeptStatus, ...]:
+    return tuple(
+        KeptStatus(
+            partition=kept.partition,
+            broker_id=broker.broker_id,
+            first_offset=kept.first_offset,
+            size_bytes=kept.size_bytes,
+            path=kept.path,
+        )
+        for broker in described
+        for directory in broker.log_directories
+        for kept in directory.kept_truncations
     )
 
 

@@ -7,6 +7,7 @@ slow syncs          its syncs take 100 ms to 2 s on average
 steady slow syncs   every sync takes 100 ms to 2 s
 hiccups             for 0.7 s of every 3 s, its syncs take 0.6 s
 full disk           nothing more fits on its disk
+bad sectors         several ranges of its segments and indexes are unreadable
 slow links          its messages take 50 to 200 ms more
 lossy links         15 % of its messages are sent again, and hold up those behind them
 broken link         no messages pass between it and one peer
@@ -33,6 +34,8 @@ from collections.abc import Callable, Sequence
 from itertools import permutations
 from typing import Final
 
+from ottla.simulation.checks.invariants import Invariants
+from ottla.simulation.faults import bad_sectors
 from ottla.simulation.machines.network import Impairment, Network
 from ottla.simulation.machines.node import BrokerMachine
 from ottla.simulation.machines.rpc import Sent
@@ -55,6 +58,8 @@ HICCUP_MS: Final = 700
 HICCUP_SYNC_MS: Final = 600
 BETWEEN_HICCUPS_MS: Final = 2_500
 
+BAD_RANGES_MAX: Final = 8
+
 PACKET_BYTES: Final = 1_400
 LOSS: Final = 0.15
 RESEND_MS: Final = 200
@@ -65,8 +70,11 @@ RESEND_MAX_MS: Final = 1_600
 class Degradations:
     """Degrades one machine."""
 
-    def __init__(self, world: World, machines: Sequence[BrokerMachine], victim: int) -> None:
+    def __init__(
+        self, world: World, machines: Sequence[BrokerMachine], victim: int, invariants: Invariants
+    ) -> None:
         self._world = world
+        self._invariants = invariants
         self._network: Network = machines[0].network
         self._machines = machines
         self._victim = machines[victim]
@@ -85,6 +93,7 @@ class Degradations:
             "steady slow syncs": self._steady_slow_syncs,
             "hiccups": self._hiccups,
             "full disk": self._fill_disk,
+            "bad sectors": self._bad_sectors,
             "slow links": lambda: self._impair(self._links(), self._delay(50, 200)),
             "lossy links": lambda: self._impair(self._links(), self._resend),
             "broken link": lambda: self._block(self._one_link()),
@@ -118,6 +127,11 @@ class Degradations:
         self.evident_after_ms = HICCUP_MS + BETWEEN_HICCUPS_MS
         duration_ms = HICCUP_MS if stalls else BETWEEN_HICCUPS_MS
         self._world.after(duration_ms, "hiccup", lambda: self._hiccups(stalls=not stalls))
+
+    def _bad_sectors(self) -> None:
+        for _ in range(self._world.between(1, BAD_RANGES_MAX)):
+            if where := bad_sectors.strike(self._victim, self._invariants):
+                self._world.note("degrader", f"makes {where} unreadable")
 
     def _fill_disk(self) -> None:
         self._victim.disk_was_hurt = True

@@ -116,7 +116,7 @@ class DegradedWorkload:
         role = ", the controller" * (victim == controller)
         self._world.counts["degradations"] += 1
         self._world.note("degrader", f"{self._fault}: broker {victim} of {len(machines)}{role}")
-        degradations = Degradations(self._world, machines, victim)
+        degradations = Degradations(self._world, machines, victim, self._plan.invariants)
         degradations.begin(self._fault)
         return degradations
 

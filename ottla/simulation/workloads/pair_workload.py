@@ -33,7 +33,7 @@ from ottla.simulation.workloads.service_workload import Plan
 from ottla.simulation.workloads.workload import Site
 from ottla.simulation.world import Violation
 
-FIRST: Final = ("steady slow syncs", "hiccups", "slow links", "starved", "full disk")
+FIRST: Final = ("steady slow syncs", "hiccups", "slow links", "starved", "full disk", "bad sectors")
 SECOND: Final = ("crash", "power cut", "restart", "wrong clock")
 PAIRS: Final = tuple(product(FIRST, SECOND))
 
