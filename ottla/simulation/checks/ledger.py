@@ -192,8 +192,12 @@ class Ledger:
         """Compare the ``batches`` of a compacted replica that has caught up with the originals."""
         if not self.is_compacted or not self.is_whole(log):
             return
-        table = Table(each for each in batches if each.header.base_offset < self.committed_end)
-        if difference := table.difference(self.table):
+        # A marker's outcome is final before it is committed. After a restart, compaction may
+        # already have used it, because a snapshot of the producers has only open transactions.
+        committed = [each for each in batches if each.header.base_offset < self.committed_end]
+        markers = [each for each in batches[len(committed) :] if each.header.is_control]
+        expected = Table([*self.committed_batches, *markers]) if markers else self.table
+        if difference := Table([*committed, *markers]).difference(expected):
             raise Violation(
                 "CompactedMeansTheSame",
                 f"in {self.topic_partition} of broker {broker}, up to {self.committed_end}, "
