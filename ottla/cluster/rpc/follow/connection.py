@@ -17,6 +17,7 @@ from typing import Final, NamedTuple, cast
 from ottla.cluster.replication.follow_call import Handle, leave_to_task
 from ottla.cluster.rpc.follow.framing import Framing, FramingError, Headers
 from ottla.model.limits import KIB
+from ottla.runtime.hpack_logs import hide_headers_from_log
 from ottla.runtime.intervals import until_next_beat_s
 
 METHOD: Final = "/ottla.v1.Replication/Follow"
@@ -43,6 +44,7 @@ class Connection(asyncio.Protocol):
     """A connection with one call; a :class:`~ottla.cluster.replication.follow_call.FollowCall`."""
 
     def __init__(self, framing: Framing, patience: Patience) -> None:
+        hide_headers_from_log()
         self.framing: Final = framing
         self.failure = ""
         """Why the connection has ended, unless one of its ends closed it in an orderly way."""

@@ -27,9 +27,6 @@ from typing import Final, TypeAlias
 import hpack
 
 from ottla.model.limits import GRPC_METADATA_BYTES_MAX, KIB, MIB
-from ottla.runtime.hpack_logs import hide_headers_from_log
-
-hide_headers_from_log()
 
 Headers: TypeAlias = Sequence[tuple[str, str]]
 Bytes: TypeAlias = bytes | memoryview
