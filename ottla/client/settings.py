@@ -53,6 +53,11 @@ Serializer = Callable[[Any], bytes | None]
 Deserializer = Callable[[bytes], Any]
 """Converts bytes to an application's value. It is not called for null."""
 
+Acks = Literal["all", -1, 0, 1]
+
+CompressionType = Literal["gzip", "snappy", "lz4", "zstd", "none"]
+"""Editors suggest these, like :data:`Acks`. Both settings also take a ``str`` variable."""
+
 SchemaFormat = Literal["avro", "json", "protobuf", "latest"] | None
 
 OnDeserializationError = Literal["raise", "skip"] | Callable[[DeserializationError], object] | None
@@ -125,8 +130,8 @@ class SchemaOptions(ConnectionOptions, total=False):
 class ProducerOptions(SchemaOptions, total=False):
     """Keyword arguments of a producer; :class:`ProducerSettings` documents them."""
 
-    acks: int | str
-    compression_type: str | None
+    acks: Acks | int | str
+    compression_type: CompressionType | str | None
     linger_ms: float
     batch_size: int
     batch_size_max: int | None
@@ -148,8 +153,8 @@ class ProducerOptions(SchemaOptions, total=False):
     allow_auto_create_topics: bool
 
 
-class ConsumerOptions(SchemaOptions, total=False):
-    """Keyword arguments of a consumer; :class:`ConsumerSettings` documents them."""
+class UntypedConsumerOptions(SchemaOptions, total=False):
+    """The keyword arguments of a consumer from which no types are inferred."""
 
     group_id: str | None
     group_instance_id: str | None
@@ -170,24 +175,34 @@ class ConsumerOptions(SchemaOptions, total=False):
     client_rack: str | None
     key_deserializer: Deserializer | None
     value_deserializer: Deserializer | None
-    key_type: object
-    value_type: object
     on_deserialization_error: OnDeserializationError
     dead_letter_topic: str | None
     allow_auto_create_topics: bool
 
 
-class WorkerOptions(SchemaOptions, total=False):
-    """Keyword arguments of a worker; :class:`WorkerSettings` documents them."""
+class ConsumerOptions(UntypedConsumerOptions, total=False):
+    """Keyword arguments of a consumer; :class:`ConsumerSettings` documents them."""
+
+    key_type: object
+    value_type: object
+
+
+class UntypedWorkerOptions(SchemaOptions, total=False):
+    """The keyword arguments of a worker from which no types are inferred."""
 
     slots: int
     shutdown_timeout_ms: int
     time_limit_ms: int | None
     blocked_timeout_ms: int
-    value_type: object
     value_deserializer: Deserializer | None
     group_id: str | None
     allow_auto_create_topics: bool
+
+
+class WorkerOptions(UntypedWorkerOptions, total=False):
+    """Keyword arguments of a worker; :class:`WorkerSettings` documents them."""
+
+    value_type: object
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -313,13 +328,13 @@ class SchemaSettings(ConnectionSettings):
 class ProducerSettings(SchemaSettings):
     """How records are collected and sent."""
 
-    acks: int | str = "all"
+    acks: Acks | int | str = "all"
     """When a record is acknowledged. ``"all"`` (or -1): when it is committed, that is, synced to
     disk on every in-sync replica. 1: when the leader has appended it. 0: as soon as possible,
     without any guarantee.
     """
 
-    compression_type: str | None = None
+    compression_type: CompressionType | str | None = None
     """``gzip``, ``snappy``, ``lz4`` or ``zstd``. ``None`` or ``none``: no compression."""
 
     linger_ms: float = 5

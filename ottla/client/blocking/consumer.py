@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from functools import partial
 from types import TracebackType
-from typing import Protocol, Unpack
+from typing import TYPE_CHECKING, Any, Protocol, Unpack, overload
 
 from ottla.client.blocking.client import BlockingClient
 from ottla.client.consumer.consumer import Consumer as AsyncioConsumer
@@ -22,8 +22,14 @@ from ottla.client.consumer.delivered import DeliveredToThread
 from ottla.client.consumer.record import ConsumerRecord, OffsetAndTimestamp
 from ottla.client.errors import ClientClosedError, DeserializationError
 from ottla.client.group_offsets import ConsumerGroupMetadata, OffsetAndMetadata
-from ottla.client.settings import BOOTSTRAP_DEFAULT, ConsumerOptions
+from ottla.client.record_types import Generic, Key, Value
+from ottla.client.settings import BOOTSTRAP_DEFAULT, ConsumerOptions, UntypedConsumerOptions
 from ottla.model.ids import TopicPartition
+
+if TYPE_CHECKING:
+    from typing_extensions import TypeForm
+
+    from ottla.client.record_types import Unspecified
 
 _FOR_EVER_MS = 86_400_000
 
@@ -48,7 +54,7 @@ class RebalanceListener(Protocol):
         del partitions  # a body, so that type checkers let it be left as it is
 
 
-class Consumer(BlockingClient):
+class Consumer(BlockingClient, Generic[Key, Value]):
     """Consumes records; :class:`ottla.client.Consumer` describes the guarantees.
 
     Args:
@@ -58,6 +64,54 @@ class Consumer(BlockingClient):
 
     Use it from one thread at a time. Ctrl-C interrupts any wait without losing a record.
     """
+
+    @overload
+    def __init__(
+        self: Consumer[Any, Any],
+        *topics: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        key_type: Unspecified = None,
+        value_type: Unspecified = None,
+        **options: Unpack[UntypedConsumerOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        *topics: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        key_type: TypeForm[Key],
+        value_type: Unspecified = None,
+        **options: Unpack[UntypedConsumerOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        *topics: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        key_type: Unspecified = None,
+        value_type: TypeForm[Value],
+        **options: Unpack[UntypedConsumerOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        *topics: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        key_type: TypeForm[Key],
+        value_type: TypeForm[Value],
+        **options: Unpack[UntypedConsumerOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        *topics: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        **options: Unpack[ConsumerOptions],
+    ) -> None: ...
 
     def __init__(
         self,
@@ -101,7 +155,7 @@ class Consumer(BlockingClient):
 
     # --- Reading ------------------------------------------------------------------------------
 
-    def getone(self) -> ConsumerRecord:
+    def getone(self) -> ConsumerRecord[Key, Value]:
         """Return the next record, waiting for it as long as it takes; raises as getmany."""
         while (record := self._handed.take_one()) is None:
             self._call(self._fetch, timeout_ms=_FOR_EVER_MS, max_records=None)
@@ -109,7 +163,7 @@ class Consumer(BlockingClient):
 
     def getmany(
         self, *, timeout_ms: float = 0, max_records: int | None = None
-    ) -> dict[TopicPartition, list[ConsumerRecord]]:
+    ) -> dict[TopicPartition, list[ConsumerRecord[Key, Value]]]:
         """Return the fetched records by partition, in order. No list in the result is empty.
 
         Waits up to ``timeout_ms`` for the first records, and returns an empty dictionary if there
@@ -121,10 +175,10 @@ class Consumer(BlockingClient):
             taken = self._handed.take(max_records)
         return taken
 
-    def __iter__(self) -> Iterator[ConsumerRecord]:
+    def __iter__(self) -> Iterator[ConsumerRecord[Key, Value]]:
         return self
 
-    def __next__(self) -> ConsumerRecord:
+    def __next__(self) -> ConsumerRecord[Key, Value]:
         """Return the next record; the iteration ends when the consumer is stopped."""
         if self._is_stopped:
             raise StopIteration
@@ -135,7 +189,7 @@ class Consumer(BlockingClient):
                 raise StopIteration from None
             raise
 
-    def batches(self) -> Iterator[list[ConsumerRecord]]:
+    def batches(self) -> Iterator[list[ConsumerRecord[Key, Value]]]:
         """Iterate over non-empty lists of records, each from one partition and in order."""
         while not self._is_stopped:
             # Of one partition at a time: what is not handed out must not count as processed.

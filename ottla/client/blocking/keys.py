@@ -10,16 +10,22 @@ from __future__ import annotations
 import weakref
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
 from functools import partial, wraps
-from typing import Any, Concatenate, ParamSpec, Self, TypeVar, Unpack
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self, TypeVar, Unpack, overload
 
 from ottla.client.blocking.client import connection_attempts
 from ottla.client.errors import DeliveryTimeoutError
 from ottla.client.keys.keys import Keys as AsyncKeys
 from ottla.client.keys.session import KeysSession
-from ottla.client.keys.settings import KeysOptions
+from ottla.client.keys.settings import KeysOptions, UntypedKeysOptions
+from ottla.client.record_types import Generic, Key, Value
 from ottla.client.settings import BOOTSTRAP_DEFAULT
 from ottla.client.sockets.local_client import LocalClient
 from ottla.model.keys import LISTED_KEYS_MAX, unknown_outcome
+
+if TYPE_CHECKING:
+    from typing_extensions import TypeForm
+
+    from ottla.client.record_types import Unspecified
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -56,8 +62,8 @@ class _InCaller(AsyncKeys):
 
 
 def _blocking(
-    method: Callable[Concatenate[AsyncKeys, P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate[Keys, P], T]:
+    method: Callable[Concatenate[AsyncKeys[Key, Value], P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[Keys[Key, Value], P], T]:
     @wraps(method, assigned=("__name__", "__qualname__", "__doc__"))
     def call(self: Keys, /, *arguments: P.args, **options: P.kwargs) -> T:
         try:
@@ -70,12 +76,64 @@ def _blocking(
     return call
 
 
-class Keys:
+class Keys(Generic[Key, Value]):
     """:class:`ottla.client.Keys` with blocking methods, and the same arguments and guarantees.
 
     Any number of threads or greenlets may call it at a time. Ctrl-C interrupts a call and leaves
     the client usable; an interrupted append may be written.
     """
+
+    @overload
+    def __init__(
+        self: Keys[Any, Any],
+        topic: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        *,
+        key_type: Unspecified = None,
+        value_type: Unspecified = None,
+        **options: Unpack[UntypedKeysOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        topic: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        *,
+        key_type: TypeForm[Key],
+        value_type: Unspecified = None,
+        **options: Unpack[UntypedKeysOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        topic: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        *,
+        key_type: Unspecified = None,
+        value_type: TypeForm[Value],
+        **options: Unpack[UntypedKeysOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        topic: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        *,
+        key_type: TypeForm[Key],
+        value_type: TypeForm[Value],
+        **options: Unpack[UntypedKeysOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        topic: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        **options: Unpack[KeysOptions],
+    ) -> None: ...
 
     def __init__(
         self,
@@ -87,19 +145,19 @@ class Keys:
 
     start = _blocking(AsyncKeys.start)
     stop = close = _blocking(AsyncKeys.stop)
-    get = _blocking(AsyncKeys.get)
-    get_many = _blocking(AsyncKeys.get_many)
-    history = _blocking(AsyncKeys.history)
-    wait = _blocking(AsyncKeys.wait)
-    wait_any = _blocking(AsyncKeys.wait_any)
-    list_keys = _blocking(AsyncKeys.list_keys)
+    get = _blocking(AsyncKeys[Key, Value].get)
+    get_many = _blocking(AsyncKeys[Key, Value].get_many)
+    history = _blocking(AsyncKeys[Key, Value].history)
+    wait = _blocking(AsyncKeys[Key, Value].wait)
+    wait_any = _blocking(AsyncKeys[Key, Value].wait_any)
+    list_keys = _blocking(AsyncKeys[Key, Value].list_keys)
     partition_for = _blocking(AsyncKeys.partition_for)
     append = _blocking(AsyncKeys.append)
     put = _blocking(AsyncKeys.put)
     delete = _blocking(AsyncKeys.delete)
     append_many = _blocking(AsyncKeys.append_many)
 
-    def iter_keys(self) -> Iterator[Any]:
+    def iter_keys(self) -> Iterator[Key]:
         """Yield the keys of all pages of :meth:`list_keys`."""
         cursor = None
         while True:

@@ -9,19 +9,25 @@ from __future__ import annotations
 
 import asyncio
 import atexit
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import nullcontext
-from typing import Unpack
+from typing import TYPE_CHECKING, Unpack, overload
 
 from ottla.client import forks, host_process
 from ottla.client.blocking.client import BlockingClient
 from ottla.client.loop_thread import LoopThread
-from ottla.client.settings import BOOTSTRAP_DEFAULT, WorkerOptions
+from ottla.client.settings import BOOTSTRAP_DEFAULT, UntypedWorkerOptions, WorkerOptions
 from ottla.client.worker.handler import JobFunction
+from ottla.client.worker.job import Job
 from ottla.client.worker.signals import WAKE_INTERVAL_S, stop_on_signals
 from ottla.client.worker.worker import Worker as AsyncioWorker
 from ottla.model.errors import InvalidRequestError
 from ottla.runtime.futures import may_go_unretrieved
+
+if TYPE_CHECKING:
+    from typing_extensions import TypeForm
+
+    from ottla.client.record_types import ExactlyObject, Unspecified, Value
 
 
 class Worker(BlockingClient):
@@ -31,6 +37,39 @@ class Worker(BlockingClient):
     :meth:`start` and :meth:`stop`, which run jobs in the background and leave signals alone. A
     worker that is still running when the interpreter exits is stopped.
     """
+
+    @overload
+    def __init__(
+        self,
+        queue: str,
+        function: JobFunction,
+        *,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        value_type: Unspecified | ExactlyObject = None,
+        **options: Unpack[UntypedWorkerOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        queue: str,
+        function: Callable[[Value], object],
+        *,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        value_type: TypeForm[Value],
+        **options: Unpack[UntypedWorkerOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        queue: str,
+        function: Callable[[Value, Job], object],
+        *,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        value_type: TypeForm[Value],
+        **options: Unpack[UntypedWorkerOptions],
+    ) -> None: ...
 
     def __init__(
         self,

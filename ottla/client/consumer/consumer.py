@@ -19,7 +19,7 @@ from collections.abc import AsyncIterator, Awaitable, Coroutine, Generator, Iter
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
 from types import TracebackType
-from typing import Any, Final, Self, Unpack
+from typing import TYPE_CHECKING, Any, Final, Self, Unpack, overload
 
 from ottla.client import forks
 from ottla.client.clock import monotonic_ms
@@ -42,11 +42,13 @@ from ottla.client.group_offsets import (
     stable_offsets,
 )
 from ottla.client.offset_lookup import EARLIEST, LATEST
+from ottla.client.record_types import Generic, Key, Value
 from ottla.client.serialization import deserializer_for
 from ottla.client.settings import (
     BOOTSTRAP_DEFAULT,
     ConsumerOptions,
     ConsumerSettings,
+    UntypedConsumerOptions,
     read_settings,
 )
 from ottla.client.tracing import client_spans
@@ -59,11 +61,16 @@ from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import check_topic_name
 from ottla.runtime.futures import as_coroutine_function, may_go_unretrieved, shield
 
+if TYPE_CHECKING:
+    from typing_extensions import TypeForm
+
+    from ottla.client.record_types import Unspecified
+
 _ENDS_WAIT_MS: Final = 5_000
 """Longer than an election; a partition that is offline must not hold up the others for long."""
 
 
-class Consumer:
+class Consumer(Generic[Key, Value]):
     """Consumes records; :mod:`ottla.client.consumer.consumer` describes its guarantees.
 
     Args:
@@ -80,6 +87,54 @@ class Consumer:
     A consumer belongs to the event loop that runs when it is started. One task at a time should
     read from it.
     """
+
+    @overload
+    def __init__(
+        self: Consumer[Any, Any],
+        *topics: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        key_type: Unspecified = None,
+        value_type: Unspecified = None,
+        **options: Unpack[UntypedConsumerOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        *topics: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        key_type: TypeForm[Key],
+        value_type: Unspecified = None,
+        **options: Unpack[UntypedConsumerOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        *topics: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        key_type: Unspecified = None,
+        value_type: TypeForm[Value],
+        **options: Unpack[UntypedConsumerOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        *topics: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        key_type: TypeForm[Key],
+        value_type: TypeForm[Value],
+        **options: Unpack[UntypedConsumerOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        *topics: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        **options: Unpack[ConsumerOptions],
+    ) -> None: ...
 
     def __init__(
         self,
@@ -172,7 +227,7 @@ class Consumer:
         rebalance listener. If the listener fails, raises :exc:`RebalanceListenerError` after the
         rest of the shutdown.
         """
-        # Not in the coroutine: gather() runs that in a task which cannot see the caller's exception.
+        # Not in the coroutine: gather() runs that in a task, which lacks the caller's exception.
         if not self._is_stopped:
             self.delivered_records.stopping(is_strict=self._settings.strict_auto_commit)
         return self._stop()
@@ -203,7 +258,7 @@ class Consumer:
 
     # --- Reading ------------------------------------------------------------------------------
 
-    async def getone(self) -> ConsumerRecord:
+    async def getone(self) -> ConsumerRecord[Key, Value]:
         """Return the next record, waiting for it as long as it takes.
 
         Raises what :meth:`getmany` raises.
@@ -229,7 +284,7 @@ class Consumer:
 
     async def getmany(
         self, *, timeout_ms: float = 0, max_records: int | None = None
-    ) -> dict[TopicPartition, list[ConsumerRecord]]:
+    ) -> dict[TopicPartition, list[ConsumerRecord[Key, Value]]]:
         """Return the fetched records by partition, in order. No list in the result is empty.
 
         Waits up to ``timeout_ms`` for the first records, and returns an empty dictionary if there
@@ -262,7 +317,7 @@ class Consumer:
 
     async def _take(
         self, fetcher: Fetcher, records_max: int, partitions_max: int | None, deadline_ms: float
-    ) -> dict[TopicPartition, list[ConsumerRecord]]:
+    ) -> dict[TopicPartition, list[ConsumerRecord[Key, Value]]]:
         self.delivered_records.polled()
         while True:
             if fetcher.undecodable:
@@ -287,10 +342,10 @@ class Consumer:
             except TimeoutError:
                 continue
 
-    def __aiter__(self) -> AsyncIterator[ConsumerRecord]:
+    def __aiter__(self) -> AsyncIterator[ConsumerRecord[Key, Value]]:
         return self
 
-    async def __anext__(self) -> ConsumerRecord:
+    async def __anext__(self) -> ConsumerRecord[Key, Value]:
         """Return the next record; the iteration ends when the consumer is stopped."""
         session = self._session
         if session is not None and not session.fetcher.undecodable:
@@ -306,7 +361,7 @@ class Consumer:
                 raise StopAsyncIteration from None
             raise
 
-    async def batches(self) -> AsyncIterator[list[ConsumerRecord]]:
+    async def batches(self) -> AsyncIterator[list[ConsumerRecord[Key, Value]]]:
         """Iterate over non-empty lists of records, each from one partition and in order.
 
         A list has at most ``max_poll_records``. The position is after the last yielded record.

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from ottla.client.record_types import Generic, Key, Value
 from ottla.model.ids import TopicPartition
 from ottla.record.batch import TimestampType
 
 
-class ConsumerRecord(NamedTuple):
+class ConsumerRecord(NamedTuple, Generic[Key, Value]):
     """One record and its position in the log."""
 
     topic: str
@@ -21,10 +22,10 @@ class ConsumerRecord(NamedTuple):
     """Whether the timestamp was set by the producer, or by the broker when it appended the record.
     """
 
-    key: Any
+    key: Key
     """``bytes`` or ``None``, or as ``key_type`` or ``key_deserializer`` specifies."""
 
-    value: Any
+    value: Value
     """``bytes`` or ``None``, or as ``value_type`` or ``value_deserializer`` specifies."""
 
     headers: tuple[tuple[str, bytes | None], ...]

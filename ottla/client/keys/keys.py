@@ -19,16 +19,17 @@ from __future__ import annotations
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from dataclasses import replace
-from typing import Any, Self, TypeAlias, TypeVar, Unpack
+from typing import TYPE_CHECKING, Any, Self, TypeAlias, TypeVar, Unpack, overload
 
 from ottla.client import forks, host_process
 from ottla.client.errors import ClientClosedError, DeserializationError
 from ottla.client.inexact_values import warn_once
 from ottla.client.keys.arguments import checked_list, checked_offset, checked_timeout_s, in_requests
 from ottla.client.keys.session import KeysSession
-from ottla.client.keys.settings import KeysOptions, KeysSettings
+from ottla.client.keys.settings import KeysOptions, KeysSettings, UntypedKeysOptions
 from ottla.client.keys.values import ANY, AnyOffset, Appended, KeyPage, KeyRecord
 from ottla.client.producer.declaring import serialized
+from ottla.client.record_types import Generic, Key, Value
 from ottla.client.schemas.reading import SchemaPendingError, TypedRecords
 from ottla.client.serialization import GivenHeaders, checked_headers, deserializer_for, key_bytes
 from ottla.client.settings import BOOTSTRAP_DEFAULT, read_settings
@@ -50,13 +51,18 @@ from ottla.record.builder import Headers
 from ottla.v1 import keys_pb2 as pb
 from ottla.v1 import types_pb2
 
+if TYPE_CHECKING:
+    from typing_extensions import TypeForm
+
+    from ottla.client.record_types import Unspecified
+
 T = TypeVar("T")
 
 GivenRecord: TypeAlias = tuple[object, object] | tuple[object, object, GivenHeaders]
 Conditions: TypeAlias = Mapping[Any, int | AnyOffset] | Iterable[tuple[object, int | AnyOffset]]
 
 
-class Keys:
+class Keys(Generic[Key, Value]):
     """Reads and writes one topic by key; :mod:`ottla.client.keys.keys` describes its guarantees.
 
     Args:
@@ -71,6 +77,58 @@ class Keys:
 
     It connects at its first use. Any number of tasks of that event loop may call it at a time.
     """
+
+    @overload
+    def __init__(
+        self: Keys[Any, Any],
+        topic: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        *,
+        key_type: Unspecified = None,
+        value_type: Unspecified = None,
+        **options: Unpack[UntypedKeysOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        topic: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        *,
+        key_type: TypeForm[Key],
+        value_type: Unspecified = None,
+        **options: Unpack[UntypedKeysOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        topic: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        *,
+        key_type: Unspecified = None,
+        value_type: TypeForm[Value],
+        **options: Unpack[UntypedKeysOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        topic: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        *,
+        key_type: TypeForm[Key],
+        value_type: TypeForm[Value],
+        **options: Unpack[UntypedKeysOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        topic: str,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        **options: Unpack[KeysOptions],
+    ) -> None: ...
 
     def __init__(
         self,
@@ -125,7 +183,7 @@ class Keys:
 
     # --- Reading ---
 
-    async def get(self, key: object) -> KeyRecord | None:
+    async def get(self, key: object) -> KeyRecord[Key, Value] | None:
         """Return the key's last record, or ``None`` if it was never written, deleted or expired.
 
         Raises:
@@ -136,7 +194,7 @@ class Keys:
         """
         return (await self._get([await self._key(key)]))[0]
 
-    async def get_many(self, keys: Iterable[object]) -> list[KeyRecord | None]:
+    async def get_many(self, keys: Iterable[object]) -> list[KeyRecord[Key, Value] | None]:
         """Return what :meth:`get` would for each key, in order. This is not a snapshot."""
         given = checked_list("keys", keys, "use get for one key")
         return await self._get([await self._key(each) for each in given])
@@ -150,7 +208,7 @@ class Keys:
         newest_first: bool = False,
         limit: int | None = None,
         incarnation: str | None = None,
-    ) -> list[KeyRecord]:
+    ) -> list[KeyRecord[Key, Value]]:
         """Return the key's records between two offsets, which are both excluded.
 
         A deletion has the value ``None``. For the next page, pass the last offset as ``after``, or
@@ -183,7 +241,7 @@ class Keys:
         after: int = ABSENT,
         timeout: float | None = None,  # noqa: ASYNC109 -- the broker waits
         incarnation: str | None = None,
-    ) -> KeyRecord | None:
+    ) -> KeyRecord[Key, Value] | None:
         """Return the key's last record once it is beyond ``after``, or ``None`` once it is deleted.
 
         By default, this waits until the key exists. If ``after`` is the offset of a deletion, it
@@ -202,7 +260,7 @@ class Keys:
         *,
         timeout: float | None = None,  # noqa: ASYNC109 -- the broker waits
         incarnation: str | None = None,
-    ) -> dict[Any, KeyRecord | None]:
+    ) -> dict[Any, KeyRecord[Key, Value] | None]:
         """Like :meth:`wait`, for the first change among keys; a mapping has the ``after`` of each.
 
         Returns the keys that have changed, as far as they fit one response.
@@ -218,7 +276,7 @@ class Keys:
 
     async def list_keys(
         self, *, cursor: str | None = None, limit: int = LISTED_KEYS_DEFAULT
-    ) -> KeyPage:
+    ) -> KeyPage[Key]:
         """Return the first page of the keys that have a value, or the one for a page's ``cursor``.
 
         There is no promised order. A key that exists throughout a listing is in exactly one page,
@@ -237,7 +295,7 @@ class Keys:
             if not (cursor := page.cursor or None) or page.keys:
                 return KeyPage([await self._listed_key(each) for each in page.keys], cursor)
 
-    async def iter_keys(self) -> AsyncIterator[Any]:
+    async def iter_keys(self) -> AsyncIterator[Key]:
         """Yield the keys of all pages of :meth:`list_keys`."""
         cursor = None
         while True:
@@ -455,8 +513,9 @@ class Keys:
         key, value = await self._converted(found.key, _value_in(found), headers, partition, offset)
         return KeyRecord(topic, partition, offset, found.timestamp_ms, key, value, headers, seen)
 
-    async def _listed_key(self, key: bytes) -> object:
-        return (await self._converted(key, None, (), None, ABSENT))[0]
+    async def _listed_key(self, key: bytes) -> Key:
+        listed: Key = (await self._converted(key, None, (), None, ABSENT))[0]
+        return listed
 
     async def _converted(
         self, key: bytes, value: bytes | None, headers: Headers, partition: int | None, offset: int

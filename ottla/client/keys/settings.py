@@ -17,8 +17,8 @@ from ottla.client.settings import (
 )
 
 
-class KeysOptions(SchemaOptions, total=False):
-    """Keyword arguments of ``Keys``."""
+class UntypedKeysOptions(SchemaOptions, total=False):
+    """The keyword arguments of ``Keys`` from which no types are inferred."""
 
     key_serializer: Serializer | None
     value_serializer: Serializer | None
@@ -29,6 +29,11 @@ class KeysOptions(SchemaOptions, total=False):
     plain_keys: bool | None
     key_deserializer: Deserializer | None
     value_deserializer: Deserializer | None
+
+
+class KeysOptions(UntypedKeysOptions, total=False):
+    """Keyword arguments of ``Keys``."""
+
     key_type: object
     value_type: object
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any, Final
+from typing import Final
+
+from ottla.client.record_types import Generic, Key, Value
 
 
 class AnyOffset(Enum):
@@ -21,16 +23,16 @@ ANY: Final = AnyOffset.ANY
 
 
 @dataclass(frozen=True, slots=True)
-class KeyRecord:
+class KeyRecord(Generic[Key, Value]):
     """One record of a key."""
 
     topic: str
     partition: int
     offset: int
     timestamp_ms: int
-    key: Any
+    key: Key
     """``bytes``, or as ``key_type`` or ``key_deserializer`` specifies."""
-    value: Any
+    value: Value
     """``bytes``, or as ``value_type`` or ``value_deserializer`` specifies; ``None``: a deletion."""
     headers: tuple[tuple[str, bytes | None], ...]
     incarnation: str
@@ -38,10 +40,10 @@ class KeyRecord:
 
 
 @dataclass(frozen=True, slots=True)
-class KeyPage:
+class KeyPage(Generic[Key]):
     """Some of a topic's current keys."""
 
-    keys: list[Any]
+    keys: list[Key]
     """``bytes``, or as ``key_type`` or ``key_deserializer`` specifies."""
     cursor: str | None
     """Pass it for the next page, at any time and in any process; ``None`` after the last page."""

@@ -15,21 +15,33 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import nullcontext, suppress
 from types import TracebackType
-from typing import Self, Unpack
+from typing import TYPE_CHECKING, Self, Unpack, overload
 
 from ottla.client import forks, host_process
 from ottla.client.errors import ClientClosedError
-from ottla.client.settings import BOOTSTRAP_DEFAULT, WorkerOptions, WorkerSettings, read_settings
+from ottla.client.settings import (
+    BOOTSTRAP_DEFAULT,
+    UntypedWorkerOptions,
+    WorkerOptions,
+    WorkerSettings,
+    read_settings,
+)
 from ottla.client.worker.dispatcher import Dispatcher
 from ottla.client.worker.handler import Handler, JobFunction
+from ottla.client.worker.job import Job
 from ottla.client.worker.signals import WAKE_INTERVAL_S, stop_on_signals
 from ottla.client.worker.slots import current_slots
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.topic_names import check_topic_name
 from ottla.runtime.futures import may_go_unretrieved, shield
+
+if TYPE_CHECKING:
+    from typing_extensions import TypeForm
+
+    from ottla.client.record_types import ExactlyObject, Unspecified, Value
 
 _log = logging.getLogger(__name__)
 
@@ -53,6 +65,39 @@ class Worker:
     Use :meth:`run` in a program that is only a worker. Inside another program, use ``async with``,
     or :meth:`start` and :meth:`stop`, which leave signals alone.
     """
+
+    @overload
+    def __init__(
+        self,
+        queue: str,
+        function: JobFunction,
+        *,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        value_type: Unspecified | ExactlyObject = None,
+        **options: Unpack[UntypedWorkerOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        queue: str,
+        function: Callable[[Value], object],
+        *,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        value_type: TypeForm[Value],
+        **options: Unpack[UntypedWorkerOptions],
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self,
+        queue: str,
+        function: Callable[[Value, Job], object],
+        *,
+        bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
+        value_type: TypeForm[Value],
+        **options: Unpack[UntypedWorkerOptions],
+    ) -> None: ...
 
     def __init__(
         self,
