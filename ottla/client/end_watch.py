@@ -6,6 +6,8 @@ a cursor with a conditional write, and another takes over if it stops advancing.
 handled at least once, and normally once.
 
 A letter that is already resolved is skipped: it runs again, or its discarder has reported it.
+
+Once all cursors are at their ends, the thread waits at the brokers (``end_wait``).
 """
 
 from __future__ import annotations
@@ -22,12 +24,14 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from ottla.client.admin.dead_letters import DeadLetter, ending_of, letters_at
+from ottla.client.admin.job_ends import Ended
 from ottla.client.admin.letter_topic import LetterTopic, read_state
 from ottla.client.admin.logs import Logs, describe_existing
 from ottla.client.admin.offset_sets import OffsetSet, Span
 from ottla.client.admin.queue_creation import DEAD_LETTER_PREFIX, DEAD_LETTER_TOPIC, own_configs
-from ottla.client.admin.session import AdminSession
+from ottla.client.admin.session import AdminSession, session_of
 from ottla.client.admin.share_groups import ShareGroupAdmin
+from ottla.client.end_wait import LetterEnds, wait_for_ends
 from ottla.client.keys.values import KeyRecord
 from ottla.client.result_records import (
     ENDS_KEY,
@@ -40,6 +44,7 @@ from ottla.client.result_records import (
     ends_key,
 )
 from ottla.client.result_sweep import sweep
+from ottla.client.result_topic import ResultTopic
 from ottla.client.results import ResultStore, is_outage
 from ottla.client.settings import BOOTSTRAP_DEFAULT, ProducerSettings, read_settings
 from ottla.client.sockets.local_client import LocalClient
@@ -47,21 +52,24 @@ from ottla.model.administration import ConfigResource
 from ottla.model.errors import (
     ConflictError,
     GroupAuthorizationError,
+    MessageTooLargeError,
     OttlaError,
     TopicAuthorizationError,
 )
+from ottla.model.ids import TopicPartition
 from ottla.model.keys import ABSENT
 from ottla.model.limits import MIB
 
 _log = logging.getLogger("ottla.client.results")
 
 POLL_INTERVAL_S: Final = 2
+"""The least time between two looks for ends, unless the first has found work."""
 
 CLAIM_S: Final = 20
 """A worker saves its cursor after a quarter of this time."""
 
 ATTEMPTS_MAX: Final = 5
-"""An end is skipped after this many, because its error callback may kill every worker."""
+"""After this many, an end only gets its result: its error callback may kill every worker."""
 
 _ENDS_AT_ONCE: Final = 100
 _LETTER_BYTES_AT_ONCE: Final = 8 * MIB
@@ -78,8 +86,16 @@ expired cursor may have covered."""
 
 _STOP_TIMEOUT_S: Final = 2
 
-_Batch = tuple[list[tuple[int, JobEnd]], int]
-"""Ends with their offsets, and the offset after them."""
+
+class _Found(NamedTuple):
+    offset: int
+    end: JobEnd
+    address: ResultAddress | None = None
+    """Of a result that may still be unfinished."""
+
+
+_Batch = tuple[list[_Found], int]
+"""Ends, and the offset after them."""
 
 
 class _Source(NamedTuple):
@@ -120,7 +136,10 @@ class EndWatch:
         self._accepts = accepts
         self._is_needed = is_needed
         settings = read_settings(ProducerSettings, BOOTSTRAP_DEFAULT, options)
-        self._letters = LocalClient(partial(_Letters, settings))
+        self._letters = LocalClient(partial(_Letters, settings, store.new_client))
+        self._letter_ends: LetterEnds | None = None
+        self._report_ends: dict[bytes, int] | None = None
+        """Like ``_letter_ends``, it is set while everything before those ends is handled."""
         self._began_s = time.monotonic()
         self._due_s: dict[Callable[[], bool], float] = {}
         self._stopping = threading.Event()
@@ -139,30 +158,49 @@ class EndWatch:
 
     def handle_letters(self) -> bool:
         """Handle some dead letters, and return whether there were any."""
-        found = self._letters.call(_Letters.ends, self._queues())
-        return self._work_on(
+        self._letter_ends = None
+        found, ends = self._letters.call(_Letters.ends, self._queues())
+        has_worked, is_done = self._work_on(
             _Source(cursor_key(f"{topic.group}:{number}"), topic_id, end_offset, read)
             for topic, topic_id, number, end_offset in found
             for read in [partial(self._read_letters, topic, number, end_offset)]
         )
+        self._letter_ends = ends if is_done else None
+        return has_worked
 
     def handle_reports(self) -> bool:
         """Handle some ends that clients have reported, and return whether there were any."""
-        found = self._store.get_many([ENDS_KEY, *map(ends_key, self._queues())])
-        return self._work_on(
+        self._report_ends = None
+        keys = [ENDS_KEY, *map(ends_key, self._queues())]
+        found = self._store.get_many(keys)
+        has_worked, is_done = self._work_on(
             _Source(cursor_key(key), "", last.offset + 1, partial(self._read_reports, last))
             for key, last in found.items()
         )
+        if is_done:
+            self._report_ends = {key: found[key].offset if key in found else ABSENT for key in keys}
+        return has_worked
 
     def _run(self) -> None:
         sweep_s = min(
             max(self._store.lifetime_max_s / 10, _SWEEP_INTERVAL_MIN_S), _SWEEP_INTERVAL_MAX_S
         )
         while not self._stopping.is_set():
+            queues = set(self._queues())
             self._if_due(self.handle_letters, POLL_INTERVAL_S, "dead letters get no result")
             self._if_due(self.handle_reports, POLL_INTERVAL_S, "cancelled jobs strand their chords")
             self._if_due(self._sweep, sweep_s, "expired results stay for their topic's retention")
             self._stopping.wait(max(0, min(self._due_s.values()) - time.monotonic()))
+            self._wait_while_idle(queues)
+
+    def _wait_while_idle(self, queues: set[str]) -> None:
+        def is_over() -> bool:
+            is_sweep_due = time.monotonic() >= self._due_s.get(self._sweep, 0)
+            return self._stopping.is_set() or is_sweep_due or set(self._queues()) != queues
+
+        if self._letter_ends is not None and self._report_ends is not None and not is_over():
+            with suppress(OttlaError):  # the next look reports it
+                self._letters.call(_Letters.wait, self._letter_ends, self._report_ends, is_over)
 
     def _sweep(self) -> bool:
         return not math.isinf(self._store.lifetime_max_s) and sweep(self._store, self._is_needed)
@@ -181,10 +219,12 @@ class EndWatch:
             _log.exception("%s until this error ends", consequence)
         self._due_s[work] = time.monotonic() + pause_s
 
-    def _work_on(self, given: Iterable[_Source]) -> bool:
+    def _work_on(self, given: Iterable[_Source]) -> tuple[bool, bool]:
+        """Return whether this worker has advanced a cursor, and whether all were at their ends."""
+        has_worked, is_done = False, True
         if not (sources := list(given)):
-            return False
-        records, has_worked = self._store.get_many([each.cursor_key for each in sources]), False
+            return has_worked, is_done
+        records = self._store.get_many([each.cursor_key for each in sources])
         for source in sources:
             record = records.get(source.cursor_key)
             cursor = cursor_in(record)
@@ -193,10 +233,11 @@ class EndWatch:
                 cursor = Cursor(0, source.topic_id, int(began_ms))
             idle_ms = self._store.now_ms() - record.timestamp_ms if record else math.inf
             is_claimed = cursor.attempts and idle_ms < self._claim_s * 1000
+            is_done &= cursor.offset == source.end_offset
             if not is_claimed and cursor.offset != source.end_offset:
                 with suppress(ConflictError):
                     has_worked |= self._advance(source, cursor, record.offset if record else ABSENT)
-        return has_worked
+        return has_worked, is_done
 
     def _advance(self, source: _Source, cursor: Cursor, version: int) -> bool:
         def save(offset: int, attempts: int) -> int:
@@ -209,13 +250,13 @@ class EndWatch:
         if next_offset == cursor.offset:
             return False
         if cursor.attempts and ends:  # one at a time, so that only the culprit is skipped
-            ends, next_offset = ends[:1], ends[0][0] + 1
+            ends, next_offset = ends[:1], ends[0].offset + 1
             if cursor.attempts >= ATTEMPTS_MAX:
-                _log.error("a job of queue %s keeps failing to get its result", ends.pop()[1].queue)
+                self._give_up(ends.pop())
         if ends:
             version = save(cursor.offset, cursor.attempts + 1)
         deadline_s = time.monotonic() + CLAIM_S / 4
-        for offset, end in ends:
+        for offset, end, _ in ends:
             if time.monotonic() > deadline_s or self._stopping.is_set():
                 next_offset = offset
                 break
@@ -226,36 +267,54 @@ class EndWatch:
         save(next_offset, 0)
         return True
 
+    def _give_up(self, found: _Found) -> None:
+        """Store only the job's own result, which runs no code of the application."""
+        address = found.address
+        if address is not None and address.key and address.topic == self._store.topic:
+            with suppress(MessageTooLargeError):
+                self._store.end(Ended(address, found.end))
+        _log.error(
+            "handling an ended job of queue %s has failed %d times, so its error callbacks are "
+            "skipped, and the tasks that wait for it may stay unfinished",
+            *(found.end.queue, ATTEMPTS_MAX),
+        )
+
     def _read_reports(self, last: KeyRecord, cursor: Cursor) -> _Batch:
         if (offset := cursor.offset) > last.offset:  # another worker has been faster
             return [], offset
         records = self._store.history(last, offset - 1 if offset else None, _ENDS_AT_ONCE)
-        ends = [(each.offset, msgspec.msgpack.decode(each.value, type=JobEnd)) for each in records]
+        ends = [_Found(it.offset, msgspec.msgpack.decode(it.value, type=JobEnd)) for it in records]
         return ends, (records[-1] if records else last).offset + 1
 
     def _read_letters(self, topic: LetterTopic, number: int, end: int, cursor: Cursor) -> _Batch:
         letters, next_offset = self._letters.call(_Letters.read, topic, number, cursor.offset, end)
         ends = []
         for at, letter in letters:
-            is_addressed = ResultAddress.of(letter.headers) is not None
-            age_max_ms = UNLIMITED_RECORDS_KEPT_MS if is_addressed else _UNADDRESSED_AGE_MAX_MS
+            address = ResultAddress.of(letter.headers)
+            age_max_ms = UNLIMITED_RECORDS_KEPT_MS if address else _UNADDRESSED_AGE_MAX_MS
             if letter.value and letter.timestamp_ms > cursor.since_ms - age_max_ms:
-                ending = ending_of(letter)
-                ends.append((at, JobEnd(topic.group, letter.value, ending, letter.timestamp_ms)))
+                job = JobEnd(topic.group, letter.value, ending_of(letter), letter.timestamp_ms)
+                ends.append(_Found(at, job, address))
         return ends, next_offset
 
 
 class _Letters:
-    """Reads dead letters. It belongs to the running event loop."""
+    """Reads dead letters, and waits for ends. It belongs to the running event loop."""
 
-    def __init__(self, settings: ProducerSettings) -> None:
+    def __init__(self, settings: ProducerSettings, results: Callable[[], ResultTopic]) -> None:
+        self._results = results()
         self._settings = settings
         self._admin = ShareGroupAdmin()
         self._topics: dict[str, LetterTopic] = {}
         self._read_s = time.monotonic()
 
-    async def ends(self, queues: Collection[str]) -> list[tuple[LetterTopic, str, int, int]]:
-        """Return topic, topic id, number and end offset of each partition that has had letters."""
+    async def ends(
+        self, queues: Collection[str]
+    ) -> tuple[list[tuple[LetterTopic, str, int, int]], LetterEnds | None]:
+        """Return topic, topic id, number and end offset of each partition that has had letters.
+
+        Also return where to wait for more, unless a partition is unavailable.
+        """
         admin = await self._connected()
         if time.monotonic() > self._read_s + _SETTINGS_INTERVAL_S:
             self._topics, self._read_s = {}, time.monotonic()
@@ -273,12 +332,28 @@ class _Letters:
         for error in logs.errors.values():
             if isinstance(error, TopicAuthorizationError):
                 _warn_once(f"dead letters get no result: {error}")
-        return [
+        leaders = {
+            TopicPartition(topic.name, number): each.leader
+            for topic in described
+            for number, each in enumerate(topic.partitions)
+        }
+        missing = {each.name for each in wanted} - ids.keys()
+        ends = LetterEnds({each: bounds[each].stop for each in bounds}, leaders, missing)
+        is_complete = all(isinstance(it, TopicAuthorizationError) for it in logs.errors.values())
+        found = [
             (topic, ids[topic.name], partition.partition, offsets.stop)
             for topic in wanted
             for partition, offsets in bounds.items()
             if partition.topic == topic.name and offsets
         ]
+        return found, ends if is_complete else None
+
+    async def wait(
+        self, letters: LetterEnds, reports: Mapping[bytes, int], is_over: Callable[[], bool]
+    ) -> None:
+        """See :func:`~ottla.client.end_wait.wait_for_ends`."""
+        session = session_of(await self._connected())
+        await wait_for_ends(session, letters, self._results, reports, is_over)
 
     async def read(
         self, topic: LetterTopic, number: int, offset: int, end_offset: int

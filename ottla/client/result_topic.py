@@ -58,7 +58,7 @@ class ResultTopic:
         options = connection_options(settings)
         options["request_timeout_ms"] = timeout_ms
         self._keys = Keys(name, settings.bootstrap_servers, **options)
-        self._name = name
+        self.name = name
         self._settings = settings
         self._may_create = may_create
         self._ensured_ms: float = RETENTION_MIN_MS
@@ -126,7 +126,7 @@ class ResultTopic:
                     await asyncio.sleep(delay_s)
         reason = f" ({cause})" if cause else ""
         raise RequestTimedOutError(
-            f"the results in topic {self._name} were unavailable for {timeout_ms / 1000:.0f} s"
+            f"the results in topic {self.name} were unavailable for {timeout_ms / 1000:.0f} s"
             f"{with_remedy(str(reason), 'check that the brokers are running')}"
         ) from cause
 
@@ -155,7 +155,7 @@ class ResultTopic:
             await ensure_topic(admin, topic, may_create=True)
 
     async def _may_alter(self, admin: TopicAdmin) -> bool:
-        changes = {ConfigResource.topic(self._name): [ConfigChange("retention.ms", "-1")]}
+        changes = {ConfigResource.topic(self.name): [ConfigChange("retention.ms", "-1")]}
         try:
             with suppress(UnknownTopicOrPartitionError):
                 await admin.describe_configs(list(changes))
@@ -166,7 +166,7 @@ class ResultTopic:
         return True
 
     async def _extend(self, admin: TopicAdmin, retention_ms: float) -> None:
-        resource, text = ConfigResource.topic(self._name), _retention_text(retention_ms)
+        resource, text = ConfigResource.topic(self.name), _retention_text(retention_ms)
         is_too_short = retention_ms > UNLIMITED_RECORDS_KEPT_MS  # as far as is known
         try:
             (entry,) = (await admin.describe_configs([resource], keys=["retention.ms"]))[resource]
@@ -178,7 +178,7 @@ class ResultTopic:
                 _log.warning(
                     "results and chords expire early unless topic %s has retention.ms=%s, which "
                     "this user cannot ensure: %s",
-                    *(self._name, text, error),
+                    *(self.name, text, error),
                 )
 
     def _new(self, retention_ms: float) -> NewTopic:
@@ -189,7 +189,7 @@ class ResultTopic:
             "segment.ms": str(int(min(DAY_MS, retention_ms / 4))),
             "max.message.bytes": str(_RECORD_BYTES_MAX),
         }
-        return NewTopic(self._name, 1, configs=configs)
+        return NewTopic(self.name, 1, configs=configs)
 
 
 def _retention_text(retention_ms: float) -> str:

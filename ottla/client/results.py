@@ -20,6 +20,7 @@ from functools import partial
 from itertools import islice, takewhile
 from typing import Any, Final, TypeVar
 
+from ottla.client.admin.job_ends import Ended, end_results
 from ottla.client.admin.topics import TopicAdmin
 from ottla.client.errors import DeliveryTimeoutError
 from ottla.client.keys.keys import Keys
@@ -106,7 +107,9 @@ class ResultStore:
         self.lifetime_max_s = lifetime_max_s
         self._settings = settings = read_settings(ProducerSettings, BOOTSTRAP_DEFAULT, options)
         create = partial(ResultTopic, topic, settings, settings.delivery_timeout_ms)
-        self._local = LocalClient(partial(create, may_create=settings.allow_auto_create_topics))
+        self.new_client = partial(create, may_create=settings.allow_auto_create_topics)
+        """Returns a client of the topic for the running event loop."""
+        self._local = LocalClient(self.new_client)
         self._clock_error_ms = 0
         self._unfinished: OrderedDict[bytes, int] = OrderedDict()
 
@@ -229,6 +232,12 @@ class ResultStore:
                     self._unfinished.popitem(last=False)
 
         self._write(write, lifetime_s)
+
+    def end(self, ended: Ended) -> None:
+        """Make a job's result final without its framework, as a client that cancels it does."""
+        left = {ended.address.key.encode(): ended}
+        kept_s = min(self.lifetime_max_s, UNLIMITED_RECORDS_KEPT_MS / 1000)
+        self._write(lambda client: end_results(left, int(self.now_ms()), client), kept_s)
 
     def renew(self, record: KeyRecord, lifetime_s: float) -> None:
         """Write a record again with another lifetime. Raises ``ConflictError`` if it is old."""

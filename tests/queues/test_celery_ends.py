@@ -10,7 +10,7 @@ from ottla.celery._internal.ends import watch_for
 from ottla.celery._internal.worker_hooks import _task_starts
 from ottla.client import TopicPartition
 from ottla.client.blocking import Admin, Producer
-from ottla.client.end_watch import ATTEMPTS_MAX
+from ottla.client.end_watch import ATTEMPTS_MAX, EndWatch
 from ottla.client.result_records import ResultAddress
 from ottla.client.result_sweep import sweep
 from tests.commands import run_ottla
@@ -260,6 +260,23 @@ def test_end_is_taken_over_from_a_killed_worker_unless_it_kills_each_one(shop):
 
     assert shop.errors == [results[1].id]
     assert list(map(shop.state, results)) == ["FAILURE"] * 2
+
+
+def test_dead_letter_gets_its_result_although_every_attempt_to_handle_it_fails(shop):
+    def kill(_end):
+        raise KilledError
+
+    result, options = shop.step.delay(), {"bootstrap_servers": shop.address}
+    shop.reject(shop.take())
+    shop.watch = EndWatch(shop.app.backend.store, options, lambda: [shop.queue], kill, claim_s=0)
+    for _ in range(ATTEMPTS_MAX):
+        with pytest.raises(KilledError):
+            shop.handle_ends()
+    assert shop.state(result) == "PENDING"
+    shop.handle_ends()
+
+    with pytest.raises(exceptions.TaskError, match="dead letter after attempt 1"):
+        result.get(0)
 
 
 SHAPES = {

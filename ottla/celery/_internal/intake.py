@@ -38,7 +38,7 @@ _TICK_S: Final = 0.1
 """How often locks are checked. A surplus record is returned at its second tick."""
 
 _DISCOVERY_S: Final = 1
-"""How often the brokers are asked for priority steps that senders have created."""
+"""The least time between two looks for priority steps that senders have created."""
 
 _PATIENCE_S: Final = 5
 """How long a better source that is unavailable, or delivers nothing, may block the others."""
@@ -106,6 +106,7 @@ class Intake:
         self._tasks = ClientTasks("relay", self._failed)
         self._tasks.spawn(self._dispatch())
         self._tasks.spawn(self._watch())
+        self._tasks.spawn(self._discover_steps())
 
     def consume(self, queue: str) -> None:
         """Start or resume to take a queue's tasks."""
@@ -179,20 +180,29 @@ class Intake:
         first = await topics.of_queue(queue)
         await self._add_sources(queue, await topics.existing(queue) | {0: first})
         self._tasks.spawn(watch_former_name(self._operations.settings, queue, first))
-        if len(self._operations.layout.steps) > 1:
-            self._tasks.spawn(self._discover_steps(queue))
 
-    async def _discover_steps(self, queue: str) -> None:
-        while sum(each.queue == queue for each in self._sources) < len(
-            self._operations.layout.steps
-        ):
+    async def _discover_steps(self) -> None:
+        """Add the priority steps that senders create. One watch covers all queues."""
+        while True:
             await asyncio.sleep(_DISCOVERY_S)
-            found: dict[int, str] = {}
-            with suppress(OttlaError):  # the consumers report an unavailable cluster
-                found = (
-                    await self._operations.topics.existing(queue) if queue in self._active else {}
-                )
-            await self._add_sources(queue, found)
+            if not (missing := self._missing_steps()):
+                continue
+            topics = self._operations.topics
+            creation = self._tasks.spawn(topics.wait_for_any(missing))
+            while not creation.done() and missing == self._missing_steps():
+                await asyncio.wait([creation], timeout=_DISCOVERY_S)
+            creation.cancel()
+            for queue in {queue for queue, _ in self._missing_steps()}:
+                found: dict[int, str] = {}
+                with suppress(OttlaError):  # the consumers report an unavailable cluster
+                    found = await topics.existing(queue)
+                await self._add_sources(queue, found)
+
+    def _missing_steps(self) -> set[tuple[str, int]]:
+        """Return the steps without a source, of the queues that are open and consumed."""
+        present = {(each.queue, each.step) for each in self._sources}
+        queues = (queue for queue in self._active if (queue, 0) in present)
+        return set(itertools.product(queues, self._operations.layout.steps)) - present
 
     async def _add_sources(self, queue: str, topics: dict[int, str]) -> None:
         settings = self._operations.settings

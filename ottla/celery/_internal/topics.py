@@ -10,8 +10,10 @@ from uuid import UUID
 
 from ottla.celery._internal.names import Layout, Stream
 from ottla.celery._internal.options import warn_once
+from ottla.client.admin.cluster import wait_for_any_topic
 from ottla.client.admin.logs import describe_existing
 from ottla.client.admin.queue_creation import ensure_queue, own_configs
+from ottla.client.admin.session import session_of
 from ottla.client.admin.share_groups import QueuePartition, ShareGroupAdmin, describe_delivery
 from ottla.client.admin.topic_creation import ensure_topic
 from ottla.client.admin.values import NewTopic
@@ -23,6 +25,7 @@ from ottla.model.errors import (
     GroupAuthorizationError,
     InvalidTopicError,
     LeaderNotAvailableError,
+    OttlaError,
     TopicAuthorizationError,
     UnknownTopicOrPartitionError,
 )
@@ -30,6 +33,9 @@ from ottla.model.ids import TopicPartition
 from ottla.model.limits import BATCH_BYTES_MAX
 
 DENIED: Final = (ClusterAuthorizationError, GroupAuthorizationError, TopicAuthorizationError)
+
+_WAIT_MAX_S: Final = 60
+"""A watch need not report a topic that becomes visible because the user gains a right."""
 
 _SIZE_LIMIT: Final = "max.message.bytes"
 _QUEUE_CONFIGS: Final = {_SIZE_LIMIT: str(BATCH_BYTES_MAX)}
@@ -70,6 +76,13 @@ class Topics:
         found = await describe_existing(self._admin, [name for _, name in wanted])
         names = {topic.name for topic in found}
         return {step: name for step, name in reversed(wanted) if name in names}
+
+    async def wait_for_any(self, steps: Iterable[tuple[str, int]]) -> None:
+        """Return when one of these queues' priority steps may exist."""
+        names = {name for queue, step in steps for name in self._layout.topics(queue, step)}
+        with suppress(OttlaError, TimeoutError):
+            async with asyncio.timeout(_WAIT_MAX_S):
+                await wait_for_any_topic(session_of(self._admin), names)
 
     async def partitions(self, topics: Iterable[str]) -> list[QueuePartition]:
         """Return the delivery state of queues; raise unless it is complete."""

@@ -77,7 +77,9 @@ async def despite_outage(call: Callable[[], Awaitable[None]]) -> None:
         await asyncio.sleep(_REPEAT_DELAY_S)
 
 
-class _Ended(NamedTuple):
+class Ended(NamedTuple):
+    """A job's end, with the address of its result."""
+
     address: ResultAddress
     end: JobEnd
 
@@ -89,7 +91,7 @@ class EndReporter:
         self.has_failed = False
         self._session = session
         self._topics: dict[str, ResultTopic] = {}
-        self._waiting: list[_Ended] = []
+        self._waiting: list[Ended] = []
         self._size_bytes = 0
 
     async def __aenter__(self) -> Self:
@@ -110,11 +112,11 @@ class EndReporter:
         if self._size_bytes + len(value) > _BYTES_AT_ONCE or len(self._waiting) >= _JOBS_AT_ONCE:
             await self.flush()
         self._size_bytes += len(value)
-        self._waiting.append(_Ended(address, JobEnd(queue, value, ending, 0)))
+        self._waiting.append(Ended(address, JobEnd(queue, value, ending, 0)))
 
     async def flush(self) -> None:
         """Write what was added."""
-        by_topic: dict[str, list[_Ended]] = defaultdict(list)
+        by_topic: dict[str, list[Ended]] = defaultdict(list)
         for each in self._waiting:
             by_topic[each.address.topic].append(each)
         self._waiting, self._size_bytes = [], 0
@@ -124,13 +126,13 @@ class EndReporter:
             except OttlaError as error:
                 self._failed(name, error)
 
-    async def _write(self, topic: ResultTopic, ended: Sequence[_Ended]) -> None:
+    async def _write(self, topic: ResultTopic, ended: Sequence[Ended]) -> None:
         now_ms = await self._session.metadata.brokers_time_ms()
         write = partial(topic.write, timeout_ms=self._session.settings.request_timeout_ms)
         if keyed := {each.address.key.encode(): each for each in ended if each.address.key}:
             longest_ms = max(each.address.lifetime_ms or math.inf for each in keyed.values())
             kept_ms = min(longest_ms, UNLIMITED_RECORDS_KEPT_MS)  # a job's header is not trusted
-            await write(partial(_end_results, keyed, now_ms), kept_ms=kept_ms)
+            await write(partial(end_results, keyed, now_ms), kept_ms=kept_ms)
         if ends := [
             msgspec.structs.replace(end, timestamp_ms=now_ms) for _, end in ended if end.value
         ]:
@@ -161,8 +163,11 @@ class EndReporter:
         _log.warning("ended tasks keep an unfinished result in topic %s: %s", topic, error)
 
 
-async def _end_results(left: dict[bytes, _Ended], now_ms: int, keys: Keys) -> None:
-    """Remove from ``left`` what is done. Only a worker's write causes a repetition."""
+async def end_results(left: dict[bytes, Ended], now_ms: int, keys: Keys) -> None:
+    """End the results that are unfinished, and remove from ``left`` what is done.
+
+    Only a worker's write causes a repetition.
+    """
     while left:
         records: list[tuple[bytes, bytes, list[tuple[str, bytes]]]] = []
         offsets, size_bytes = {}, 0
