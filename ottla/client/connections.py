@@ -11,11 +11,13 @@ Channels are grpcio's, except where its threads cannot work (:mod:`ottla.client.
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import re
 import ssl
 import time
-from contextlib import suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
@@ -53,6 +55,29 @@ RECONNECT_BACKOFF_MAX_MS: Final = 300
 SUSPECTED_CONNECT_TIMEOUT_MS: Final = PING_INTERVAL_MS + PING_TIMEOUT_MS
 """A broker that takes longer to accept another connection hangs, and its link is not to blame."""
 
+_PINGS: Final = (
+    ("grpc.keepalive_time_ms", PING_INTERVAL_MS),
+    ("grpc.keepalive_timeout_ms", PING_TIMEOUT_MS),
+    ("grpc.http2.ping_timeout_ms", ANY_PING_TIMEOUT_MS),
+    ("grpc.http2.max_pings_without_data", 0),
+)
+
+_RETRIES: Final = {
+    "name": [{}],  # all methods
+    "waitForReady": True,
+    "retryPolicy": {
+        "maxAttempts": 5,  # gRPC's maximum
+        "initialBackoff": "0.2s",
+        "maxBackoff": "0.2s",
+        "backoffMultiplier": 1,
+        "retryableStatusCodes": ["UNAVAILABLE", "INTERNAL"],
+    },
+}
+_UNPINGED: Final = (
+    ("grpc.http2.bdp_probe", 0),  # it pings too
+    ("grpc.service_config", json.dumps({"methodConfig": [_RETRIES]})),
+)
+
 _FITS_USER_AGENT: Final = re.compile(r"[ -'*-~]*")
 """A client id of printable ASCII without parentheses is a comment in the user agent, which costs
 nothing per call. Any other is metadata of its own."""
@@ -89,10 +114,6 @@ class Connections:
             ("grpc.max_reconnect_backoff_ms", RECONNECT_BACKOFF_MAX_MS),
             # A restarted pod has a new address; gRPC would look its name up again only after 30 s.
             ("grpc.dns_min_time_between_resolutions_ms", RECONNECT_BACKOFF_MAX_MS),
-            ("grpc.keepalive_time_ms", PING_INTERVAL_MS),
-            ("grpc.keepalive_timeout_ms", PING_TIMEOUT_MS),
-            ("grpc.http2.ping_timeout_ms", ANY_PING_TIMEOUT_MS),
-            ("grpc.http2.max_pings_without_data", 0),
             # Otherwise clients of one process share sockets, and one's failures delay another.
             ("grpc.use_local_subchannel_pool", 1),
             ("grpc.primary_user_agent", self._user_agent),
@@ -128,6 +149,31 @@ class Connections:
             connection = self._by_address[address] = self._open(address)
         return connection
 
+    @asynccontextmanager
+    async def unpinged(self, address: Address) -> AsyncIterator[BrokerConnection]:
+        """Wait for a new connection that outlasts silence, and on which gRPC repeats broken calls.
+
+        Without grpcio, this is the ordinary connection.
+        """
+        if self._uses_sockets:
+            yield self.to(address)
+            return
+        from ottla.client.grpcio_channel import UnprovenChannel  # noqa: PLC0415 -- loads grpcio
+
+        channel = UnprovenChannel(
+            address,
+            partial(self._channel, address, own_options=_UNPINGED),
+            tls=self.tls,
+            identity=self.identity,
+            client_id=self._client_id,
+            authorization=self._authorization,
+        )
+        try:
+            await channel.connect()
+            yield BrokerConnection(address, channel)
+        finally:
+            await channel.close()
+
     async def authorize(self) -> None:
         """Have ready what says who the client is. To be called before the first call."""
         if self._authorization is not None:
@@ -147,12 +193,16 @@ class Connections:
         return not self._uses_sockets and slow_links.is_suspected(address)
 
     def _channel(
-        self, address: Address, credentials: grpc.ChannelCredentials | None
+        self,
+        address: Address,
+        credentials: grpc.ChannelCredentials | None,
+        own_options: tuple[tuple[str, int | str], ...] = _PINGS,
     ) -> grpc.aio.Channel:
         import grpc  # noqa: PLC0415 -- slow, and not needed with sockets
 
         target = str(address)
-        options = [*self._options, ("grpc.enable_http_proxy", int(bool(self.proxy_to(address))))]
+        uses_proxy = int(bool(self.proxy_to(address)))
+        options = [*self._options, *own_options, ("grpc.enable_http_proxy", uses_proxy)]
         with forks.connecting(self, address.port, is_lasting=self._is_lasting):
             if credentials is None:
                 return grpc.aio.insecure_channel(target, options=options)

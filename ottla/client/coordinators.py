@@ -44,13 +44,14 @@ class Coordinator(ABC):
         self, connections: Connections, metadata: MetadataCache, settings: ConnectionSettings
     ) -> None:
         self.settings = settings
-        self._connections = connections
+        self.connections = connections
         self._metadata = metadata
-        self._address: Address | None = None
+        self.address: Address | None = None
+        """``None``: it has to be looked up."""
 
     def now_ms(self) -> float:
         """Return the time for the deadlines of callers that retry."""
-        return self._connections.now_ms()
+        return self.connections.now_ms()
 
     @abstractmethod
     async def _find(self) -> groups_pb2.FindCoordinatorResponse:
@@ -67,10 +68,10 @@ class Coordinator(ABC):
         return await self._call_at(await self._locate(), method, request, timeout_ms)
 
     async def _locate(self) -> Address:
-        if self._address is None:
+        if self.address is None:
             found = await self._find()
-            self._address = Address(found.host, found.port)
-        return self._address
+            self.address = Address(found.host, found.port)
+        return self.address
 
     async def _call_at(
         self,
@@ -79,15 +80,15 @@ class Coordinator(ABC):
         request: Request,
         timeout_ms: float,
     ) -> Response:
-        connection = self._connections.to(address)
+        connection = self.connections.to(address)
         try:
             async with self._metadata.explaining(address):
                 return await call(
                     method(connection), request, address=address, timeout_ms=timeout_ms
                 )
         except (MetadataError, RequestTimedOutError, WrongClusterError):
-            if self._address == address:
-                self._address = None
+            if self.address == address:
+                self.address = None
             raise
 
     async def call(
@@ -100,7 +101,7 @@ class Coordinator(ABC):
         this process stood still, with its machine paused or busy, does not count: it could not
         take an answer. Raises the last error.
         """
-        backoff = self._connections.backoff()
+        backoff = self.connections.backoff()
         deadline_ms = loop_time_ms() + (
             self.settings.request_timeout_ms if timeout_ms is None else timeout_ms
         )
@@ -137,7 +138,7 @@ class GroupCoordinator(Coordinator):
 
     async def _find(self) -> groups_pb2.FindCoordinatorResponse:
         return await call_any_broker(
-            self._connections,
+            self.connections,
             self._metadata,
             self.settings,
             lambda connection: connection.groups.FindCoordinator,
@@ -160,7 +161,7 @@ class TransactionCoordinator(Coordinator):
 
     async def _find(self) -> groups_pb2.FindCoordinatorResponse:
         return await call_any_broker(
-            self._connections,
+            self.connections,
             self._metadata,
             self.settings,
             lambda connection: connection.transactions.FindCoordinator,

@@ -175,6 +175,17 @@ class GrpcioChannel:
             await each.channel.close(None)
 
 
+class UnprovenChannel(GrpcioChannel):
+    """For a call that needs no proof: brokers that ignore the cluster's id do not have it."""
+
+    async def connect(self) -> None:
+        """Wait until the channel is connected."""
+        await self._current.channel.channel_ready()
+
+    def _is_prepared(self) -> bool:
+        return True
+
+
 class _LaterStream:
     """A call with a stream of responses, which starts when its connection is prepared."""
 

@@ -219,6 +219,26 @@ class ConsumerHeartbeatResult(Struct, frozen=True, kw_only=True):
     """``None``: as before."""
 
 
+class ConnectionOpened(GroupRequest[None], frozen=True, kw_only=True):
+    """A member has begun a call that lasts as long as its connection.
+
+    Errors: ``UNKNOWN_MEMBER_ID``, ``INVALID_REQUEST`` (static), ``THROTTLING_QUOTA_EXCEEDED``.
+    """
+
+    member_id: str
+    call_id: int
+    """Unique in this broker's process."""
+
+
+class ConnectionClosed(GroupRequest[None], frozen=True, kw_only=True):
+    """That call has ended; see :mod:`ottla.coordinator.consumer.connections`."""
+
+    member_id: str
+    call_id: int
+    by_broker: bool
+    """The broker has responded, so the end says nothing about the member."""
+
+
 # --- Offsets ------------------------------------------------------------------------------
 
 

@@ -54,6 +54,8 @@ from ottla.coordinator.request_rules import check_join
 from ottla.coordinator.requests import (
     ClassicGroupDescription,
     CommitOffsets,
+    ConnectionClosed,
+    ConnectionOpened,
     ConsumerHeartbeat,
     ConsumerJoin,
     DeleteGroup,
@@ -137,6 +139,8 @@ class GroupServing:
                 self._leave(token, request, now_ms, effects)
             case ConsumerHeartbeat():
                 self._consumer_heartbeat(token, request, now_ms, effects)
+            case ConnectionOpened() | ConnectionClosed():
+                self._track_connection(token, request, now_ms, effects)
             case _:
                 raise AssertionError(request)
 
@@ -229,6 +233,21 @@ class GroupServing:
             raise UnknownMemberIdError(
                 f"Group {request.group_id!r} has no member {request.member_id!r}: rejoin the group."
             )
+
+    def _track_connection(
+        self,
+        token: Token,
+        request: ConnectionOpened | ConnectionClosed,
+        now_ms: int,
+        effects: Effects,
+    ) -> None:
+        group = self._groups.consumer(request.group_id)
+        if group is None:
+            raise UnknownMemberIdError(
+                f"there is no consumer group {request.group_id!r}; join it first"
+            )
+        group.track_connection(request, now_ms)
+        effects.answer(token, None, after_commit=False)
 
     def _begin_consumer_group(
         self,

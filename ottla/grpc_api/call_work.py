@@ -9,6 +9,7 @@ from ottla.runtime.scheduler import Work
 _METHODS: Final = {
     Work.CONTROL: (
         "Groups/Heartbeat",
+        "Groups/TrackConnection",
         "ShareGroups/Heartbeat",
         "ShareGroups/Consume",
         # These tell a saturated broker from a hung one. Listing replicas continues as bulk work.

@@ -48,6 +48,9 @@ CANCELLED: Final = "CANCELLED"
 SERVED_WHILE_SUSPENDED: Final = "DescribeBroker"
 """Its response tells operators why the broker is suspended."""
 
+UNCOUNTED: Final = "TrackConnection"
+"""Its connection does not count towards a client's limits. The coordinator bounds these calls."""
+
 INTERRUPT_GRACE_MS: Final = 500
 """For calls that end by themselves when the broker is suspended, with a more precise error."""
 
@@ -271,7 +274,7 @@ class Call:
 
     def _one_connection_too_many(self) -> OttlaError | None:
         """Count the call's connection; return why its client may not have it."""
-        if self._calls.connections is None:
+        if self._calls.connections is None or self._method == UNCOUNTED:
             return None
         connected = self._context.peer(), CALLER.get()
         try:

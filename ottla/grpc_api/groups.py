@@ -25,6 +25,7 @@ from ottla.coordinator.requests import (
 from ottla.grpc_api.callers import host_of
 from ottla.grpc_api.calls import Call, Calls
 from ottla.grpc_api.group_description import described
+from ottla.grpc_api.tracked_connection import track_connection
 from ottla.grpc_common.errors import to_message
 from ottla.grpc_common.mapping import message_of
 from ottla.model.errors import CoordinatorNotAvailableError, InvalidRequestError, OttlaError
@@ -79,6 +80,13 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
     ) -> groups_pb2.GroupHeartbeatResponse:
         async with self._calls.call("Heartbeat", context) as call:
             return await self._heartbeat(request, f"/{host_of(context.peer())}", call)
+
+    async def TrackConnection(
+        self, request: groups_pb2.TrackConnectionRequest, context: Context
+    ) -> groups_pb2.TrackConnectionResponse:
+        async with self._calls.stream("TrackConnection", context) as call:
+            await track_connection(self._groups, request.group_id, request.member_id, call.end)
+            return groups_pb2.TrackConnectionResponse()
 
     async def CommitOffsets(
         self, request: groups_pb2.CommitOffsetsRequest, context: Context

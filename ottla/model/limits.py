@@ -104,6 +104,13 @@ GRPC_KEEPALIVE_TIMEOUT_MS: Final = 10_000
 time, plus one or two ``GRPC_KEEPALIVE_INTERVAL_MS``: gRPC skips a ping if it has received data.
 """
 
+TRACKED_CALL_MS: Final = 600_000
+"""How long a ``TrackConnection`` call lasts before its member repeats it."""
+
+RECONNECT_TIMEOUT_MS: Final = 3_500
+"""How long a coordinator waits for a member whose ``TrackConnection`` call has closed. The next
+assignment follows within a second, and so within five seconds of the end of a process."""
+
 WAITERS_MAX: Final = 100_000
 """Requests that wait in one broker for an offset or a deadline: about 100 MB with their futures."""
 

@@ -85,6 +85,18 @@ class GroupHeartbeatResponse(_message.Message):
     assignment: GroupAssignment
     def __init__(self, member_id: _Optional[str] = ..., member_epoch: _Optional[int] = ..., heartbeat_interval_ms: _Optional[int] = ..., assignment: _Optional[_Union[GroupAssignment, _Mapping]] = ...) -> None: ...
 
+class TrackConnectionRequest(_message.Message):
+    __slots__ = ("group_id", "member_id")
+    GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
+    group_id: str
+    member_id: str
+    def __init__(self, group_id: _Optional[str] = ..., member_id: _Optional[str] = ...) -> None: ...
+
+class TrackConnectionResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
 class CommitOffsetsRequest(_message.Message):
     __slots__ = ("group_id", "member_id", "member_epoch", "partitions", "transaction", "force", "mirrored", "reset")
     class Partition(_message.Message):

@@ -32,6 +32,11 @@ class GroupsStub:
                 request_serializer=ottla_dot_v1_dot_groups__pb2.GroupHeartbeatRequest.SerializeToString,
                 response_deserializer=ottla_dot_v1_dot_groups__pb2.GroupHeartbeatResponse.FromString,
                 _registered_method=True)
+        self.TrackConnection = channel.unary_unary(
+                '/ottla.v1.Groups/TrackConnection',
+                request_serializer=ottla_dot_v1_dot_groups__pb2.TrackConnectionRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_groups__pb2.TrackConnectionResponse.FromString,
+                _registered_method=True)
         self.CommitOffsets = channel.unary_unary(
                 '/ottla.v1.Groups/CommitOffsets',
                 request_serializer=ottla_dot_v1_dot_groups__pb2.CommitOffsetsRequest.SerializeToString,
@@ -102,6 +107,17 @@ class GroupsServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def TrackConnection(self, request, context):
+        """Optional: let the coordinator detect that a member's process has ended. The call waits for ten
+        minutes, and is then to be repeated. If it is cancelled or its connection closes, the member is
+        removed after 3.5 s, unless it has another such call by then. A heartbeat also keeps it, except
+        in the first 0.4 s. Call it after joining, and again after a failed heartbeat or a change of
+        coordinator. Static members get INVALID_REQUEST. Brokers up to 0.6.0 return UNIMPLEMENTED.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def CommitOffsets(self, request, context):
         """The offsets are replicated when this returns.
         """
@@ -162,6 +178,11 @@ def add_GroupsServicer_to_server(servicer, server):
                     servicer.Heartbeat,
                     request_deserializer=ottla_dot_v1_dot_groups__pb2.GroupHeartbeatRequest.FromString,
                     response_serializer=ottla_dot_v1_dot_groups__pb2.GroupHeartbeatResponse.SerializeToString,
+            ),
+            'TrackConnection': grpc.unary_unary_rpc_method_handler(
+                    servicer.TrackConnection,
+                    request_deserializer=ottla_dot_v1_dot_groups__pb2.TrackConnectionRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_groups__pb2.TrackConnectionResponse.SerializeToString,
             ),
             'CommitOffsets': grpc.unary_unary_rpc_method_handler(
                     servicer.CommitOffsets,
@@ -260,6 +281,33 @@ class Groups:
             '/ottla.v1.Groups/Heartbeat',
             ottla_dot_v1_dot_groups__pb2.GroupHeartbeatRequest.SerializeToString,
             ottla_dot_v1_dot_groups__pb2.GroupHeartbeatResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def TrackConnection(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.Groups/TrackConnection',
+            ottla_dot_v1_dot_groups__pb2.TrackConnectionRequest.SerializeToString,
+            ottla_dot_v1_dot_groups__pb2.TrackConnectionResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -54,6 +54,13 @@ class GroupsStub:
     5. After UNKNOWN_MEMBER_ID or FENCED_MEMBER_EPOCH, release all partitions and rejoin. If a
        commit gets STALE_MEMBER_EPOCH, retry it with the epoch from the next heartbeat.
     """
+    TrackConnection: _grpc.UnaryUnaryMultiCallable[_groups_pb2.TrackConnectionRequest, _groups_pb2.TrackConnectionResponse]
+    """Optional: let the coordinator detect that a member's process has ended. The call waits for ten
+    minutes, and is then to be repeated. If it is cancelled or its connection closes, the member is
+    removed after 3.5 s, unless it has another such call by then. A heartbeat also keeps it, except
+    in the first 0.4 s. Call it after joining, and again after a failed heartbeat or a change of
+    coordinator. Static members get INVALID_REQUEST. Brokers up to 0.6.0 return UNIMPLEMENTED.
+    """
     CommitOffsets: _grpc.UnaryUnaryMultiCallable[_groups_pb2.CommitOffsetsRequest, _groups_pb2.CommitOffsetsResponse]
     """The offsets are replicated when this returns."""
     FetchOffsets: _grpc.UnaryUnaryMultiCallable[_groups_pb2.FetchOffsetsRequest, _groups_pb2.FetchOffsetsResponse]
@@ -94,6 +101,13 @@ class GroupsAsyncStub(GroupsStub):
        partitions. Its response always has the assignment.
     5. After UNKNOWN_MEMBER_ID or FENCED_MEMBER_EPOCH, release all partitions and rejoin. If a
        commit gets STALE_MEMBER_EPOCH, retry it with the epoch from the next heartbeat.
+    """
+    TrackConnection: _aio.UnaryUnaryMultiCallable[_groups_pb2.TrackConnectionRequest, _groups_pb2.TrackConnectionResponse]  # type: ignore[assignment]
+    """Optional: let the coordinator detect that a member's process has ended. The call waits for ten
+    minutes, and is then to be repeated. If it is cancelled or its connection closes, the member is
+    removed after 3.5 s, unless it has another such call by then. A heartbeat also keeps it, except
+    in the first 0.4 s. Call it after joining, and again after a failed heartbeat or a change of
+    coordinator. Static members get INVALID_REQUEST. Brokers up to 0.6.0 return UNIMPLEMENTED.
     """
     CommitOffsets: _aio.UnaryUnaryMultiCallable[_groups_pb2.CommitOffsetsRequest, _groups_pb2.CommitOffsetsResponse]  # type: ignore[assignment]
     """The offsets are replicated when this returns."""
@@ -144,6 +158,19 @@ class GroupsServicer(metaclass=_abc_1.ABCMeta):
            partitions. Its response always has the assignment.
         5. After UNKNOWN_MEMBER_ID or FENCED_MEMBER_EPOCH, release all partitions and rejoin. If a
            commit gets STALE_MEMBER_EPOCH, retry it with the epoch from the next heartbeat.
+        """
+
+    @_abc_1.abstractmethod
+    def TrackConnection(
+        self,
+        request: _groups_pb2.TrackConnectionRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_groups_pb2.TrackConnectionResponse, _abc.Awaitable[_groups_pb2.TrackConnectionResponse]]:
+        """Optional: let the coordinator detect that a member's process has ended. The call waits for ten
+        minutes, and is then to be repeated. If it is cancelled or its connection closes, the member is
+        removed after 3.5 s, unless it has another such call by then. A heartbeat also keeps it, except
+        in the first 0.4 s. Call it after joining, and again after a failed heartbeat or a change of
+        coordinator. Static members get INVALID_REQUEST. Brokers up to 0.6.0 return UNIMPLEMENTED.
         """
 
     @_abc_1.abstractmethod

@@ -234,6 +234,7 @@ GRPC_ROWS = [
     row("Groups.Heartbeat", "read group", **STRANGER),
     row("Groups.Heartbeat", "read group and describe topic", "that subscribes",
         subscription={"topics": [TOPIC]}, **STRANGER),
+    row("Groups.TrackConnection", "read group", group_id=GROUP, member_id="stranger"),
     row("Groups.CommitOffsets", "read group and read topic", group_id=GROUP, partitions=PARTITIONS),
     row("Groups.CommitOffsets", "write transactional_id and read group and read topic",
         "in a transaction", group_id=GROUP, partitions=PARTITIONS,

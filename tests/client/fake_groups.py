@@ -20,6 +20,8 @@ from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.effects import Effects, GroupRecord, Token
 from ottla.coordinator.requests import (
     CommitOffsets,
+    ConnectionClosed,
+    ConnectionOpened,
     ConsumerGroupDescription,
     ConsumerMemberDescription,
     DescribeConsumerGroup,
@@ -74,6 +76,9 @@ class FakeGroups:
         self.plan: Iterator[OttlaError | None] = iter(())
         """Asked once for each request to the coordinator: an error refuses it."""
         self.requested: list[GroupRequest[Any]] = []
+        self.tracked: list[ConnectionOpened | ConnectionClosed] = []
+        """These are not in ``requested``, and only ``tracking_error`` refuses them."""
+        self.tracking_error: OttlaError | None = None
         self.loses_answers = 0
         """So many requests are done next, and their answers never come."""
         self._broken = asyncio.Event()
@@ -162,15 +167,18 @@ class FakeGroups:
         self._ahead_ms += 3_600_000
         self._tell()
 
-    def do(self, request: GroupRequest[Any]) -> None:
+    def do(self, request: GroupRequest[Any]) -> asyncio.Future[Any]:
         """Perform an effect without a waiting client."""
         token = Token(next(self._tokens))
-        self._waiting[token] = asyncio.get_running_loop().create_future()
+        future = self._waiting[token] = asyncio.get_running_loop().create_future()
         self._perform(self._shard.request(token, request, self._now_ms()))
+        return future
 
     async def submit(self, request: GroupRequest[T], broker: int) -> T:
         if broker != self.coordinator:
             raise NotCoordinatorError(f"broker {broker} coordinates nothing")
+        if isinstance(request, ConnectionOpened | ConnectionClosed):
+            return cast("T", await self._track(request))
         self.requested.append(request)
         error = next(self.plan, None)
         if error is not None:
@@ -186,6 +194,14 @@ class FakeGroups:
             await self._broken.wait()
             raise CoordinatorNotAvailableError("the fake broke the connection")
         return cast("T", answer)
+
+    async def _track(self, request: ConnectionOpened | ConnectionClosed) -> None:
+        self.tracked.append(request)
+        if self.tracking_error is not None:
+            raise self.tracking_error
+        answered = self.do(request)
+        self._tell()
+        await answered
 
     def break_connections(self) -> None:
         """End the wait of clients for answers that never come."""

@@ -53,7 +53,7 @@ class DeliveredRecords:
         self.polled()
 
     def stopping(self, *, is_strict: bool) -> None:
-        """The calling code stops reading: it is done with what it has, unless it shows otherwise."""
+        """The calling code stops reading: it is done, unless something shows otherwise."""
         if not is_strict and self._recipient.has_finished():
             self.settled()
 

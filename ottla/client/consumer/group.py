@@ -38,6 +38,7 @@ from ottla.client.consumer.fetcher import Fetcher
 from ottla.client.consumer.group_commits import GroupCommits
 from ottla.client.consumer.group_member import GroupMember, Subscription
 from ottla.client.consumer.rebalance_listener import ListenerCalls, RebalanceListener
+from ottla.client.consumer.tracked_connection import HEARTBEAT_WAIT_MAX_MS, TrackedConnection
 from ottla.client.coordinators import GroupCoordinator
 from ottla.client.errors import ACCESS_REFUSALS
 from ottla.client.group_offsets import MetadataWithEpochs, OffsetAndMetadata, stable_offsets
@@ -139,6 +140,7 @@ class GroupSession:
             settings=settings,
             speak=self._speak.set,
         )
+        self._tracked = TrackedConnection(coordinator, fetcher.tasks)
         self._joined = asyncio.Event()
         self._is_started = asyncio.Event()
         self._target_changed = asyncio.Event()
@@ -201,6 +203,7 @@ class GroupSession:
             await self._listening.stop()
             await self._commits.settled()
             await self._leave()
+            await self._tracked.stop()
             self._fetcher.refusals.clear(_HEARTBEATS)
             self._fetcher.refusals.clear(_OFFSETS)
 
@@ -287,6 +290,7 @@ class GroupSession:
         reconciling = may_go_unretrieved(asyncio.ensure_future(self._reconcile()))
         backoff = Backoff(self._settings.retry_backoff_ms, self._settings.retry_backoff_max_ms)
         began_ms = accepted_ms = self._coordinator.now_ms()
+        is_new = True
         try:
             while not self._is_overdue():
                 if reconciling.done():
@@ -308,6 +312,11 @@ class GroupSession:
                     continue
                 if response is None:
                     continue
+                if self._settings.group_instance_id is None:
+                    self._tracked.heartbeat_accepted(
+                        self._member.member_id, after_interruption=is_new or backoff.failures > 0
+                    )
+                is_new = False
                 backoff.succeeded()
                 accepted_ms = self._coordinator.now_ms()
                 self._fetcher.refusals.clear(_HEARTBEATS)
@@ -346,6 +355,8 @@ class GroupSession:
         self._speak.clear()
         request = self._member.heartbeat()
         request.max_wait_ms = min(request.max_wait_ms, self._patience_ms())
+        if self._settings.group_instance_id is None:
+            request.max_wait_ms = min(request.max_wait_ms, HEARTBEAT_WAIT_MAX_MS)
         timeout_ms = min(self._settings.request_timeout_ms / 3, HEARTBEAT_TIMEOUT_MS)
         committing = may_go_unretrieved(
             asyncio.ensure_future(
@@ -447,6 +458,7 @@ class GroupSession:
     async def _take(self, partitions: Sequence[TopicPartition]) -> None:
         wanted = {partition: self._member.target[partition] for partition in partitions}
         self._metadata.want({partition.topic for partition in partitions})
+        await self._tracked.wait_connected()
         try:
             committed = await self._committed_offsets(partitions)
         except ACCESS_REFUSALS as error:

@@ -15,6 +15,8 @@ from ottla.cluster.coordinator.shard import HostedShard
 from ottla.coordinator.effects import Effects, Token
 from ottla.coordinator.requests import (
     CommitOffsets,
+    ConnectionClosed,
+    ConnectionOpened,
     ConsumerHeartbeat,
     ConsumerJoin,
     DescribeClassicGroup,
@@ -38,7 +40,11 @@ from ottla.model.missed_records import Loss
 
 T = TypeVar("T")
 
+_OF_CONNECTIONS: Final = (ConnectionOpened, ConnectionClosed)
+"""They only set and cancel deadlines, and are served whenever the machine is there."""
+
 _NEEDS_NO_RECORDS: Final = (
+    *_OF_CONNECTIONS,
     FetchOffsets,
     DescribeClassicGroup,
     DescribeConsumerGroup,
@@ -48,7 +54,7 @@ _NEEDS_NO_RECORDS: Final = (
 )
 """Answered whether or not the log takes records."""
 
-_NEEDS_NO_LEASE: Final = (CommitOffsets, WriteShareState, LeaveGroup)
+_NEEDS_NO_LEASE: Final = (CommitOffsets, WriteShareState, LeaveGroup, *_OF_CONNECTIONS)
 _HEARTBEATS: Final = (ConsumerHeartbeat, ShareHeartbeat)
 
 _NO_GROUP: Final = ""

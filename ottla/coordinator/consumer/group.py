@@ -19,9 +19,10 @@ the purpose of this protocol.
 Members send only heartbeats. A heartbeat carries the member's changes and its owned partitions, and
 the response has its epoch, and its assignment if that has changed. A member is removed if its
 session expires, or if it does not revoke partitions within its rebalance timeout, because another
-member is waiting for them. A static member (KIP-345) that leaves temporarily keeps its partitions
-until its session expires; a successor with the same group instance id takes over without a new
-assignment.
+member is waiting for them, or if its process has ended
+(:mod:`~ottla.coordinator.consumer.connections`). A static member (KIP-345) that leaves temporarily
+keeps its partitions until its session expires; a successor with the same group instance id takes
+over without a new assignment.
 
 The group's state is in its records, so a new coordinator continues with the members' current
 epochs, and no partition moves. Only the timeouts restart. A static member may have stopped while
@@ -49,6 +50,8 @@ from ottla.coordinator.interests import Interests
 from ottla.coordinator.requests import (
     NO_GENERATION,
     CommitOffsets,
+    ConnectionClosed,
+    ConnectionOpened,
     ConsumerGroupDescription,
     ConsumerHeartbeat,
     ConsumerHeartbeatResult,
@@ -190,6 +193,19 @@ class ConsumerGroup:
             return self._leave(request, now_ms, effects)
         return self._talk(request, now_ms, effects)
 
+    def track_connection(self, request: ConnectionOpened | ConnectionClosed, now_ms: int) -> None:
+        """Note the start or end of a member's call. Raises the errors of its request."""
+        member_id, connections = request.member_id, self._state.connections
+        if isinstance(request, ConnectionClosed):
+            connections.closed(member_id, request.call_id, now_ms, by_broker=request.by_broker)
+            return
+        if self._members.known(member_id).profile.group_instance_id is not None:
+            raise InvalidRequestError(
+                f"member {member_id!r} is static, so it keeps its partitions when its process "
+                "ends; do not call TrackConnection"
+            )
+        connections.opened(member_id, request.call_id, now_ms)
+
     def request_classic(self) -> bool:
         """Have the members switch to the classic protocol; return whether all of them can."""
         self._awaits_classic = self._has_only_subscribers()
@@ -325,16 +341,17 @@ class ConsumerGroup:
         deadlines = (
             state.sessions.deadline_ms(),
             state.steps.deadline_ms(),
+            state.connections.deadlines.deadline_ms(),
             state.division_due_ms,
             state.topics_due_ms,
         )
         return min((one for one in deadlines if one is not None), default=None)
 
     def tick(self, now_ms: int, effects: Effects) -> None:
-        """Take out members that were silent or slow, look at topics, and divide."""
+        """Take out members that were silent, slow or disconnected, look at topics, and divide."""
         state = self._state
         late: dict[str, ConsumerMember] = {}
-        for timers in (state.sessions, state.steps):
+        for timers in (state.sessions, state.steps, state.connections.deadlines):
             while (member_id := timers.pop_due(now_ms)) is not None:
                 late[member_id] = self._members.known(member_id)
         state.take_out(late.values(), now_ms, effects)

@@ -12,6 +12,7 @@ from typing import Final
 from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.consumer import records
 from ottla.coordinator.consumer.assignment import NOTHING, Partitions
+from ottla.coordinator.consumer.connections import MemberConnections
 from ottla.coordinator.consumer.current_assignment import (
     CurrentAssignment,
     MemberState,
@@ -51,6 +52,7 @@ class ConsumerGroupState:
         self.sessions: Timers[str] = Timers()
         self.steps: Timers[str] = Timers()
         """When members must have revoked partitions; classic ones, also rejoined or synced."""
+        self.connections = MemberConnections()
         self.division_due_ms: int | None = None
         self.topics_due_ms: int | None = None
         """When the image is to be looked at, which has changed."""
@@ -169,6 +171,8 @@ class ConsumerGroupState:
             # The new one first: an expression that stays is not forgotten in between.
             self._subscribe(profile, effects)
             self._unsubscribe(member.profile, effects)
+        if profile.group_instance_id is not None:
+            self.connections.forget(member.member_id)
         self.members.change_profile(member, profile)
         effects.records.append(records.profile_record(self.group_id, member.member_id, profile))
 
@@ -210,6 +214,7 @@ class ConsumerGroupState:
         """Take a member out without dividing what it had."""
         self.sessions.cancel(member.member_id)
         self.steps.cancel(member.member_id)
+        self.connections.forget(member.member_id)
         self.members.remove(member)
         effects.records += records.member_tombstones(self.group_id, member.member_id)
         self._unsubscribe(member.profile, effects)
@@ -221,6 +226,7 @@ class ConsumerGroupState:
         if classic is not None:
             timeout_ms = classic.session_timeout_ms
         self.sessions.set(member.member_id, now_ms + timeout_ms)
+        self.connections.heard(member.member_id, now_ms)
         member.loaded_at_ms = None
 
     def await_step(self, member: ConsumerMember, now_ms: int) -> None:

@@ -1,0 +1,85 @@
+"""However a program ends, no unfinished record is committed, and no successor waits for a timeout.
+
+The gate runs the programs in ``QUICK``, and ``make slow`` the others.
+"""
+
+from functools import partial
+
+import pytest
+
+from ottla.client.blocking import Worker
+from ottla.testing.sandbox import OttlaCluster
+from tests.endings import programs
+from tests.endings.judge import RECORDS, SETTINGS, fill, outcome, successor_begins_at
+from tests.polling import wait_until
+
+pytestmark = pytest.mark.integration
+
+QUICK = {
+    "blocking, finally, records, exception",
+    "blocking, with, batches, handler closes",
+    "asyncio, finally, records, break",
+    "asyncio, finally, batches, cancellation",
+}
+
+
+def each_of(generated):
+    return pytest.mark.parametrize(
+        "program",
+        [
+            pytest.param(one, id=one.name, marks=() if one.name in QUICK else pytest.mark.slow)
+            for one in generated
+        ],
+    )
+
+
+@pytest.fixture(scope="module")
+def broker():
+    with OttlaCluster(1, SETTINGS | {"testing.grpc.faults.enable": "false"}) as cluster:
+        yield cluster.brokers[0]
+
+
+def run_in_group(program, broker, directory, **options):
+    """Return how many records the program has finished, and where its successor begins."""
+    topic = broker.topic()
+    fill(broker.grpc, topic)
+    successor = partial(successor_begins_at, broker.grpc, topic)
+    finished, begin = outcome(program, directory, broker.grpc, topic, successor, **options)
+    return len(finished), begin
+
+
+@each_of(programs.consumers())
+def test_successor_of_a_consumer_gets_every_unfinished_record(program, broker, tmp_path):
+    options = {"strict_auto_commit": True} if program.is_strict else {}
+
+    finished, begin = run_in_group(program, broker, tmp_path, **options)
+
+    if program.ending.is_abrupt:
+        assert begin <= finished
+    elif program.ending.is_normal and not program.is_strict:
+        assert begin == finished
+    else:  # at the record or the batch that it had
+        assert begin == (3 if ", records," in program.name else 2)
+
+
+@each_of(programs.subscribers())
+def test_successor_of_a_subscriber_gets_every_unfinished_record(program, broker, tmp_path):
+    finished, begin = run_in_group(program, broker, tmp_path)
+
+    assert begin <= finished if program.ending.is_abrupt else begin == finished
+
+
+@each_of(programs.workers())
+def test_successor_of_a_worker_gets_every_unfinished_job(program, broker, tmp_path):
+    queue = broker.queue().name
+    fill(broker.grpc, queue)
+    done = set()
+
+    def successor():
+        return Worker(queue, lambda value: done.add(int(value)), bootstrap_servers=broker.grpc)
+
+    finished, worker = outcome(program, tmp_path, broker.grpc, queue, successor)
+
+    assert 3 not in finished
+    with worker:
+        wait_until(lambda: done.union(finished) == set(range(RECORDS)), lambda: done)

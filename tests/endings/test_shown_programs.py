@@ -1,0 +1,119 @@
+"""The consumers of the README and the manual, and ``ottla consume``, lose no record as they end.
+
+The programs run as they are shown, with a ``print`` that ends them at one of its calls.
+"""
+
+import re
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from ottla.client.blocking import Producer
+from tests.endings.judge import SETTINGS, finished_in, successor_begins_at
+from tests.endings.programs import HEAD
+from tests.queues.programs import PATIENCE_S, running
+
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.ottla(settings=SETTINGS)]
+
+ROOT = Path(__file__).resolve().parents[2]
+
+ENDINGS = {
+    "exception": "raise ConnectionError('the database is down')",
+    "ctrl-c": "send('SIGINT')",
+    "sigterm": "send('SIGTERM')",
+    "kill": "send('SIGKILL')",
+}
+
+PRINT = """
+calls = iter(range(1_000_000))
+
+def print(*_):
+    if (number := next(calls)) == {at}:
+        {ending}
+    finish(number)
+"""
+
+
+def shown_consumers():
+    """Yield each program with a consumer of ``ottla.client``."""
+    for page in (ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))):
+        for number, source in enumerate(
+            re.findall(r"```python\n(.*?)```", page.read_text(), re.DOTALL)
+        ):
+            if re.search(r"from ottla\.client\S* import .*Consumer", source) and "print(" in source:
+                yield f"{page.name}-{number}", source
+
+
+SHOWN = dict(shown_consumers())
+MEMBERS = {name: source for name, source in SHOWN.items() if "group_id=" in source}
+
+
+def run(directory, broker, source, ending, *, at):
+    source = HEAD + PRINT.format(at=at, ending=ending) + source
+    source = source.replace("127.0.0.1:7092", broker.grpc)
+    with running(directory, "-c", source, "", "", "{}") as program:
+        program.process.wait(PATIENCE_S)
+        return finished_in(program.output.read_text())
+
+
+def send(broker, topic, count):
+    with Producer(broker.grpc) as producer:
+        for number in range(count):
+            producer.send(topic, b"%d" % number)
+
+
+@pytest.mark.parametrize("ending", ENDINGS)
+@pytest.mark.parametrize("name", MEMBERS)
+def test_successor_of_a_shown_member_begins_where_the_page_promises(
+    name, ending, ottla_broker, tmp_path
+):
+    source = MEMBERS[name]
+    group = re.search(r'group_id="(\w+)"', source)[1]
+    is_transactional = "transactional_id" in source  # it prints once, after its transaction
+    send(ottla_broker, ottla_broker.topic("orders"), 10)
+
+    finished = run(tmp_path, ottla_broker, source, ENDINGS[ending], at=0 if is_transactional else 2)
+    send(ottla_broker, "orders", 1)
+    begin = successor_begins_at(ottla_broker.grpc, "orders", group)
+
+    if "enable_auto_commit=False" in source:
+        assert begin == 10  # it has committed before it printed
+    elif "signal.signal" in source and ending in {"ctrl-c", "sigterm"}:
+        assert begin == len(finished) == 10
+    else:
+        assert begin <= len(finished)
+        assert finished[:2] == [0, 1]
+
+
+@pytest.mark.parametrize("ending", ["exception", "ctrl-c"])
+@pytest.mark.parametrize("name", sorted(SHOWN.keys() - MEMBERS.keys()))
+def test_shown_consumer_without_a_group_ends(name, ending, ottla_broker, tmp_path):
+    run(tmp_path, ottla_broker, SHOWN[name], ENDINGS[ending], at=0)
+
+    output = (tmp_path / "output").read_text()
+    assert output.splitlines()[-1].startswith(("ConnectionError: the data", "KeyboardInterrupt"))
+
+
+@pytest.mark.parametrize("ending", ["SIGINT", "SIGTERM", "SIGKILL", "closed pipe"])
+def test_successor_of_the_consume_command_gets_every_unprinted_record(ending, ottla_broker):
+    topic = ottla_broker.topic()
+    with Producer(ottla_broker.grpc) as producer:
+        for _ in range(1_000):  # more than a pipe holds
+            producer.send(topic, "x" * 999)
+    command = ["consume", topic, "--group", topic, "--from-beginning"]
+    command += ["--bootstrap", ottla_broker.grpc]
+    with subprocess.Popen(
+        [sys.executable, "-m", "ottla", *command], stdout=subprocess.PIPE
+    ) as process:
+        printed = process.stdout.readline()
+        if ending == "closed pipe":
+            process.stdout.close()
+        else:
+            process.send_signal(getattr(signal, ending))
+            printed += process.stdout.read()
+    send(ottla_broker, topic, 1)
+
+    assert successor_begins_at(ottla_broker.grpc, topic) <= printed.count(b"\n")
