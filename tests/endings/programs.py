@@ -208,6 +208,13 @@ def consumers():
                 yield Program(f"{title}, strict", source, ending, is_strict=True)
 
 
+IDLE_CONSUMER = """
+with blocking.Consumer(TOPIC, bootstrap_servers=ADDRESS, group_id=TOPIC) as consumer:
+    signal.signal(signal.SIGALRM, lambda *_: consumer.close())
+    signal.setitimer(signal.ITIMER_REAL, 0.5)
+    list({reading})
+"""
+
 WORKER = """
 ASYNC def process(value):
     if int(value) == 3:

@@ -12,6 +12,7 @@ from ottla.testing.sandbox import OttlaCluster
 from tests.endings import programs
 from tests.endings.judge import RECORDS, SETTINGS, fill, outcome, successor_begins_at
 from tests.polling import wait_until
+from tests.queues.programs import PATIENCE_S, running
 
 pytestmark = pytest.mark.integration
 
@@ -83,3 +84,12 @@ def test_successor_of_a_worker_gets_every_unfinished_job(program, broker, tmp_pa
     assert 3 not in finished
     with worker:
         wait_until(lambda: done.union(finished) == set(range(RECORDS)), lambda: done)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("reading", ["consumer", "consumer.batches()"])
+def test_loop_that_waits_for_records_ends_when_a_signal_handler_closes(reading, broker, tmp_path):
+    source = programs.HEAD + programs.IDLE_CONSUMER.format(reading=reading)
+
+    with running(tmp_path, "-c", source, broker.grpc, broker.topic(), "{}") as program:
+        assert program.process.wait(PATIENCE_S) == 0, program.output.read_text()
