@@ -40,7 +40,7 @@ from ottla.client.sockets.caller_loop import CallerLoop
 from ottla.client.stubs import BrokerConnection as BrokerConnection  # noqa: PLC0414
 from ottla.client.tls_files import TlsFiles
 from ottla.model.errors import InvalidConfigError
-from ottla.model.limits import GRPC_METADATA_BYTES_MAX, REQUEST_BYTES_MAX
+from ottla.model.limits import GRPC_METADATA_BYTES_MAX, REQUEST_BYTES_MAX, TRACKED_CALL_MS
 from ottla.security.tls import channel_credentials, grpc_context
 
 if TYPE_CHECKING:
@@ -73,8 +73,12 @@ _RETRIES: Final = {
         "retryableStatusCodes": ["UNAVAILABLE", "INTERNAL"],
     },
 }
-_UNPINGED: Final = (
-    ("grpc.http2.bdp_probe", 0),  # it pings too
+_PATIENT: Final = (
+    # A broker that gets no pings sends its own, and would give up sooner on a paused process.
+    ("grpc.keepalive_time_ms", PING_INTERVAL_MS),
+    ("grpc.keepalive_timeout_ms", TRACKED_CALL_MS),
+    ("grpc.http2.ping_timeout_ms", TRACKED_CALL_MS),
+    ("grpc.http2.max_pings_without_data", 0),
     ("grpc.service_config", json.dumps({"methodConfig": [_RETRIES]})),
 )
 
@@ -150,7 +154,7 @@ class Connections:
         return connection
 
     @asynccontextmanager
-    async def unpinged(self, address: Address) -> AsyncIterator[BrokerConnection]:
+    async def patient(self, address: Address) -> AsyncIterator[BrokerConnection]:
         """Wait for a new connection that outlasts silence, and on which gRPC repeats broken calls.
 
         Without grpcio, this is the ordinary connection.
@@ -162,7 +166,7 @@ class Connections:
 
         channel = UnprovenChannel(
             address,
-            partial(self._channel, address, own_options=_UNPINGED),
+            partial(self._channel, address, own_options=_PATIENT),
             tls=self.tls,
             identity=self.identity,
             client_id=self._client_id,

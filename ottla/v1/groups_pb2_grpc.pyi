@@ -60,6 +60,7 @@ class GroupsStub:
     removed after 3.5 s, unless it has another such call by then. A heartbeat also keeps it, except
     in the first 0.4 s. Call it after joining, and again after a failed heartbeat or a change of
     coordinator. Static members get INVALID_REQUEST. Brokers up to 0.6.0 return UNIMPLEMENTED.
+    Send keepalive pings every second, or a pause of 10 s can look like the end of the process.
     """
     CommitOffsets: _grpc.UnaryUnaryMultiCallable[_groups_pb2.CommitOffsetsRequest, _groups_pb2.CommitOffsetsResponse]
     """The offsets are replicated when this returns."""
@@ -108,6 +109,7 @@ class GroupsAsyncStub(GroupsStub):
     removed after 3.5 s, unless it has another such call by then. A heartbeat also keeps it, except
     in the first 0.4 s. Call it after joining, and again after a failed heartbeat or a change of
     coordinator. Static members get INVALID_REQUEST. Brokers up to 0.6.0 return UNIMPLEMENTED.
+    Send keepalive pings every second, or a pause of 10 s can look like the end of the process.
     """
     CommitOffsets: _aio.UnaryUnaryMultiCallable[_groups_pb2.CommitOffsetsRequest, _groups_pb2.CommitOffsetsResponse]  # type: ignore[assignment]
     """The offsets are replicated when this returns."""
@@ -171,6 +173,7 @@ class GroupsServicer(metaclass=_abc_1.ABCMeta):
         removed after 3.5 s, unless it has another such call by then. A heartbeat also keeps it, except
         in the first 0.4 s. Call it after joining, and again after a failed heartbeat or a change of
         coordinator. Static members get INVALID_REQUEST. Brokers up to 0.6.0 return UNIMPLEMENTED.
+        Send keepalive pings every second, or a pause of 10 s can look like the end of the process.
         """
 
     @_abc_1.abstractmethod

@@ -5,7 +5,7 @@ Elapsed time is the point here: each fault is followed by more than a coordinato
 
 import signal
 import time
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 import pytest
 
@@ -60,10 +60,10 @@ def members(address, group):
 
 
 @contextmanager
-def staying(address, group):
+def staying(address, group, wait_s=WAIT_S):
     (before,) = members(address, group)
     yield
-    time.sleep(WAIT_S)
+    time.sleep(wait_s)
     assert members(address, group) == [before]
 
 
@@ -85,10 +85,16 @@ def test_member_stays_while_the_network_is_silent(ottla_broker, tmp_path, reques
 
 @pytest.mark.timeout(120)
 def test_paused_member_stays_although_the_broker_closes_its_connections(ottla_broker, tmp_path):
-    topic = ottla_broker.topic()
-    with member(tmp_path, ottla_broker.grpc, topic) as program, staying(ottla_broker.grpc, topic):
-        program.process.send_signal(signal.SIGSTOP)
-        time.sleep((2 * GRPC_KEEPALIVE_INTERVAL_MS + GRPC_KEEPALIVE_TIMEOUT_MS) / 1000)
+    with ExitStack() as stack:
+        started = []
+        for topic in [ottla_broker.topic() for _ in range(4)]:
+            (directory := tmp_path / topic).mkdir()
+            started.append(stack.enter_context(member(directory, ottla_broker.grpc, topic)))
+            stack.enter_context(staying(ottla_broker.grpc, topic, wait_s=0))
+        for program in started:  # each at another moment between the broker's pings
+            time.sleep(4)
+            program.process.send_signal(signal.SIGSTOP)
+        time.sleep((2 * GRPC_KEEPALIVE_INTERVAL_MS + GRPC_KEEPALIVE_TIMEOUT_MS) / 1000 + WAIT_S)
 
 
 def test_static_member_stays_after_a_kill(ottla_broker, tmp_path):

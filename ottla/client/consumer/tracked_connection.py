@@ -74,7 +74,7 @@ class TrackedConnection:
         backoff = Backoff(_RETRY_MS, _RETRY_MAX_MS)
         while True:
             try:
-                async with self._coordinator.connections.unpinged(address) as connection:
+                async with self._coordinator.connections.patient(address) as connection:
                     connected.set()
                     method = connection.groups.TrackConnection
                     await call(method, request, address=address, timeout_ms=2 * TRACKED_CALL_MS)
