@@ -89,7 +89,7 @@ class Drills:
                 return None  # nothing can be committed
             process = self._machines[image.leader].process
             replica = None if process is None else process.partition(partition)
-            stable = 0 if replica is None else replica.log.last_stable_offset(end_offset)
+            stable = 0 if replica is None else replica.log.last_stable_offset(ledger.committed_end)
             if stable < end_offset:
                 return f"the transaction at {stable} of {partition} has not ended"
             return None
