@@ -208,7 +208,7 @@ def _explained(error: BaseException) -> int:
 
 def _complain(text: str) -> None:
     for line in text.splitlines():
-        say(f"ottla: {line}")
+        say(f"ottla: {line}", level="ERROR")
 
 
 def _fill_standard_streams() -> None:

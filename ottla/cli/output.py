@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Final
 
 from ottla.cli.failure import CommandError
 from ottla.model.wording import as_size
+from ottla.runtime.syslog import with_priority
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
@@ -132,10 +133,10 @@ def _write_some(descriptor: int, content: memoryview) -> int:
             raise CommandError(f"cannot write to standard output: {error.strerror}") from error
 
 
-def say(text: str) -> None:
-    """Print a message to standard error, ignoring write errors."""
+def say(text: str, *, level: str = "INFO") -> None:
+    """Print a message to standard error, ignoring write errors. The level is for systemd."""
     with contextlib.suppress(OSError):
-        print(text, file=sys.stderr)
+        print(with_priority(text, level), file=sys.stderr)
 
 
 def _cell(value: object) -> str:

@@ -21,6 +21,7 @@ from ottla.connect.jars import InstalledJars
 from ottla.connect.plugin import PACKAGE, plugin_directory
 from ottla.connect.secrets import redact
 from ottla.model.limits import BATCH_BYTES_MAX, REQUEST_BYTES_MAX
+from ottla.runtime.syslog import LEVELS, with_priority
 
 CONNECT_STOP_TIMEOUT_MS: Final = 30_000
 """How long a stopping Kafka Connect worker may take to finish its work."""
@@ -227,10 +228,13 @@ class WorkerProcess:
 
 
 def _pass_on(log: IO[bytes], secrets: Callable[[], Iterable[str]]) -> None:
+    level = "WARN"  # of the latest event, which may have a stack trace
     with log:
         for line in log:
+            text = redact(line.decode(errors="replace"), secrets())
+            level = next((word for word in text.split(maxsplit=2)[:2] if word in LEVELS), level)
             with suppress(OSError):  # the worker must not block if nobody reads its log
-                sys.stderr.write(redact(line.decode(errors="replace"), secrets()))
+                sys.stderr.write(with_priority(text, level))
                 sys.stderr.flush()
 
 

@@ -40,6 +40,7 @@ from typing import Final, TextIO
 from msgspec import Struct
 
 from ottla.runtime.recent_events import RECENT_EVENTS
+from ottla.runtime.syslog import with_priority
 
 DIAGNOSTICS_PER_EVENT_MAX: Final = 50
 """Log lines per second for one kind of event. More adds no information, and a flood of bad requests
@@ -121,7 +122,7 @@ def configure(
     Libraries log from ``WARNING`` on. Replaces what an earlier call set up. Until the first call,
     the standard library prints the names of warnings and errors, without fields.
     """
-    handler = logging.StreamHandler(stream or sys.stderr)
+    handler = _Handler(stream or sys.stderr)
     handler.setFormatter(_JsonFormatter() if form is Format.JSON else _TextFormatter())
     handler.addFilter(_RateLimit())
     handler.addFilter(_keep)
@@ -134,6 +135,13 @@ def configure(
     _LOGGER.setLevel(severity)
     # Diagnostics must not take the broker down, nor bury its events under complaints.
     logging.raiseExceptions = False
+
+
+class _Handler(logging.StreamHandler):  # type: ignore[type-arg]
+    """Writes each event with the priority of its level."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        return with_priority(super().format(record), record.levelname)
 
 
 class _RateLimit(logging.Filter):

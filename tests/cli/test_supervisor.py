@@ -303,3 +303,10 @@ async def test_part_of_a_cluster_keeps_running_while_one_child_cannot_start() ->
     assert "child-0" in world.supervisor.pids
     world.supervisor.stop()
     await running
+
+
+async def test_part_of_a_cluster_fails_when_every_child_keeps_failing() -> None:
+    world = World("sys.exit(1)", "ready(); sys.exit(1)")
+
+    assert await asyncio.wait_for(world.supervisor.run_as_part(), 55) == 1
+    assert world.said[-1].startswith("every broker keeps failing")

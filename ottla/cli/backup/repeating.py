@@ -81,4 +81,4 @@ def repeat(
 
 
 def _warn(text: str) -> None:
-    say(f"warning: {in_words_of_the_command_line(text)}")
+    say(f"warning: {in_words_of_the_command_line(text)}", level="WARNING")

@@ -145,7 +145,7 @@ class _Keeper:
                 backoff.succeeded()
                 self._tend_tasks()
                 continue
-            say(f"Kafka Connect {describe_exit(status)}; restarting it")
+            say(f"Kafka Connect {describe_exit(status)}; restarting it", level="WARNING")
             pause_s = backoff.next_delay_ms() / 1000
             while not self._stopping.wait(pause_s):
                 try:
@@ -153,7 +153,7 @@ class _Keeper:
                     break
                 except CommandError as error:
                     pause_s = backoff.next_delay_ms() / 1000
-                    say(f"{error}; restarting in {pause_s:g} s")
+                    say(f"{error}; restarting in {pause_s:g} s", level="WARNING")
 
     def _tend_tasks(self) -> None:
         """Restart the tasks of this worker that failed, when it is time."""
@@ -170,7 +170,8 @@ class _Keeper:
                         reason = redact(task.reason, self._secrets())
                         say(
                             f"{task.id.connector} failed: {reason}; restarting in "
-                            f"{restart_in_ms / 1000:g} s"
+                            f"{restart_in_ms / 1000:g} s",
+                            level="WARNING",
                         )
                     case restart:
                         self._client.restart(restart.task)

@@ -16,7 +16,10 @@ _UNIT: Final = """\
 Description=Ottla server
 Wants=network-online.target
 After=network-online.target time-sync.target
-RequiresMountsFor=/var/lib/ottla
+# Wanted, not required: systemd never retries a service whose requirement has failed, so a disk
+# that appears late would leave the server down. No broker starts without its data.
+Wants=var-lib-ottla.mount
+After=var-lib-ottla.mount local-fs.target remote-fs.target
 StartLimitIntervalSec=0
 
 [Service]
@@ -25,7 +28,9 @@ ExecStart={command}
 # For secrets, such as the keys of the archive's bucket.
 EnvironmentFile=-/etc/ottla/server.env
 User={user}
-Restart=on-failure
+SyslogIdentifier=ottla
+# Also after a stray signal, such as SIGHUP. Only systemctl stops the service for good.
+Restart=always
 RestartSec=2
 # SIGTERM goes to the supervisor alone, whose brokers transfer leadership before they stop.
 KillMode=mixed
@@ -34,8 +39,8 @@ TimeoutStopSec=90
 OOMPolicy=continue
 LimitNOFILE=524288
 
-StateDirectory=ottla
-StateDirectoryMode=0750
+# StateDirectory would require the mount.
+ReadWritePaths=-/var/lib/ottla
 ProtectSystem=strict
 ProtectHome=yes
 PrivateTmp=yes

@@ -110,7 +110,7 @@ async def _exit_if_stalled(serving: _Serving) -> None:
         await serving.run()
     except DiskStalledError as error:
         # An ordinary exit would wait for the threads that the disk blocks.
-        say(f"ottla: {error}")
+        say(f"ottla: {error}", level="ERROR")
         sys.stdout.flush()
         sys.stderr.flush()
         os._exit(1)

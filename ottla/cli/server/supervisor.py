@@ -17,6 +17,7 @@ so the children stop even if it is killed with ``kill -9``.
 The brokers of one server are only *part* of a cluster (:meth:`Supervisor.run_as_part`). Each is
 restarted even if it was never ready, and they stop by SIGTERM, so that they transfer leadership to
 other servers. The first stops last, because it may be the controller that the others need for that.
+If all of them keep failing, the supervisor fails too, so that its service manager shows that.
 
 Children are in a process group each, so that Ctrl-C reaches them through the supervisor alone.
 """
@@ -41,6 +42,9 @@ from ottla.runtime.waiting import wait_for_event
 PAUSE_MIN_S: Final = 0.1
 PAUSE_MAX_S: Final = 10.0
 STEADY_S: Final = 10.0
+
+FAILURES_MAX: Final = 3
+"""A child keeps failing if this many of its runs in a row were shorter than :data:`STEADY_S`."""
 
 STOP_GRACE_S: Final = 30.0
 """Longer than a broker takes to end what is under way and to write everything down."""
@@ -106,6 +110,9 @@ class Supervisor:
         """Also those that have ended."""
         self._stopping = asyncio.Event()
         self._failed = False
+        self._failures = dict.fromkeys(self._children, 0)
+        """For each child, the runs in a row that were not steady."""
+        self._gives_up = False
 
     @property
     def pids(self) -> dict[str, int]:
@@ -132,6 +139,7 @@ class Supervisor:
     async def run_as_part(self) -> int:
         """Start all, and keep each until stopped; see the module. Returns as :meth:`run`."""
         first, *others = self._children
+        self._gives_up = True
         try:
             for name, child in self._children.items():
                 await self._spawn(name, child.forked)
@@ -250,7 +258,14 @@ class Supervisor:
                 if not self._runs:
                     self._stopping.set()
                 return
-            if loop.time() - started_s >= self._steady_s:
+            is_steady = loop.time() - started_s >= self._steady_s
+            self._failures[name] = 0 if is_steady else self._failures[name] + 1
+            if self._gives_up and self._are_all_failing():
+                self._say("every broker keeps failing, so the server stops; see the errors above")
+                self._failed = True
+                self._stopping.set()
+                return
+            if is_steady:
                 pause_ms = 0.0
                 backoff.succeeded()
             await wait_for_event(self._stopping, pause_ms)
@@ -260,6 +275,10 @@ class Supervisor:
             pause_ms = backoff.next_delay_ms()
             started_s = loop.time()
             run = await self._spawn(name)  # the same child's next process
+
+    def _are_all_failing(self) -> bool:
+        """Return whether all children keep failing. One that runs now may have recovered."""
+        return not self._runs and min(self._failures.values()) >= FAILURES_MAX
 
     # --- The end ---
 

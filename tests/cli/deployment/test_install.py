@@ -279,5 +279,7 @@ def test_unit_has_the_limits_of_the_unit_of_one_broker():
     assert {line.partition("=")[0] for line in missing if not line.startswith("#")} == {
         "Description",
         "ExecStart",
+        "StateDirectory",
+        "StateDirectoryMode",
         "TimeoutStopSec",
     }
