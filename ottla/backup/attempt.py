@@ -17,7 +17,7 @@ from itertools import count
 from random import Random, SystemRandom
 from typing import Final
 
-from ottla.backup.errors import BackupError, DeniedWriteError, WrongLocationError
+from ottla.backup.errors import BackupError, DeniedWriteError, LocationBusyError, WrongLocationError
 from ottla.backup.lease import Holder, Lease
 from ottla.backup.manifest import Manifest, encode_manifest
 from ottla.backup.store import (
@@ -161,8 +161,8 @@ class Attempt:
         if max(self.store.numbers(), default=0) >= number:
             raise self._overtaken()
 
-    def _overtaken(self) -> BackupError:
-        return BackupError(
+    def _overtaken(self) -> LocationBusyError:
+        return LocationBusyError(
             f"another command has created a backup in {self.store.location} meanwhile, so this "
             "one is discarded; run only one at a time"
         )

@@ -30,6 +30,10 @@ class MissingBackupError(BackupError):
     """There is no backup of that number; it may have been pruned a moment ago."""
 
 
+class LocationBusyError(BackupError):
+    """Another process is writing to the location, or has just completed the same backup."""
+
+
 class WrongLocationError(BackupError):
     """A directory or bucket has other contents than this cluster's backups, or cannot hold them."""
 

@@ -13,7 +13,7 @@ import socket
 from contextlib import suppress
 from typing import Final, NamedTuple
 
-from ottla.backup.errors import BackupError, DeniedWriteError
+from ottla.backup.errors import BackupError, DeniedWriteError, LocationBusyError
 from ottla.backup.store import BackupStore
 from ottla.runtime.clock import Clock
 
@@ -49,7 +49,7 @@ class Lease:
         self._renewed_ms: int | None = None
 
     def acquire(self) -> None:
-        """Take the lease; :exc:`BackupError` if it is held. Call :meth:`release` in any case."""
+        """Take the lease; :exc:`LocationBusyError` if it is held. Always call :meth:`release`."""
         store = self._store
         self.renew()
         times = {e.name: e.modified_ms for e in store.call(store.objects.list, LOCKS_DIRECTORY)}
@@ -58,7 +58,7 @@ class Lease:
         for lock in locks:
             other, left_ms = Holder(lock[1], int(lock[2])), times[lock[0]] + EXPIRY_MS - now_ms
             if left_ms > 0 and not (other.host == self._holder.host and _has_ended(other.pid)):
-                raise BackupError(
+                raise LocationBusyError(
                     f"{store.location} is held by process {other.pid} on {other.host}, which "
                     "creates a backup; wait for it to finish, or, if it was killed, retry in "
                     f"{left_ms // 1000 + 1} s"

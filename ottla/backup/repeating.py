@@ -2,6 +2,10 @@
 
 Every failure is retried, except a mistake in the command: before the first success, a wrong
 location or rejected credentials end it.
+
+Several commands can share a location, so that backups outlast the loss of a machine. Each skips its
+turn if another has added a backup since its previous turn, or is creating one. That needs neither
+clocks nor an election, and :mod:`ottla.backup.attempt` keeps backups whole if two write at once.
 """
 
 from __future__ import annotations
@@ -9,11 +13,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from random import Random
 from typing import Final, NoReturn, TypeVar
 
 from prometheus_client import CollectorRegistry, Counter, Gauge
 
-from ottla.backup.errors import WrongLocationError
+from ottla.backup.errors import LocationBusyError, WrongLocationError
 from ottla.backup.maintenance import Pruner
 from ottla.backup.manifest import Manifest
 from ottla.backup.store import BackupStore
@@ -35,9 +40,22 @@ T = TypeVar("T")
 
 
 class Repetition:
-    """See the module."""
+    """Repeats the backups of one location, and has their metrics."""
 
-    def __init__(self, store: BackupStore, interval_ms: int, warn: Callable[[str], None]) -> None:
+    def __init__(
+        self,
+        store: BackupStore,
+        interval_ms: int,
+        warn: Callable[[str], None],
+        *,
+        is_shared: bool = False,
+        random: Random | None = None,
+    ) -> None:
+        """``random`` varies the retry delays, so that commands do not collide again and again."""
+        self._is_shared = is_shared
+        self._random = random
+        self._seen = 0
+        """The number of the newest backup at the previous turn."""
         self._store = store
         self._interval_ms = interval_ms
         self._warn = warn
@@ -70,13 +88,16 @@ class Repetition:
     ) -> NoReturn:
         """Repeat ``create`` until the task is cancelled. Intervals count from start to start."""
         loop, has_succeeded = asyncio.get_running_loop(), False
-        backoff = Backoff(RETRY_MS, min(RETRY_MAX_MS, self._interval_ms))
+        backoff = Backoff(RETRY_MS, min(RETRY_MAX_MS, self._interval_ms), self._random)
         await self._on_a_thread(self._recall)
         while True:
             started_s = loop.time()
             try:
-                manifest = await create()
+                manifest = None if await self._is_done_by_another() else await create()
             except OttlaError as error:
+                if self._is_shared and isinstance(error, LocationBusyError):
+                    await backoff.pause()
+                    continue
                 if not has_succeeded and isinstance(error, _MISTAKES):
                     raise
                 retry_ms = int(backoff.next_delay_ms())
@@ -84,15 +105,30 @@ class Repetition:
                 self._warn(f"the backup failed, and is retried in {duration(retry_ms)}: {error}")
                 await asyncio.sleep(retry_ms / 1000)
                 continue
-            has_succeeded = True
             backoff.succeeded()
-            self._note(manifest)
-            self._duration.set(loop.time() - started_s)
-            if pruner is not None:
-                await self._prune(pruner, since_ms())
+            if manifest is not None:
+                has_succeeded = True
+                self._note(manifest)
+                self._duration.set(loop.time() - started_s)
+                if pruner is not None:
+                    await self._prune(pruner, since_ms())
             await asyncio.sleep(max(0, started_s + self._interval_ms / 1000 - loop.time()))
 
+    async def _is_done_by_another(self) -> bool:
+        """Return whether another command has added a backup since the previous turn."""
+        if not self._is_shared:
+            return False
+        seen = self._seen
+        with suppress(OttlaError):  # creating a backup reports the problem
+            if newest := await self._on_a_thread(lambda: next(self._store.newest_first(), None)):
+                self._note(newest)
+        if self._seen == seen:
+            return False
+        self._pruning_fails.set(0)  # the other command prunes now, and reports on that
+        return True
+
     def _note(self, newest: Manifest) -> None:
+        self._seen = newest.number
         incomplete = {partition for partition, _ in newest.gaps()}
         self._newest.set(newest.time_ms / 1000)
         self._incomplete.set(len(incomplete))

@@ -32,6 +32,7 @@ from ottla.backup.errors import (
     DamagedBackupError,
     DeniedFileError,
     DeniedWriteError,
+    LocationBusyError,
     MissingBackupError,
     MissingFileError,
     WrongLocationError,
@@ -355,7 +356,7 @@ class BackupStore:
                 try:
                     self.call(held.enter_context, self.objects.locked())
                 except BlockingIOError as error:
-                    raise BackupError(
+                    raise LocationBusyError(
                         f"{self.location} is {error.strerror}, which creates or prunes a backup; "
                         "wait for it to finish"
                     ) from None

@@ -10,12 +10,13 @@ from ottla.broker.access_parts import authorizer_of, callers_of
 from ottla.cluster.access.authorizer import Authorizer
 from ottla.cluster.api.access import CALLER
 from ottla.cluster.metadata_cache import MetadataCache
+from ottla.config.access_settings import AccessConfig
 from ottla.config.broker_config import BrokerConfig
 from ottla.grpc_api.callers import Callers
 from ottla.grpc_api.tls_relay import peer_name
 from ottla.http.client import Client
 from ottla.model.acls import CLUSTER, Operation
-from ottla.model.errors import BrokerNotAvailableError
+from ottla.model.errors import BrokerNotAvailableError, OttlaError
 from ottla.security.identity import authentication_of
 
 if TYPE_CHECKING:
@@ -24,9 +25,11 @@ if TYPE_CHECKING:
 
 
 class MetricsLogin:
-    """Admits nobody until the broker knows its users."""
+    """Checks the logins of scrapers. No login is valid until the broker has read its users."""
 
-    def __init__(self) -> None:
+    def __init__(self, access: AccessConfig) -> None:
+        self._is_required = access.metrics_require_user
+        self._principals = access.metrics_principals
         self._callers: Callers | None = None
         self._authorizer: Authorizer | None = None
 
@@ -34,17 +37,35 @@ class MetricsLogin:
         self, config: BrokerConfig, metadata: MetadataCache, tokens: TokenVerifier | None
     ) -> None:
         """Admit users from now on; ``metadata`` is up to date."""
-        self._callers = callers_of(config, metadata, tokens, checks_users=True, requires_user=True)
-        self._authorizer = authorizer_of(config, metadata)
+        if self._is_required or self._principals:
+            self._callers = callers_of(
+                config, metadata, tokens, checks_users=True, requires_user=True
+            )
+            self._authorizer = authorizer_of(config, metadata)
 
-    async def admit(self, client: Client, authorization: str) -> None:
-        """Raise :exc:`OttlaError` unless the client is a user who may describe the cluster."""
+    async def admit(self, client: Client, authorization: str) -> bool:
+        """Return whether the client is one of the principals that see all names.
+
+        If a login is required, any other client must be a user who may describe the cluster;
+        otherwise this raises :exc:`OttlaError`.
+        """
+        try:
+            return client.is_private and await self._check(client, authorization)
+        except OttlaError:
+            if self._is_required:
+                raise
+            return False
+
+    async def _check(self, client: Client, authorization: str) -> bool:
         if self._callers is None:
             raise BrokerNotAvailableError("the broker is starting, and cannot check logins yet")
         identified = await self._callers.caller_of(cast("Context", AsCall(client, authorization)))
-        if self._authorizer is not None:
+        if identified.caller.principal in self._principals:
+            return True
+        if self._is_required and self._authorizer is not None:
             CALLER.set(identified.caller)
             self._authorizer.check(Operation.DESCRIBE, CLUSTER)
+        return False
 
 
 class AsCall(Struct, frozen=True):

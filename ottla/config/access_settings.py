@@ -122,6 +122,15 @@ ACCESS_ROWS: Final = (
         "`authorizer.enable` is true. If false, it shows only "
         "[totals](monitoring.md#access-control).",
     ),
+    BrokerSetting(
+        key="authorizer.metrics.names.principals",
+        section=Section.ACCESS,
+        kind=Principals(),
+        default="",
+        documentation="Principals that may read `/metrics` with the names of all topics and "
+        "groups once they [log in](monitoring.md#access-control), such as `User:prometheus`. "
+        "They need no ACL.",
+    ),
 )
 
 
@@ -151,7 +160,9 @@ class AccessConfig(Struct, frozen=True, kw_only=True):
     grpc_requires_user: bool
     metrics_require_user: bool
     metrics_have_names: bool
-    """Those of topics and groups."""
+    """Whether everyone who may read ``/metrics`` sees the names of topics and groups."""
+    metrics_principals: tuple[str, ...]
+    """The principals that see those names in any case."""
     tokens: TokenConfig | None
     """``None``: no tokens are taken."""
 
@@ -169,6 +180,9 @@ def access_config(
         grpc_requires_user=flag("grpc.authentication.required"),
         metrics_require_user=flag("http.metrics.authentication.required"),
         metrics_have_names=flag("authorizer.metrics.names.enable") or not flag("authorizer.enable"),
+        metrics_principals=tuple(
+            filter(None, text("authorizer.metrics.names.principals").split(";"))
+        ),
         tokens=TokenConfig(
             keys_url=keys_url,
             issuer=text("sasl.oauthbearer.expected.issuer"),

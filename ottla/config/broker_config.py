@@ -388,6 +388,7 @@ def _listeners(reader: _Reader) -> ListenerConfig:
         kafka=_kafka_listeners(reader),
         http_requires_tls=reader.flag("http.tls.required"),
         console_enabled=reader.flag("http.console.enable"),
+        metrics_targets=_names(reader.text("http.metrics.targets")),
         console_hosts=_names(reader.text("http.console.hosts")),
         console_cluster_name=reader.text("http.console.cluster.name"),
         connect_worker=reader.text("http.console.connect.worker"),

@@ -106,6 +106,7 @@ class ListenerConfig(Struct, frozen=True, kw_only=True):
     kafka: tuple[KafkaListener, ...] = ()
     """In the order of the setting; the first one is shown to users."""
     http_requires_tls: bool = False
+    metrics_targets: tuple[str, ...] = ()
     """Only probes are served in plaintext."""
     console_enabled: bool = True
     console_hosts: tuple[str, ...] = ()

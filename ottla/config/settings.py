@@ -245,6 +245,14 @@ _OWN_ROWS: Final = (
         documentation="Whether the [console](console.md) is served.",
     ),
     BrokerSetting(
+        key="http.metrics.targets",
+        section=Section.LISTENERS,
+        kind=Text(),
+        default="",
+        documentation="Comma-separated `HOST:PORT` addresses that `/metrics/targets` lists for "
+        "Prometheus's HTTP service discovery. A [server](servers.md#monitoring) lists its brokers.",
+    ),
+    BrokerSetting(
         key="http.console.hosts",
         section=Section.LISTENERS,
         kind=Text(),

@@ -10,6 +10,7 @@ from ottla.client.admin.servers import servers_of
 from ottla.health import (
     access_checks,
     archive_checks,
+    backup_checks,
     client_checks,
     cluster_checks,
     confirmation_checks,
@@ -52,6 +53,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     archive_checks.check_deletions,
     archive_checks.check_description,
     archive_checks.check_store,
+    backup_checks.check_age,
     machine_checks.check_addresses,
     disk_checks.check_failures,
     disk_checks.check_damage,

@@ -15,6 +15,7 @@ from typing import Final, Literal, TypeVar
 
 from ottla.client.addresses import Address, parse_addresses
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.backup_reports import REPORTS_TOPIC, BackupReport, last_report
 from ottla.client.admin.checked_access import known_users
 from ottla.client.admin.lags import CONSUMER_GROUP_TYPES, GroupLag, lags_of_groups
 from ottla.client.admin.listed_configs import configs_or_errors
@@ -179,6 +180,7 @@ class Collector:
             backlogs={lag.group.group_id: seen.backlog for lag, seen in groups if seen.backlog},
             broker_settings=dict(zip(serving, broker_settings, strict=True)),
             connect=connect,
+            backups=await self._backups(cluster, topics or ()),
             unmatchable=stored or Unmatchable(),
             recent_changes=tuple(changes or ()),
             unseen=tuple(self._omissions.unseen),
@@ -264,6 +266,13 @@ class Collector:
             has_workers=self._has_connect_workers,
         )
         return await self._seen("connectors", facts, COLLECT_TIMEOUT_S)
+
+    async def _backups(
+        self, cluster: ClusterDescription, topics: Sequence[TopicDescription]
+    ) -> BackupReport | None:
+        if all(each.name != REPORTS_TOPIC for each in topics):
+            return None
+        return await self._seen("backups", last_report(self._admin, cluster.cluster_id))
 
     async def _unmatchable(self) -> Unmatchable:
         users = await known_users(self._admin) or ()

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from ottla.client.addresses import Address
+from ottla.client.admin.backup_reports import BackupReport
 from ottla.client.admin.groups import GroupDescription
 from ottla.client.admin.queue_state import QueueDescription
 from ottla.client.admin.servers import Server, servers_of
@@ -109,6 +110,7 @@ class Facts:
     queues: tuple[QueueDescription, ...] = ()
     transactions: tuple[TransactionDescription, ...] = ()
     connect: ConnectFacts | None = None
+    backups: BackupReport | None = None
     unmatchable: Unmatchable = Unmatchable()
     recent_changes: tuple[RecentChange, ...] = ()
     """No check needs them; a bug report does."""

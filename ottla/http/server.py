@@ -1,6 +1,7 @@
 """The HTTP port: ``/metrics``, probes, APIs, and the console's pages.
 
 * ``/metrics``: everything in :mod:`ottla.metrics.registry`, in Prometheus' text format.
+* ``/metrics/targets``: the configured addresses, for Prometheus' HTTP service discovery.
 * ``/healthz``: 200 while the broker does its work; 503 with the reason in one sentence when it
   cannot, e.g. after a log directory failed. A supervisor restarts what is unhealthy.
 * ``/readyz``: 200 while clients should be sent here; 503 with the reason while the broker starts
@@ -21,9 +22,10 @@ their number. A misbehaving connection affects only itself.
 from __future__ import annotations
 
 import asyncio
+import json
 import socket
 import ssl
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import cache, partial
 from typing import Final, NamedTuple
 
@@ -64,8 +66,11 @@ and report an error to the client if the broker closes one first.
 Probe = Callable[[], str | None]
 """Why not, in one sentence; ``None`` if all is well. Must not wait."""
 
-Admit = Callable[[Client, str], Awaitable[None]]
-"""Raises :exc:`OttlaError` unless a client with this ``Authorization`` header may read."""
+Admit = Callable[[Client, str], Awaitable[bool]]
+"""Returns whether a client with this ``Authorization`` header sees all names in the metrics.
+
+Raises :exc:`OttlaError` if it may not read them at all.
+"""
 
 _TLS_HANDSHAKE: Final = b"\x16"
 _CLOSING_MAX: Final = 16
@@ -75,6 +80,7 @@ _BUFFERED_BYTES: Final = 16 * KIB
 _TEXT: Final = "text/plain; charset=utf-8"
 _METHODS: Final = (b"GET", b"HEAD")
 _METRICS: Final = b"/metrics"
+_TARGETS: Final = b"/metrics/targets"
 
 
 class Response(NamedTuple):
@@ -113,6 +119,8 @@ class HttpServer:
         tls: Callable[[], ssl.SSLContext] | None = None,
         requires_tls: bool = False,
         admit_to_metrics: Admit | None = None,
+        metrics_need_login: bool = False,
+        metrics_targets: Sequence[str] = (),
     ) -> None:
         """``apis`` creates the application for each path prefix, and ``pages`` for all other paths.
 
@@ -129,6 +137,8 @@ class HttpServer:
         self._tls = tls
         self._requires_tls = requires_tls
         self._admit_to_metrics = admit_to_metrics
+        self._metrics_need_login = metrics_need_login
+        self._targets = json.dumps([{"targets": metrics_targets}]).encode()
         self._page_requests = Pool(HTTP_REQUESTS_MAX)
         self._metrics_requests = Pool(HTTP_REQUESTS_MAX)
         self._api_requests = Pool(api_requests_max)
@@ -211,7 +221,8 @@ class HttpServer:
         await _send(connection, self._api_error(error))
 
     async def _serve_other(self, connection: Connection, request: h11.Request, path: bytes) -> None:
-        pool = self._metrics_requests if path == _METRICS else self._page_requests
+        is_scrape = path in {_METRICS, _TARGETS}
+        pool = self._metrics_requests if is_scrape else self._page_requests
         if (probe := self._probes.get(request.target) or self._probes.get(path)) is not None:
             await _read_body(connection, body_max=0)
             reason = probe()
@@ -228,7 +239,7 @@ class HttpServer:
                 503,
                 f"The limit of {pool.requests_max} concurrent requests is reached; retry later.",
             )
-        elif path == _METRICS:
+        elif is_scrape:
             await _read_body(connection, body_max=0)
             with self._connections.busy(_closer(), pool):
                 await _send(connection, await self._scrape_in_turns(request, connection.client))
@@ -251,33 +262,33 @@ class HttpServer:
         return await scheduled(self._scrape(request, client), Work.BULK)
 
     async def _scrape(self, request: h11.Request, client: Client) -> Response:
-        if (refusal := await self._refusal_of_metrics(request, client)) is not None:
-            return refusal
+        if self._metrics_need_login and not client.is_private:
+            return _sentence(
+                403,
+                "/metrics needs a login, which would be sent in plaintext; use https, for which "
+                "the broker needs ssl.certificate.location.",
+            )
+        admit, authorization = self._admit_to_metrics, _header(request, b"authorization")
+        try:
+            with_names = admit is not None and await admit(client, authorization)
+        except OttlaError as error:
+            return _rejected_login(error)
+        if request.target.partition(b"?")[0] == _TARGETS:
+            return Response(200, self._targets, "application/json")
         self._metrics.is_ready.set(self._probes[b"/readyz"]() is None)
-        page = await self._metrics.render()
+        page = await self._metrics.render(with_names=with_names)
         content_type = metrics_content_type(_header(request, b"accept"))
         return Response(200, page, content_type, (("Vary", "Accept"),))
 
     def _lacks_tls(self, client: Client) -> bool:
         return self._requires_tls and not client.is_encrypted
 
-    async def _refusal_of_metrics(self, request: h11.Request, client: Client) -> Response | None:
-        if self._admit_to_metrics is None:
-            return None
-        if not client.is_private:
-            return _sentence(
-                403,
-                "/metrics needs a login, which would be sent in plaintext; use https, for which "
-                "the broker needs ssl.certificate.location.",
-            )
-        try:
-            await self._admit_to_metrics(client, _header(request, b"authorization"))
-        except OttlaError as error:
-            if error.retriable:
-                return _sentence(503, str(error))
-            is_unknown = isinstance(error, AuthenticationError)
-            return _sentence(401, str(error), LOGIN) if is_unknown else _sentence(403, str(error))
-        return None
+
+def _rejected_login(error: OttlaError) -> Response:
+    if error.retriable:
+        return _sentence(503, str(error))
+    is_unknown = isinstance(error, AuthenticationError)
+    return _sentence(401, str(error), LOGIN) if is_unknown else _sentence(403, str(error))
 
 
 def _closer() -> Callable[[], object]:

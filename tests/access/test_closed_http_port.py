@@ -2,11 +2,12 @@
 
 import asyncio
 import http.client
+import json
 import ssl
 
 import pytest
 
-from ottla.client import Admin
+from ottla.client import Admin, NewTopic
 from ottla.model.acls import CLUSTER, Operation
 from ottla.security.tls import client_context
 from tests.access.test_certificate_or_login import PASSWORD, RULES, closed
@@ -17,7 +18,11 @@ ANN, BOB = basic("ann", PASSWORD), basic("bob", PASSWORD)
 LOGIN = {**RULES, "http.metrics.authentication.required": "true"}
 
 
-async def status(made, path, authorization=None, *, subject=None, tls=True):
+async def status(*arguments, **options):
+    return (await fetch(*arguments, **options))[0]
+
+
+async def fetch(made, path, authorization=None, *, subject=None, tls=True):
     def get():
         port = made.broker.http_address.port
         if not tls:
@@ -33,8 +38,7 @@ async def status(made, path, authorization=None, *, subject=None, tls=True):
             headers = {"Authorization": authorization} if authorization else {}
             connection.request("GET", path, headers=headers)
             with connection.getresponse() as response:
-                response.read()
-                return response.status
+                return response.status, response.read().decode()
         finally:
             connection.close()
 
@@ -65,6 +69,32 @@ async def test_metrics_need_a_user_who_may_describe_the_cluster(tmp_path):
         assert await status(made, "/metrics", BOB) == 403
         await allow_bob(Operation.DESCRIBE)
         assert await status(made, "/metrics", BOB) == 200
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("settings", "of_strangers"), [(RULES, 200), (LOGIN, 401)])
+async def test_only_the_listed_principals_see_names_in_metrics(tmp_path, settings, of_strangers):
+    async def scrape(*arguments, **options):
+        code, page = await fetch(made, "/metrics", *arguments, **options)
+        return code, 'topic="secret"' in page
+
+    listed = {"authorizer.metrics.names.principals": "User:bob;User:CN=scraper"}
+    async with closed(tmp_path, settings | listed) as made:
+        async with made.client(Admin, made.files("CN=admin")) as admin:
+            await admin.create_topics([NewTopic("secret", 1)])
+
+        assert await scrape(BOB) == await scrape(subject="CN=scraper") == (200, True)
+        assert await scrape(ANN) == (200, False)
+        assert await scrape() == await scrape(basic("bob", "wrong")) == (of_strangers, False)
+
+
+@pytest.mark.slow
+async def test_targets_are_listed_for_those_who_may_read_metrics(tmp_path):
+    async with closed(tmp_path, {**LOGIN, "http.metrics.targets": "a:8092,[::1]:8093"}) as made:
+        _, listed = await fetch(made, "/metrics/targets", ANN)
+
+        assert json.loads(listed) == [{"targets": ["a:8092", "[::1]:8093"]}]
+        assert await status(made, "/metrics/targets") == 401
 
 
 @pytest.mark.slow

@@ -3,19 +3,22 @@
 import asyncio
 import json
 import signal
+from contextlib import suppress
 from urllib.request import ProxyHandler, build_opener
 
 import pytest
 
 from ottla.backup.errors import BackupError, WrongLocationError
+from ottla.backup.lease import Holder, Lease
 from ottla.backup.maintenance import Pruner
 from ottla.backup.repeating import Repetition
 from ottla.backup.store import BackupStore
+from ottla.model.replacing import replace
 from ottla.simulation.loop import now_ms, run_in_virtual_time
 from ottla.simulation.workloads.backups import AtOnce
 from ottla.testing.broker_process import BrokerProcess, free_port
 from tests.advice.conftest import user  # noqa: F401
-from tests.advice.user import read_until, running
+from tests.advice.user import eventually, read_until, running
 from tests.backup.scripted import WEB
 from tests.backup.test_buckets import Bucket
 from tests.backup.test_capture import with_records
@@ -121,6 +124,98 @@ def test_backups_continue_while_pruning_fails():
 
     assert repeated.run(150).store.numbers() == [1, 2, 3]
     assert repeated.metric("is_pruning_failing") == 1
+
+
+class Sharing:
+    """Commands on several machines that share a bucket, with a backup every minute."""
+
+    def __init__(self, duration_s):
+        self.bucket, self.created, self.warnings, self.metrics = Bucket(), [], [], {}
+        self._duration_s = duration_s
+
+    async def command(self, host, *, from_s, until_s):
+        async def create():
+            self.bucket.now_ms = now_ms()
+            lease = Lease(store, Holder(host, 1), Bucket.Clock(self.bucket))
+            try:
+                lease.acquire()
+                for _ in range(self._duration_s):
+                    await asyncio.sleep(1)
+                    self.bucket.now_ms = now_ms()
+                    lease.renew()
+                manifest = self.bucket.back_up(host)
+            finally:
+                lease.release()
+            self.created.append(host)
+            return manifest
+
+        await asyncio.sleep(from_s)
+        store = BackupStore(self.bucket, threads=AtOnce)
+        repetition = Repetition(store, 60_000, self.warnings.append, is_shared=True)
+        self.metrics[host] = repetition.registry.get_sample_value
+        with suppress(TimeoutError):
+            await asyncio.wait_for(repetition.run(create), until_s - from_s)
+
+    def run(self, **lives_s):
+        async def run():
+            self.bucket.back_up()
+            await asyncio.gather(
+                *(self.command(host, from_s=a, until_s=b) for host, (a, b) in lives_s.items())
+            )
+
+        run_in_virtual_time(run())
+        return self
+
+
+@pytest.mark.parametrize("start_s", [0, 5, 30, 59])
+def test_commands_that_share_a_location_create_one_backup_per_interval(start_s):
+    sharing = Sharing(10).run(a=(0, 1_200), b=(start_s, 1_200), c=(start_s, 1_200))
+
+    assert 20 <= len(sharing.created) <= 22  # each may begin with a backup
+    assert sharing.warnings == []
+
+
+def test_another_command_takes_over_when_the_active_one_ends():
+    assert Sharing(10).run(a=(0, 200), b=(5, 400)).created == [*"aaaa", *"bbb"]
+
+
+def test_long_backup_of_another_command_is_not_a_failure():
+    sharing = Sharing(500).run(a=(0, 590), b=(5, 590))
+
+    assert (sharing.created, sharing.warnings) == (["a"], [])
+
+
+def test_waiting_command_has_the_time_of_the_newest_backup_in_its_metrics():
+    sharing = Sharing(10).run(a=(0, 300), b=(5, 300))
+
+    times = [
+        each("ottla_backup_last_success_timestamp_seconds") for each in sharing.metrics.values()
+    ]
+    assert set(sharing.created) == {"a"}
+    assert times[0] == times[1] > 0
+
+
+@pytest.mark.integration
+@pytest.mark.slow
+def test_doctor_warns_when_reported_backups_are_too_old(bucket, user, tmp_path):
+    def later(facts):
+        return replace(facts, now_ms=facts.now_ms + 3_600_000)
+
+    command = ("backup", "create", bucket.url("shop"), "--every=1s", "--keep=1", "--report")
+    with BrokerProcess(data_directory=tmp_path / "data", grpc_port=(port := free_port())):
+        user.connect_to(f"127.0.0.1:{port}")
+        assert user.findings("backup", later) == []
+        bucket.rule = lambda request: request.path.endswith(".manifest") and (400, "BadDigest")
+        with running(*command):
+            eventually(lambda: user.findings("none is complete yet", later), "no finding")
+        bucket.rule = lambda _: None
+        with running(*command) as process:
+            read_until(process, "Created backup")
+
+        assert user.findings("backup") == []
+        assert user.findings("The newest complete backup is ", later)
+        user.run("topic", "delete", "_ottla_backups")
+        assert user.findings("backup", later) == []
 
 
 @pytest.mark.integration

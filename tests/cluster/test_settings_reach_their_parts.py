@@ -39,6 +39,8 @@ LOOKED_UP = {
     "archive.embedded": "test_archives",
     "authorizer.enable": "test_access_control",
     "authorizer.metrics.names.enable": "test_metrics",
+    "authorizer.metrics.names.principals": "test_closed_http_port",
+    "http.metrics.targets": "test_closed_http_port",
     "delete.topic.enable": "test_protection",
     "super.users": "test_access_control",
     "allow.everyone.if.no.acl.found": "test_access_control",

@@ -102,6 +102,18 @@ def _interval_ms(_context: click.Context, _parameter: click.Parameter, text: str
     callback=parse_listen_address,
     help="With --every: serve Prometheus metrics, such as the time of the last backup.",
 )
+@click.option(
+    "--shared",
+    is_flag=True,
+    help="With --every: take turns with the same command on other machines, so that backups "
+    "continue if one of them fails.",
+)
+@click.option(
+    "--report",
+    is_flag=True,
+    help="With --every: store the time of each backup in the topic _ottla_backups, so that the "
+    "doctor command warns when backups stop.",
+)
 @_json_option
 @connection_options
 def create(
@@ -126,7 +138,7 @@ def create(
 
         schedule = repeating.Schedule(interval_ms=interval_ms, **repeated)
         repeating.repeat(connection, directory, schedule, full=full, as_json=as_json)
-    elif given := [key for key in repeated if repeated[key] is not None]:
+    elif given := [key for key in repeated if repeated[key]]:
         raise click.UsageError(f"--{given[0].replace('_', '-')} needs --every")
     else:
         from ottla.cli.backup import run  # noqa: PLC0415

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import signal
 from contextlib import suppress
+from random import SystemRandom
+from typing import Final
 
 from msgspec import Struct
 
@@ -21,11 +23,17 @@ from ottla.cli.metrics_port import serve_metrics
 from ottla.cli.output import say
 from ottla.cli.status_line import Progress
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.backup_reports import REPORTS_TOPIC, report_backups
+from ottla.client.producer.producer import Producer
 from ottla.config.addresses import Address
+from ottla.model.errors import OttlaError
 from ottla.runtime.memory import keep_freed_memory
 from ottla.runtime.objects import StoreUnavailableError
 from ottla.runtime.stores import open_blocking_store
 from ottla.runtime.system_clock import SystemClock
+
+REPORT_DELIVERY_MS: Final = 10_000
+"""The next backup reports again, so a report is not retried for the usual two minutes."""
 
 
 class Schedule(Struct, frozen=True, kw_only=True):
@@ -35,6 +43,8 @@ class Schedule(Struct, frozen=True, kw_only=True):
     keep: int | None
     keep_since: AtTime | None
     metrics_listen: Address | None
+    shared: bool
+    report: bool
 
 
 def repeat(
@@ -47,7 +57,9 @@ def repeat(
         store.objects.check()
     except StoreUnavailableError as error:
         _warn(f"the store is unavailable, and is retried: {error}")
-    repetition = Repetition(store, schedule.interval_ms, _warn)
+    repetition = Repetition(
+        store, schedule.interval_ms, _warn, is_shared=schedule.shared, random=SystemRandom()
+    )
     date_ms, period_ms = schedule.keep_since or (None, None)
     pruner = Pruner(store, keep=schedule.keep or 1, period_ms=period_ms, thins=True)
     prunes = schedule.keep or schedule.keep_since
@@ -60,8 +72,11 @@ def repeat(
         nonlocal full
         # A new client each time has no stale connection.
         async with Admin(connection.servers, **connection.options()) as admin:
+            await _tell_cluster(admin, connection, schedule, None)
             with Progress("copied") as progress:
                 created = await create_backup(admin, store, full=full, advance=progress.advance)
+            if not created.manifest.gaps():
+                await _tell_cluster(admin, connection, schedule, created.manifest.time_ms)
         full = False
         report(created, store.location, progress, as_json=as_json)
         return created.manifest
@@ -78,6 +93,26 @@ def repeat(
 
     with private_files():
         run_client(until_stopped())
+
+
+async def _tell_cluster(
+    admin: Admin, connection: Connection, schedule: Schedule, backup_ms: int | None
+) -> None:
+    """Do what ``--report`` asks for. A failure must not keep a backup from being created."""
+    if not schedule.report:
+        return
+    options = connection.options()
+    options["request_timeout_ms"] = REPORT_DELIVERY_MS // 2
+    try:
+        await report_backups(
+            admin,
+            Producer(connection.servers, delivery_timeout_ms=REPORT_DELIVERY_MS, **options),
+            interval_ms=schedule.interval_ms,
+            backup_ms=backup_ms,
+            now_ms=SystemClock().wall_ms(),
+        )
+    except (OttlaError, TimeoutError) as error:
+        _warn(f"cannot write to topic {REPORTS_TOPIC}: {str(error) or 'the request timed out'}")
 
 
 def _warn(text: str) -> None:
