@@ -126,8 +126,10 @@ def explanations() -> Iterator[str]:
 
 
 if __name__ == "__main__":
+    alerts = "".join(f"{line}\n" for line in rules())
     files = {
-        FOLDER / "alerts.yml": "".join(f"{line}\n" for line in rules()),
+        FOLDER / "alerts.yml": alerts,
+        DOCS.parent / "ottla/cli/deployment/alerts.yml": alerts,  # each plan includes it
         FOLDER / "dashboard.json": json.dumps(dashboard(), indent=2) + "\n",
     }
     sys.exit(run(DOCS / "troubleshooting.md", explanations, __doc__, beside=files))

@@ -9,11 +9,14 @@ Read in this order:
 ===================  ========================================================================
 ``join_file``        what a server is told, and how that is validated
 ``plan``             how plans change, as pure functions
+``backup_plan``      the location, schedule and keys of continuous backups
+``prometheus``       the files for Prometheus
 ``workstation``      ``plan``: keeps the files, and checks the rounds of a new CA
 ``layout``           a server's files, ports and broker settings
 ``machine``          the operating system, which tests replace
 ``checks``           what must hold before a server is changed
 ``install``          the steps on one server
+``backup_service``   the last of these steps, which starts the backups
 ``membership``       which voters, replicas and brokers the cluster should have; pure
 ``converge``         makes these changes
 ``waiting``          the probes of a whole server, and when it may restart

@@ -11,6 +11,7 @@ from typing import Final, cast
 import click
 
 from ottla.cli.deployment import workstation
+from ottla.cli.deployment.backup_plan import DURATION_MS_MAX, DURATION_MS_MIN, WantedBackups
 from ottla.cli.deployment.join_file import (
     BROKERS_PER_SERVER_MAX,
     CLUSTER_ID,
@@ -23,6 +24,7 @@ from ottla.cli.deployment.join_file import (
 from ottla.cli.deployment.layout import Layout
 from ottla.cli.deployment.plan import Round
 from ottla.cli.failure import CommandError, require_unix
+from ottla.config.quantities import duration_ms_of
 
 DAYS_DEFAULT: Final = 730
 DAYS_MAX: Final = 825
@@ -53,6 +55,19 @@ def _cluster_id(context: click.Context, parameter: click.Parameter, text: str | 
     if text is not None and not re.match(CLUSTER_ID, text):
         raise click.BadParameter(f"{text!r} is not a cluster id; copy it from the restore's output")
     return text
+
+
+def _duration_ms(
+    context: click.Context, parameter: click.Parameter, text: str | None
+) -> int | None:
+    del context, parameter
+    try:
+        duration_ms = None if text is None else duration_ms_of(text)
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None
+    if duration_ms is not None and not DURATION_MS_MIN <= duration_ms <= DURATION_MS_MAX:
+        raise click.BadParameter(f"{text!r} is out of range; specify between 1s and 36500d")
+    return duration_ms
 
 
 def _standard_input(what: str) -> bytes:
@@ -105,6 +120,26 @@ def server() -> None:
     help="Validity of the certificates in days.",
 )
 @click.option(
+    "--backups",
+    metavar="URL",
+    help="Back up continuously to this bucket, such as s3://BUCKET/PATH, with the keys that are "
+    "now in the environment; 'off' ends backups.",
+)
+@click.option(
+    "--backup-every",
+    "backup_interval_ms",
+    metavar="DURATION",
+    callback=_duration_ms,
+    help="Interval between backups.  [default: unchanged, at first 1m]",
+)
+@click.option(
+    "--backup-keep",
+    "backup_keep_ms",
+    metavar="DURATION",
+    callback=_duration_ms,
+    help="Age at which backups are removed.  [default: unchanged, at first 30d]",
+)
+@click.option(
     "--new-ca",
     "ca_round",
     type=click.IntRange(1, 3),
@@ -134,6 +169,9 @@ def plan(
     brokers: int | None,
     shared_names: Sequence[str],
     days: int,
+    backups: str | None,
+    backup_interval_ms: int | None,
+    backup_keep_ms: int | None,
     ca_round: int | None,
     new_password: bool,
     recover: bool,
@@ -141,8 +179,9 @@ def plan(
 ) -> None:
     """Create or change the plan of the cluster NAME, on your workstation.
 
-    Adds the named servers. Writes the administrator's profile NAME, and a join file with new
-    certificates for each server, in ~/.config/ottla/NAME. Nothing changes until you install them.
+    Adds the named servers. Writes the administrator's profile NAME, and in ~/.config/ottla/NAME the
+    configuration for Prometheus and a join file with new certificates for each server. Nothing
+    changes until you install the join files.
     """
     workstation.make_plan(
         workstation.Wanted(
@@ -152,6 +191,9 @@ def plan(
             brokers=brokers,
             shared_names=shared_names,
             days=days,
+            backups=WantedBackups(
+                location=backups, interval_ms=backup_interval_ms, keep_ms=backup_keep_ms
+            ),
             ca_round=cast("Round | None", ca_round),
             new_password=new_password,
             restored_id=restored_id,

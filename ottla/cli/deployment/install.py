@@ -22,9 +22,12 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import Final, TypeVar
 
+from msgspec import UNSET
+
 from ottla.cli.client_loop import run_client
 from ottla.cli.connection import CLIENT_ID
-from ottla.cli.deployment import checks
+from ottla.cli.deployment import backup_service, checks
+from ottla.cli.deployment.backup_plan import BACKUP_USER
 from ottla.cli.deployment.converge import converge, readmit
 from ottla.cli.deployment.files import FOR_GROUP, PRIVATE, PUBLIC, write_file
 from ottla.cli.deployment.handshakes import (
@@ -53,6 +56,7 @@ from ottla.cli.deployment.waiting import is_ready_soon, restart, wait_ready, wai
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.backup_reports import forget_reports
 from ottla.config.addresses import Address
 from ottla.model.errors import InvalidConfigError
 from ottla.model.ids import NO_BROKER, BrokerId
@@ -89,6 +93,8 @@ def print_files(join: JoinFile, machine: Machine) -> None:
     installation = _installation(join, machine, installed.broker_ids if installed else ())
     print(f"# {layout.unit}\n{unit_text()}")
     print(f"# {layout.installation}\n{encode(installation).decode()}")
+    if join.cluster.backups is not None:
+        print(f"# {layout.backup_unit}\n{backup_service.unit_text(installation, layout)}")
     names = credential_names(join.server, installation.brokers)
     print("# Certificates and keys", layout.authorities, *map(layout.credential, names), sep="\n")
     for settings in broker_settings(installation, layout):
@@ -185,12 +191,14 @@ class _Installer:
         write_file(layout.unit, unit_text().encode(), PUBLIC)
         self._start()
         if self._awaits_other_servers():
+            self._install_backups(has_cluster=False)
             print(f"{join.server_name} is installed, and waits for the other servers")
             return
         self._wait_for_brokers()
         is_joining = layout.joining.exists()
         if self._with_admin(lambda admin: self._adapt_cluster(admin, is_joining=is_joining)):
             layout.joining.unlink(missing_ok=True)
+        self._install_backups(has_cluster=True)
         brokers = counted(self._installation.brokers, "broker")
         print(f"{join.server_name} runs {brokers} of {join.cluster.name}")
 
@@ -225,6 +233,19 @@ class _Installer:
         except (FileNotFoundError, InvalidConfigError):
             return False
         return expiry_ms(present) > self._machine.now_ms()
+
+    def _install_backups(self, *, has_cluster: bool) -> None:
+        """Make the backup service match the plan; last, so that no broker waits for a bucket."""
+        installation, machine = self._installation, self._machine
+        if (secrets := self._join.backup_secrets) is not UNSET:
+            keeps = self._keeps_credential(BACKUP_USER)
+            backup_service.configure(installation, secrets, machine, keeps_credential=keeps)
+            backup_service.start(installation, machine, waits=has_cluster)
+        elif backup_service.is_installed(self._layout):
+            backup_service.stop(machine)
+            if has_cluster:
+                self._with_admin(forget_reports)
+            backup_service.remove(self._layout)
 
     def _check_reaches_a_peer(self) -> None:
         problems = self._problems_of_peers()

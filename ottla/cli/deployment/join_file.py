@@ -14,8 +14,9 @@ import re
 from typing import Annotated, Final, Literal, TypeVar
 
 import msgspec
-from msgspec import Meta, Struct
+from msgspec import UNSET, Meta, Struct, UnsetType
 
+from ottla.cli.deployment.backup_plan import BACKUP_USER, Backups, BackupSecrets
 from ottla.cli.failure import CommandError
 from ottla.model.errors import InvalidConfigError
 from ottla.model.ids import BrokerId
@@ -93,6 +94,7 @@ class Cluster(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omi
     fitting_brokers_max: Annotated[int, Meta(ge=1)] = BROKERS_PER_SERVER_MAX
     """For a server without a number of its own. Plans of 0.6.0 have the default, which is not
     written, so that servers of that version can still read them."""
+    backups: Backups | None = None
 
     def __post_init__(self) -> None:
         for name in self.shared_names:
@@ -134,12 +136,19 @@ class JoinFile(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Certificate and key as one PEM text, by the name in the certificate."""
     keeps_credentials: bool = False
     """Others may not trust the issuer yet, so a server keeps those that are still valid."""
+    backup_secrets: BackupSecrets | UnsetType = UNSET
+    """Not written for a plan without backups, so that servers of 0.6.0 can read the file."""
 
     def __post_init__(self) -> None:
         if list(self.credentials) != credential_names(self.server, BROKERS_PER_SERVER_MAX):
             raise ValueError("its certificates are not those of its server")
         authorities = self.cluster.authorities.encode()
-        for name, text in self.credentials.items():
+        if (self.backup_secrets is UNSET) != (self.cluster.backups is None):
+            raise ValueError("it has only a part of what backups need")
+        credentials = dict(self.credentials)
+        if self.backup_secrets is not UNSET:
+            credentials[BACKUP_USER] = self.backup_secrets.credential
+        for name, text in credentials.items():
             if checked_credential(text.encode(), name, authorities).decode() != text:
                 raise ValueError(f"the certificate {name} contains something else")
 

@@ -14,6 +14,7 @@ from typing import Annotated, Final
 
 from msgspec import Meta, Struct
 
+from ottla.cli.deployment.backup_plan import BACKUP_METRICS_PORT, BACKUP_USER
 from ottla.cli.deployment.join_file import (
     ADMINISTRATOR,
     BROKERS_PER_SERVER_MAX,
@@ -33,6 +34,10 @@ from ottla.security.identity import BROKER_NAME_PREFIX, INSTALLER_PRINCIPAL
 
 USER: Final = "ottla"
 UNIT: Final = "ottla-server.service"
+BACKUP_UNIT: Final = "ottla-backup.service"
+
+SCRAPER: Final = "ottla-prometheus"
+"""The name in the certificate with which Prometheus reads the metrics."""
 
 GRPC_PORT: Final = 7092
 REPLICATION_PORT: Final = 7292
@@ -48,6 +53,13 @@ MEMORY_PER_BROKER_BYTES: Final = 1024 * MIB
 
 _EVERY_ADDRESS: Final = "0.0.0.0"  # noqa: S104 -- clients and other servers connect
 _ORIGIN: Final = "the server's installation"
+
+_PRINCIPALS: Final = {
+    # Only super users may read scheduled records, which a backup includes.
+    "super.users": (f"User:{ADMINISTRATOR}", INSTALLER_PRINCIPAL, f"User:CN={BACKUP_USER}"),
+    "authorizer.metrics.names.principals": (f"User:CN={SCRAPER}",),
+}
+"""The user's own settings add to these."""
 
 
 class Installation(Struct, frozen=True, kw_only=True):
@@ -81,6 +93,8 @@ class Layout:
         """The user's own, for all brokers; optional."""
         self.authorities = self.configuration / "ca.pem"
         self.unit = root / "etc/systemd/system" / UNIT
+        self.backup_unit = self.unit.with_name(BACKUP_UNIT)
+        self.backup_keys = self.configuration / "backup-keys.env"
         self.data = root / "var/lib/ottla"
         self.joining = self.data / "joining"
         """Exists until the cluster has been adapted to this new server."""
@@ -135,10 +149,14 @@ def broker_settings(installation: Installation, layout: Layout) -> list[Mapping[
         "listen.host": _EVERY_ADDRESS,
         "http.console.cluster.name": cluster.name,
         "http.console.hosts": ",".join((installation.server_name, *cluster.shared_names)),
+        "http.metrics.targets": ",".join(
+            str(Address(installation.server_name, HTTP_PORT + index))
+            for index in range(installation.brokers)
+        ),
     }
     shared = {key: own.get(key, text) for key, text in defaults.items()}
-    users = (f"User:{ADMINISTRATOR}", INSTALLER_PRINCIPAL, own.get("super.users"))
-    shared["super.users"] = ";".join(filter(None, users))
+    for key, principals in _PRINCIPALS.items():
+        shared[key] = ";".join(filter(None, (*principals, own.get(key))))
     brokers = [
         _fixed_settings(installation, layout, index, shared["listen.host"])
         for index in range(installation.brokers)
@@ -196,6 +214,7 @@ def ports_to_open(brokers: int) -> str:
         row(REPLICATION_PORT): "the other servers",
         row(KAFKA_PORT): "Kafka clients and your workstation",
         row(HTTP_PORT): "the console and metrics",
+        str(BACKUP_METRICS_PORT): "the metrics of backups, if the plan has any",
         str(REGISTRY_PORT_DEFAULT): "clients of the schema registry",
     }
     return "\n".join(f"  {ports:<9}  for {users}" for ports, users in rows.items())

@@ -15,7 +15,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from ottla.cli.deployment.layout import UNIT, USER, Layout, brokers_that_fit
+from ottla.cli.deployment.backup_plan import BACKUP_USER
+from ottla.cli.deployment.layout import BACKUP_UNIT, UNIT, USER, Layout, brokers_that_fit
 from ottla.cli.failure import CommandError
 from ottla.cli.server.broker_count import usable_cores
 from ottla.runtime.memory import memory_limit_bytes
@@ -96,13 +97,7 @@ class Machine:
 
     def account(self) -> Account:
         """Return the brokers' user, after creating it if necessary."""
-        try:
-            entry = pwd.getpwnam(USER)
-        except KeyError:
-            home = ("--home-dir", str(self.layout.data), "--shell", "/usr/sbin/nologin")
-            _run("useradd", "--system", "--user-group", *home, USER)
-            entry = pwd.getpwnam(USER)
-        return Account(entry.pw_uid, entry.pw_gid)
+        return _system_account(USER, str(self.layout.data))
 
     def give_data_to(self, account: Account) -> None:
         """Let the brokers own their disk, and directories that root has restored there."""
@@ -123,6 +118,41 @@ class Machine:
     def restart(self) -> None:
         """Stop the service, if it runs, and start it."""
         _run("systemctl", "restart", UNIT)
+
+    def backup_account(self) -> Account:
+        """Return the user of the backup service, after creating it if necessary."""
+        return _system_account(BACKUP_USER, "/nonexistent")
+
+    def backups_are_running(self) -> bool:
+        """Return whether the backup service is active."""
+        state = _run("systemctl", "show", "--property=ActiveState", "--value", BACKUP_UNIT)
+        return state == "active"
+
+    def start_backups(self) -> None:
+        """Load the backup unit, and have it run now and whenever the brokers do."""
+        _run("systemctl", "daemon-reload")
+        _run("systemctl", "enable", BACKUP_UNIT)
+        if not self.backups_are_running():
+            _run("systemctl", "restart", BACKUP_UNIT)  # also ends the delay after a failure
+
+    def stop_backups(self) -> None:
+        """Stop the backup service, and keep it from starting."""
+        _run("systemctl", "daemon-reload")
+        _run("systemctl", "disable", "--now", BACKUP_UNIT)
+
+    def last_lines_of_backups(self) -> str:
+        """Return the end of the backup service's log."""
+        return _run("journalctl", "--output=cat", "--lines=6", f"--unit={BACKUP_UNIT}")
+
+
+def _system_account(name: str, home: str) -> Account:
+    try:
+        entry = pwd.getpwnam(name)
+    except KeyError:
+        options = ("--home-dir", home, "--shell", "/usr/sbin/nologin")
+        _run("useradd", "--system", "--user-group", *options, name)
+        entry = pwd.getpwnam(name)
+    return Account(entry.pw_uid, entry.pw_gid)
 
 
 @contextmanager

@@ -22,8 +22,9 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Final, Literal
 
-from msgspec import Struct
+from msgspec import UNSET, Struct
 
+from ottla.cli.deployment.backup_plan import BACKUP_USER, BackupSecrets
 from ottla.cli.deployment.join_file import (
     BROKERS_PER_SERVER_MAX,
     Cluster,
@@ -59,6 +60,8 @@ class Plan(Struct, frozen=True, kw_only=True):
     ca_round: Round = SETTLED
     brokers: int | None = None
     """For servers that are added."""
+    backup_variables: dict[str, str] | None = None
+    """The keys of the backups' bucket; ``None`` without backups, and in a recovered plan."""
 
     def __repr__(self) -> str:
         return f"<Plan {self.cluster.name}>"
@@ -149,7 +152,12 @@ def in_round(plan: Plan, wanted: Round, *, now_ms: int) -> Plan:
     """
     if plan.ca_round == SETTLED and wanted == TRUSTING:
         renewed = recovered_plan(plan.cluster, now_ms=now_ms)
-        return replace(renewed, password=plan.password, brokers=plan.brokers)
+        return replace(
+            renewed,
+            password=plan.password,
+            brokers=plan.brokers,
+            backup_variables=plan.backup_variables,
+        )
     if (plan.ca_round, wanted) in {(SETTLED, SWITCHING), (TRUSTING, SETTLED)}:
         raise CommandError(
             f"round {wanted} of replacing the CA must follow round {wanted - 1}; use --new-ca "
@@ -175,6 +183,10 @@ def join_file(plan: Plan, server: Server, *, days: int, now_ms: int) -> JoinFile
         name: authority.issue(name, days=days, hosts=() if name == INSTALLER else hosts)
         for name in credential_names(server, BROKERS_PER_SERVER_MAX)
     }
+    backup_secrets = BackupSecrets(
+        credential=authority.issue(BACKUP_USER, days=days).combined.decode(),
+        variables=plan.backup_variables,
+    )
     return JoinFile(
         cluster=plan.cluster,
         server_name=server.name,
@@ -182,6 +194,7 @@ def join_file(plan: Plan, server: Server, *, days: int, now_ms: int) -> JoinFile
         password=plan.password,
         credentials={name: each.combined.decode() for name, each in credentials.items()},
         keeps_credentials=plan.ca_round == TRUSTING,
+        backup_secrets=UNSET if plan.cluster.backups is None else backup_secrets,
     )
 
 

@@ -8,6 +8,25 @@ from typing import Final
 
 from ottla.cli.deployment.layout import USER
 
+SANDBOX: Final = """\
+ProtectSystem=strict
+ProtectHome=yes
+PrivateTmp=yes
+PrivateDevices=yes
+NoNewPrivileges=yes
+CapabilityBoundingSet=
+ProtectControlGroups=yes
+ProtectKernelModules=yes
+ProtectKernelTunables=yes
+RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX AF_NETLINK
+RestrictNamespaces=yes
+RestrictSUIDSGID=yes
+LockPersonality=yes
+SystemCallFilter=@system-service
+SystemCallErrorNumber=EPERM
+"""
+"""The restrictions that the units of a server share."""
+
 _UNIT: Final = """\
 # All Ottla brokers of this server. Each installation replaces this file;
 # change it with: systemctl edit ottla-server
@@ -41,22 +60,7 @@ LimitNOFILE=524288
 
 # StateDirectory would require the mount.
 ReadWritePaths=-/var/lib/ottla
-ProtectSystem=strict
-ProtectHome=yes
-PrivateTmp=yes
-PrivateDevices=yes
-NoNewPrivileges=yes
-CapabilityBoundingSet=
-ProtectControlGroups=yes
-ProtectKernelModules=yes
-ProtectKernelTunables=yes
-RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX AF_NETLINK
-RestrictNamespaces=yes
-RestrictSUIDSGID=yes
-LockPersonality=yes
-SystemCallFilter=@system-service
-SystemCallErrorNumber=EPERM
-
+{sandbox}
 [Install]
 WantedBy=multi-user.target
 """
@@ -65,4 +69,4 @@ WantedBy=multi-user.target
 def unit_text() -> str:
     """Return the unit, which runs the Python of this process."""
     command = shlex.join((sys.executable, "-P", "-m", "ottla", "server", "run"))
-    return _UNIT.format(command=command.replace("%", "%%"), user=USER)
+    return _UNIT.format(command=command.replace("%", "%%"), user=USER, sandbox=SANDBOX)

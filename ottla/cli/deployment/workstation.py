@@ -11,11 +11,17 @@ import shlex
 import tempfile
 import time
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
 from ottla.cli.deployment import plan as plans
+from ottla.cli.deployment.backup_plan import (
+    WantedBackups,
+    changed_backups,
+    check_location_after_restore,
+    variables_for,
+)
 from ottla.cli.deployment.files import PRIVATE, PUBLIC, write_file
 from ottla.cli.deployment.handshakes import RELOADED_WITHIN_S, is_listening, presented_certificate
 from ottla.cli.deployment.join_file import (
@@ -27,6 +33,7 @@ from ottla.cli.deployment.join_file import (
 )
 from ottla.cli.deployment.layout import GRPC_PORT, KAFKA_PORT, Installation, first_addresses
 from ottla.cli.deployment.plan import SETTLED, SWITCHING, TRUSTING, Plan, Round
+from ottla.cli.deployment.prometheus import write_prometheus_files
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
 from ottla.client.profile import load_profile, profile_file
@@ -58,6 +65,7 @@ class Wanted:
     ca_round: Round | None = None
     new_password: bool = False
     restored_id: str | None = None
+    backups: WantedBackups = field(default_factory=WantedBackups)
     recover_from: bytes | None = None
     """The content of a server's ``server.json``."""
 
@@ -129,6 +137,7 @@ def _changed(plan: Plan, wanted: Wanted, now_ms: int) -> Plan:
     if wanted.shared_names:
         names = tuple(dict.fromkeys(wanted.shared_names))
         plan = replace(plan, cluster=replace(plan.cluster, shared_names=names))
+    plan = _with_backups(plan, wanted)
     if wanted.restored_id is not None:
         plan = plans.restored_as(plan, wanted.restored_id)
     if wanted.new_password:
@@ -136,6 +145,17 @@ def _changed(plan: Plan, wanted: Wanted, now_ms: int) -> Plan:
     if wanted.ca_round is not None:
         plan = plans.in_round(plan, wanted.ca_round, now_ms=now_ms)
     return plans.revised(plan, now_ms=now_ms)
+
+
+def _with_backups(plan: Plan, wanted: Wanted) -> Plan:
+    """Only ``--backups`` reads keys, so those of an unrelated shell never replace the plan's."""
+    backups = changed_backups(plan.cluster.backups, wanted.backups)
+    if wanted.restored_id not in {None, plan.cluster.cluster_id}:
+        check_location_after_restore(plan.cluster.backups, backups)
+    if wanted.backups.location is not None:
+        variables = None if backups is None else variables_for(backups.location, os.environ)
+        plan = replace(plan, backup_variables=variables)
+    return replace(plan, cluster=replace(plan.cluster, backups=backups))
 
 
 def _check_round_is_complete(plan: Plan, directory: Path, now_ms: int, patience_s: float) -> None:
@@ -176,6 +196,7 @@ def _write(plan: Plan, directory: Path, profile: Path, *, days: int, now_ms: int
     write_file(directory / "plan.json", encode(plan), PRIVATE)
     write_file(directory / "ca.pem", cluster.authorities.encode(), PUBLIC)
     write_file(profile, _profile_text(cluster, directory.name, plan.password).encode(), PRIVATE)
+    write_prometheus_files(cluster, plan.authority(now_ms), directory)
     for file in directory.glob("*.join"):
         if file.stem not in cluster.names:
             file.unlink()
@@ -205,6 +226,5 @@ def _next_steps(plan: Plan, directory: Path, *, is_new: bool) -> str:
             lines.append(f"  ssh {name} sudo ottla server install < {file}")
     if plan.ca_round != SETTLED:
         lines += ["", _ROUNDS[plan.ca_round].format(ca=directory / "ca.pem")]
-    return "\n".join(
-        [*lines, "", f"Then check the cluster: ottla doctor --profile {directory.name}"]
-    )
+    lines += ["", f"Then check the cluster: ottla doctor --profile {directory.name}"]
+    return "\n".join([*lines, f"The configuration for Prometheus is in {directory / 'prometheus'}"])

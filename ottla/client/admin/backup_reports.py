@@ -84,3 +84,9 @@ async def report_backups(
         async with producer:
             value = msgspec.json.encode(report)
             await producer.send_and_wait(REPORTS_TOPIC, value, key=_KEY, partition=0)
+
+
+async def forget_reports(admin: Admin) -> None:
+    """Delete the topic, so that backups are no longer expected."""
+    if await topic_exists(admin, REPORTS_TOPIC):
+        await admin.delete_topics([REPORTS_TOPIC])

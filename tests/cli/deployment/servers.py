@@ -2,6 +2,7 @@
 
 import os
 import random
+import re
 import shutil
 import subprocess
 from contextlib import contextmanager
@@ -40,6 +41,7 @@ class LocalServer(Machine):
         self.root = root
         self.name = name
         self.process = None
+        self.backups = None
         self.starts = 0
         self.clock_ahead_ms = 0
         self.sync_ms = 1.0
@@ -53,6 +55,7 @@ class LocalServer(Machine):
 
     def stop(self):
         """Return the service's exit status."""
+        self.stop_backups()
         process, self.process = self.process, None
         if process is None:
             return None
@@ -109,6 +112,34 @@ class LocalServer(Machine):
         self.stop()
         self.start()
 
+    def backup_account(self):
+        return self.account()
+
+    def backups_are_running(self):
+        return self.backups is not None and self.backups.poll() is None
+
+    def start_backups(self):
+        """Run the unit's command with the unit's variables."""
+        if self.backups_are_running():
+            return
+        (command,) = re.findall("ExecStart=(.*)", self.layout.backup_unit.read_text())
+        with (self.root / "backup.log").open("ab") as log:
+            self.backups = subprocess.Popen(
+                ["/bin/sh", "-c", f"set -a; . {self.layout.backup_keys}; exec {command}"],
+                env={},
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+            )
+
+    def stop_backups(self):
+        if self.backups is not None:
+            self.backups.terminate()
+            self.backups.wait(STOP_S)
+
+    def last_lines_of_backups(self):
+        return (self.root / "backup.log").read_text()
+
     def _prepare(self):
         self.layout.unit.parent.mkdir(parents=True)
         self.layout.configuration.mkdir()
@@ -124,6 +155,7 @@ def local_servers(directory, count):
         yield servers
     finally:
         running = [each.process for each in servers if each.process is not None]
+        running += [each.backups for each in servers if each.backups is not None]
         for process in running:
             process.kill()  # its brokers then stop at once, because their input closes
         for process in running:

@@ -233,7 +233,7 @@ def test_own_settings_add_super_users_but_cannot_name_voters(server):
 
     server.layout.settings.write_text('super.users = "User:ops"')
     first, second = broker_settings(installed, server.layout)
-    assert first["super.users"] == "User:admin;User:CN=ottla-server;User:ops"
+    assert first["super.users"] == "User:admin;User:CN=ottla-server;User:CN=ottla-backup;User:ops"
     assert (second["brokers.per.machine"], second["authorizer.enable"]) == ("2", "true")
 
     server.layout.settings.write_text('controller.quorum.voters = "100@a:7092"')
