@@ -69,30 +69,30 @@ $(MUTANTS): $(READY)
 setup: $(READY)      ## make .venv with the project and its tools
 
 demo: $(READY)       ## stream INPUT=FILE through three brokers, kill a leader, check all
-	@$(PY) examples/demo.py $(if $(INPUT),--input "$(INPUT)")
+	@$(PY) examples/drills/leader/demo.py $(if $(INPUT),--input "$(INPUT)")
 
 demo-cdc: $(READY)   ## a table of PostgreSQL in a topic; the worker and a broker are killed; QUICK=1
-	@$(PY) examples/cdc/demo.py $(if $(QUICK),--quick)
+	@$(PY) examples/drills/cdc/demo.py $(if $(QUICK),--quick)
 
 demo-logs: $(STREAMS) ## a web server's log in a search engine, alerts; a broker and the indexer are killed; QUICK=1
-	@.venv-streams/bin/python examples/logs/demo.py $(if $(QUICK),--quick)
+	@.venv-streams/bin/python examples/drills/logs/demo.py $(if $(QUICK),--quick)
 
 demo-orders: $(READY) ## an event-sourced shop that never oversells; writers, a broker and a read model are killed
-	@$(PY) examples/orders/demo.py
+	@$(PY) examples/drills/orders/demo.py
 
 demo-jobs: $(READY)  ## 10,000 jobs that fail, wait or kill their worker; workers and a broker are killed
-	@$(PY) examples/jobs/demo.py
+	@$(PY) examples/drills/jobs/demo.py
 
 .PHONY: demo-archive
 demo-archive: $(READY) ## an archive and backups in a bucket; a broker, the store and the cluster are killed; needs micromamba
 	@scripts/setup-buckets
-	@$(PY) examples/archive/demo.py
+	@$(PY) examples/drills/archive/demo.py
 
 demo-activity: $(STREAMS) ## page views counted by two instances, one is killed; draws a picture; QUICK=1
-	@.venv-streams/bin/python examples/activity/demo.py $(if $(QUICK),--quick)
+	@.venv-streams/bin/python examples/drills/activity/demo.py $(if $(QUICK),--quick)
 
 demo-warehouse: $(WAREHOUSE) ## page views in an Iceberg table every hour; the writer is killed; QUICK=1
-	@.venv-warehouse/bin/python examples/warehouse/demo.py $(if $(QUICK),--quick)
+	@.venv-warehouse/bin/python examples/drills/warehouse/demo.py $(if $(QUICK),--quick)
 
 test: $(READY)       ## the test suite, real processes included; four to six minutes on two cores
 	@$(PY) -m pytest $(PLUGINS) -q -rfEs -n 4 --shards $(if $(NO_SKIPS),--no-skips) $(IN_TESTS) \

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- A node of OpenSearch without plugins, for `make demo-logs`: see examples/logs/OpenSearchNode.java. -->
+<!-- A node of OpenSearch without plugins, for `make demo-logs`: see examples/drills/logs/OpenSearchNode.java. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>ottla</groupId>

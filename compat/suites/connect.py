@@ -189,7 +189,7 @@ def _capture(run: Run, directory: Path) -> str:
     """Run the demonstration of change data capture, which has a cluster of its own."""
     del run
     output = directory / "demo.out"
-    program = (sys.executable, ROOT / "examples" / "cdc" / "demo.py")
+    program = (sys.executable, ROOT / "examples" / "drills" / "cdc" / "demo.py")
     ended = run_program(program, output=output, time_limit_s=DEMONSTRATED_WITHIN_S, cwd=ROOT)
     last_line = output.read_text().strip().rpartition("\n")[2]
     if ended.status == NOT_RUN_STATUS:

@@ -53,7 +53,7 @@ def _navigation() -> Iterator[str]:
         first_cells = "".join(re.findall(r"^\|([^|]+)\|", section, re.MULTILINE))
         pages = [f"docs/{page}" for page in re.findall(r"\(([^)#]+)\.md\)", first_cells)]
         yield _contents(section.splitlines()[0], pages)
-    yield _contents("Examples", ["examples/*/README"])
+    yield _contents("Examples", ["examples/README", "examples/*/README"])
     yield _contents("Reference", ["docs/site/*", "docs/README"])
 
 

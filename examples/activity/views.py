@@ -1,8 +1,6 @@
-"""Count page views per minute and country: a stream of views, joined with what is known of users.
+"""Count page views per minute and country, by joining a stream of views with data about users.
 
-    .venv/bin/python examples/activity/views.py      # as often as you like: they share the work
-
-Begin with a copy of it.
+python examples/activity/views.py      # start several instances, and they share the work
 """
 
 from datetime import timedelta
@@ -16,10 +14,10 @@ views = app.dataframe(app.topic("views"))  # key: the user, value: {"page": "/ho
 # Each view gets the fields that its user had at that time.
 views = views.join_asof(users)
 
-# A view may come an hour late, for example because the program that counts it was dead.
+# Windows last a minute, and accept views that are up to an hour late, as after a failover.
 minutes = views.group_by("country").tumbling_window(timedelta(minutes=1), timedelta(hours=1))
 
-# A record for each change of a count: the last one with a key and a "start" is right.
+# Each change of a count is a record. The last one for a key and a "start" has the total.
 counts = minutes.count().current()
 counts.to_topic(app.topic("views-per-minute", key_serializer="str"))
 

@@ -1,4 +1,4 @@
-"""Follow a table: keep a copy of its rows that is as fresh as the topic.
+"""Keep a copy of a table's rows up to date, from the topic that captures its changes.
 
     python examples/cdc/copy_table.py shop.public.items
 
@@ -19,12 +19,12 @@ Row = dict[str, Any]
 
 
 async def follow(topic: str, bootstrap: str | None = None) -> AsyncIterator[tuple[str, Row | None]]:
-    """Yield the key of each row that is new or changed, and the row; ``None``: it was deleted."""
+    """Yield the key and the row of each change. The row is ``None`` if it was deleted."""
     async with Consumer(
         topic,
         bootstrap_servers=bootstrap,
         auto_offset_reset="earliest",
-        isolation_level="read_committed",  # a change that was taken back is none
+        isolation_level="read_committed",  # skip the records of aborted transactions
     ) as consumer:
         async for record in consumer:
             assert record.key is not None, "Debezium gives each row its primary key"

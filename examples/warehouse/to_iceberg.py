@@ -1,6 +1,6 @@
-"""Append to an Iceberg table what has arrived in a topic since the last time, and end.
+"""Append a topic's new records to an Iceberg table, and exit.
 
-    python examples/warehouse/to_iceberg.py views
+    python examples/warehouse/to_iceberg.py views 127.0.0.1:7092
 
 Run it every hour. Each commit to the table adds records and, with them, the position where the
 next run goes on. So it can be killed at any time: no record is missing afterwards, and none is
@@ -18,7 +18,7 @@ from pyiceberg.table import Table
 from ottla import tables
 
 ROWS_MAX = 100_000
-"""In one commit, and in memory."""
+"""The most rows that one commit has, and that are in memory at a time."""
 
 POSITION = "ottla.offsets"
 COLUMNS = ["_partition", "_offset", "_timestamp", "_key", "_value"]
@@ -37,7 +37,7 @@ def open_table(topic: str) -> Table:
     """Return the table of a topic, in the catalog that pyiceberg is configured for."""
     catalog = load_catalog()
     catalog.create_namespace_if_not_exists("ottla")
-    # pyiceberg would repeat a commit that met another one, whose records may be the same.
+    # pyiceberg would retry a commit that conflicts with another, which may have the same records.
     settings = {"commit.retry.num-retries": "0"}
     return catalog.create_table_if_not_exists(f"ottla.{topic}", SCHEMA, properties=settings)
 

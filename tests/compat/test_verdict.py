@@ -121,7 +121,7 @@ def test_connect_tells_missing_parts_from_wrong_jars(tmp_path, installed, error,
 
 @pytest.mark.integration
 def test_quick_demonstration_without_java_is_not_run(tmp_path):
-    command = [sys.executable, ROOT / "examples" / "cdc" / "demo.py", "--quick"]
+    command = [sys.executable, ROOT / "examples" / "drills" / "cdc" / "demo.py", "--quick"]
 
     done = subprocess.run(command, env=programs(tmp_path), capture_output=True, check=False)
 

@@ -11,6 +11,8 @@ ROOT = Path(__file__).resolve().parents[2]
 PAGES = [
     *sorted(ROOT.glob("*.md")),
     *sorted((ROOT / "docs").rglob("*.md")),
+    ROOT / "examples" / "README.md",
+    *sorted(ROOT.glob("examples/*/README.md")),
     *(ROOT / folder / "README.md" for folder in ("benchmarks", "tests/upgrade")),
 ]
 

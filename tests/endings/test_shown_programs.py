@@ -39,7 +39,9 @@ def print(*_):
 
 def shown_consumers():
     """Yield each program with a consumer of ``ottla.client``."""
-    for page in (ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))):
+    pages = {ROOT / "README.md", *(ROOT / "docs").glob("*.md")}
+    pages.remove(ROOT / "docs" / "tutorial.md")  # its programs need each other, and have a test
+    for page in sorted(pages):
         for number, source in enumerate(
             re.findall(r"```python\n(.*?)```", page.read_text(), re.DOTALL)
         ):

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import ottla
 from compat.verdict import NotAvailableError, SetupFailedError, status_of
-from examples.cdc.database import postgres
+from examples.drills.cdc.database import postgres
 from tests.journeys.entrances import ENTRANCES
 from tests.journeys.judge import RIGHT, VERDICTS, Judge
 from tests.journeys.site import Site

@@ -13,7 +13,7 @@ from ottla.connect.worker_client import WorkerClient
 from ottla.streams.postgresql import PostgreSQLSink
 from tests.polling import wait_until
 
-sys.path.append(str(Path(__file__).parents[2] / "examples" / "cdc"))
+sys.path.append(str(Path(__file__).parents[2] / "examples" / "drills" / "cdc"))
 from database import NotAvailableError, postgres
 
 PATIENCE_S = 40

@@ -17,7 +17,7 @@ from ottla.streams.postgresql import NoPrimaryKeyError, NoTableError, PostgreSQL
 from ottla.streams.postgresql_table import Column  # noqa: E402
 from ottla.streams.retrying_sink import RejectedError  # noqa: E402
 
-sys.path.append(str(Path(__file__).parents[2] / "examples" / "cdc"))
+sys.path.append(str(Path(__file__).parents[2] / "examples" / "drills" / "cdc"))
 from database import NotAvailableError, postgres  # noqa: E402
 
 ANN = {"id": 1, "name": "ann", "born": "1990-02-03", "tags": ["a"]}

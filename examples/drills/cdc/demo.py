@@ -23,11 +23,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
 from checks import answers_agree, deletions_are_tombstones
-from copy_table import Row, follow
 from database import Database, postgres
 
 from compat.connect_jars import ensure_connect
 from compat.verdict import NotAvailableError, SetupFailedError, status_of
+from examples.cdc.copy_table import Row, follow
 from ottla.client import Admin
 from ottla.testing.broker_process import free_port
 from ottla.testing.cluster_processes import ClusterProcesses
@@ -73,7 +73,7 @@ def say(text: str) -> None:
 
 
 class Copy:
-    """What a reader has who began with an empty dictionary."""
+    """The rows that a reader of the whole topic has."""
 
     def __init__(self) -> None:
         self.rows: dict[str, Row] = {}
@@ -92,7 +92,7 @@ class Copy:
             self.changed.set()
 
     async def becomes(self, expected: dict[str, Row]) -> None:
-        """Wait until it is as the table, or until patience ends."""
+        """Wait until the copy equals the table, or for at most ``PATIENCE_S``."""
         with suppress(TimeoutError):
             async with asyncio.timeout(PATIENCE_S):
                 while self.rows != expected:

@@ -1,9 +1,9 @@
-"""An hour of page views, counted by two programs, of which one is killed; then a picture of it.
+"""Count an hour of page views with two instances, kill one of them, and draw the result.
 
     make demo-activity
 
-The hour passes in a minute. What this program has sent is counted here as well, by adding up, and
-compared with what the others have written.
+The hour passes in a minute. This program also counts the views that it sends, and compares its
+counts with those of the instances.
 """
 
 from __future__ import annotations
@@ -29,14 +29,15 @@ from ottla.client import Admin, Consumer, NewTopic, Producer
 from ottla.testing.cluster_processes import ClusterProcesses
 
 COUNTRIES = {"France": 90, "Germany": 130, "Italy": 60, "Spain": 45}
-"""With the usual number of views a minute."""
+"""The usual number of views per minute in each country."""
 NEWSLETTER = 20
 """The minute in which Italians read of an offer."""
 TOPICS = ("users", "views", "views-per-minute")
 USERS, PARTITIONS = 500, 4
 MINUTE_MS = 60_000
 PATIENCE_S = 60
-PICTURE = Path(__file__).parents[2] / ".demo" / "activity.html"
+ROOT = Path(__file__).resolve().parents[3]
+PICTURE = ROOT / ".demo" / "activity.html"
 STARTED = time.monotonic()
 
 Counts = Counter[tuple[str, int]]
@@ -44,7 +45,7 @@ Counts = Counter[tuple[str, int]]
 
 
 def say(text: str) -> None:
-    """Tell what happens, and when."""
+    """Print a line of progress with the elapsed time."""
     print(f"{time.monotonic() - STARTED:4.0f} s  {text}", flush=True)
 
 
@@ -61,7 +62,7 @@ def counting(name: str, home: str, kafka: str) -> Iterator[None]:
     """Run an instance of ``views.py``, and kill it."""
     yours = {key: os.environ[key] for key in os.environ if not key.startswith("OTTLA_")}
     environment = {**yours, "XDG_DATA_HOME": f"{home}/{name}", "OTTLA_KAFKA_BOOTSTRAP": kafka}
-    program = Path(__file__).with_name("views.py")
+    program = ROOT / "examples" / "activity" / "views.py"
     with subprocess.Popen([sys.executable, program], env=environment) as process:
         try:
             yield

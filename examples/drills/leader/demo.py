@@ -30,7 +30,7 @@ from pathlib import Path
 from ottla.client import Admin, Consumer, NewTopic, Producer
 from ottla.testing.cluster_processes import ClusterProcesses
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[3]
 TOPIC = "demo"
 PARTITIONS = 3
 LINE_BYTES_MAX = 500_000  # a line of a binary file may be very long; records may not

@@ -17,7 +17,7 @@ from compat.installation import ensure
 from compat.log_shippers import rsyslog
 from ottla.testing.broker_process import free_port
 
-HERE = Path(__file__).parent
+EXAMPLE = Path(__file__).resolve().parents[2] / "logs"
 PATIENCE_S = 180
 
 
@@ -92,7 +92,7 @@ def nginx(directory: Path) -> Iterator[str]:
     """Run a web server that logs into ``access.log``; yield its address."""
     port = free_port()
     settings = directory / "nginx.conf"
-    text = (HERE / "nginx.conf").read_text()
+    text = (EXAMPLE / "nginx.conf").read_text()
     settings.write_text(text.replace("/var/log/nginx", str(directory)).replace("8080", str(port)))
     program, log = ensure("nginx") / "usr/sbin/nginx", directory / "nginx.log"
     with running(program, "-p", directory, "-e", log, "-c", settings, log=log) as server:

@@ -19,6 +19,8 @@ from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
+# The example's modules import each other by their bare names, as a user's copies would.
+sys.path.append(str(Path(__file__).resolve().parents[2] / "orders"))
 from buyer import PRODUCTS, buy, read_receipts
 from sales import follow, open_sales
 from shop import Event, Shop

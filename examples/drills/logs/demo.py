@@ -27,13 +27,12 @@ from pathlib import Path
 from typing import Any
 
 from opensearchpy import OpenSearch, TransportError, helpers
-from servers import Server, install, nginx, opensearch, running, shipper
+from servers import EXAMPLE, Server, install, nginx, opensearch, running, shipper
 
 from compat.polling import holds_within
 from compat.verdict import NotAvailableError, SetupFailedError, status_of
 from ottla.testing.cluster_processes import ClusterProcesses
 
-HERE = Path(__file__).parent
 REQUESTS_A_SECOND = 400
 PATIENCE_S = 120
 STARTED = time.monotonic()
@@ -42,7 +41,7 @@ Request = dict[str, Any]
 
 
 def say(text: str) -> None:
-    """Tell what happens, and when."""
+    """Print a line of progress with the elapsed time."""
     print(f"{time.monotonic() - STARTED:4.0f} s  {text}", flush=True)
 
 
@@ -118,10 +117,10 @@ def run(directory: Path, cluster: ClusterProcesses, pause_s: float) -> bool:
         webhook() as (webhook_url, alerts),
         shipper(directory, cluster.kafka_bootstrap) as rsyslog,
         running(
-            sys.executable, HERE / "search.py", search_url, log=directory / "search.log", **home
+            sys.executable, EXAMPLE / "search.py", search_url, log=directory / "search.log", **home
         ) as indexer,
         running(
-            sys.executable, HERE / "alerts.py", webhook_url, log=directory / "alerts.log", **home
+            sys.executable, EXAMPLE / "alerts.py", webhook_url, log=directory / "alerts.log", **home
         ) as alerter,
     ):
         search = OpenSearch(search_url, timeout=PATIENCE_S)
