@@ -47,7 +47,8 @@ def exported_snapshot(state: MetadataState, level_max: int) -> bytes:
 
     Released commands would answer ``UnsupportedVersionError`` with advice to upgrade the brokers.
     """
-    image = replace(state.image, deleted_topics=DeletedTopics())  # no restore uses them
+    # No restore uses these two.
+    image = replace(state.image, deleted_topics=DeletedTopics(), server_plan=None)
     state = replace(state, image=image)
     if image.metadata_level <= level_max:
         return encode_snapshot(state, RecentResponses())

@@ -42,6 +42,7 @@ from ottla.model.image import (
 )
 from ottla.model.metadata_levels import FIRST_LEVEL, METADATA_FEATURE, VERSIONS, WRITTEN_FROM
 from ottla.model.moves import MoveGoal, MoveGoalKind
+from ottla.model.server_plan import ServerPlan
 from ottla.model.users import ScramCredential, ScramMechanism, UserMechanism
 from ottla.v1 import metadata_record_pb2 as pb
 from ottla.v1 import types_pb2
@@ -183,6 +184,27 @@ def move_goal_changed(goal: MoveGoal, *, removed: bool = False) -> pb.MetadataRe
             has_started=goal.has_started,
             removed=removed,
         )
+    )
+
+
+def server_plan_recorded(plan: ServerPlan) -> pb.MetadataRecord:
+    """Return the record that replaces the plan of ``ottla server``."""
+    recorded = pb.ServerPlanRecorded(
+        revision=plan.revision,
+        installed_on=plan.installed_on,
+        has_ancestors=plan.has_ancestors,
+        removed_servers=plan.removed_servers,
+    )
+    return pb.MetadataRecord(server_plan_recorded=recorded)
+
+
+def server_plan_in(record: pb.ServerPlanRecorded) -> ServerPlan:
+    """Return the plan that a record has."""
+    return ServerPlan(
+        revision=record.revision,
+        installed_on=record.installed_on,
+        has_ancestors=record.has_ancestors,
+        removed_servers=tuple(record.removed_servers),
     )
 
 

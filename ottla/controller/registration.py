@@ -24,7 +24,8 @@ the current term without knowing it; :func:`~ottla.controller.cluster.readmit_vo
 in. A voter with a copy of its directory gets this far only if it was readmitted, or if a majority
 of the voters has copies because the whole cluster was restored or moved; then all are admitted.
 
-A broker is also rejected if its version is too old to read what the metadata log may contain.
+A broker is also rejected if its version is too old to read what the metadata log may contain, or
+if its server was removed (:mod:`ottla.controller.server_plans`).
 """
 
 from __future__ import annotations
@@ -44,6 +45,7 @@ from ottla.controller.internal_topics import goals_after_broker_change
 from ottla.controller.move_goals import goals_of_new_broker
 from ottla.controller.partition_steps import partition_steps
 from ottla.controller.requests import RegisterBroker
+from ottla.controller.server_plans import check_not_removed
 from ottla.controller.state import MetadataState
 from ottla.controller.topic_rules import ElectionRules
 from ottla.model.errors import (
@@ -197,6 +199,7 @@ def _check_identity(state: MetadataState, request: RegisterBroker) -> None:
 
 def _check_registration(state: MetadataState, request: RegisterBroker) -> None:
     _check_identity(state, request)
+    check_not_removed(state.image, request.broker_id, request.host[:BROKER_HOST_CHARACTERS_MAX])
     known = state.image.brokers.get(request.broker_id)
     moved = (
         known is not None

@@ -35,6 +35,7 @@ from ottla.model.log_condition import LogCondition
 from ottla.model.metadata_levels import LATEST_LEVEL
 from ottla.model.moves import MoveGoal, MovesDescription
 from ottla.model.registry import SchemaContent
+from ottla.model.server_plan import ServerPlan
 from ottla.model.users import ScramCredential, ScramMechanism
 
 Answer_co = TypeVar("Answer_co", covariant=True)
@@ -242,6 +243,17 @@ class UnregisterBroker(TypedRequest[None], frozen=True, kw_only=True):
     """
 
     broker_id: BrokerId
+
+
+class RecordServerPlan(TypedRequest[None], frozen=True, kw_only=True):
+    """Replaces the recorded plan of ``ottla server``. Answer: ``None``.
+
+    Refused: ``POLICY_VIOLATION``, ``INVALID_REQUEST``, ``UNSUPPORTED_VERSION``.
+    """
+
+    plan: ServerPlan
+    replaces_revision: int
+    """The revision that the cluster must have now; 0 if it must have none."""
 
 
 class SetDemotion(TypedRequest[None], frozen=True, kw_only=True):
@@ -713,6 +725,7 @@ Request = (
     | SetFeatureLevel
     | BeginShutdown
     | UnregisterBroker
+    | RecordServerPlan
     | SetDemotion
     | SetDraining
     | AlterPartitions

@@ -29,6 +29,7 @@ from ottla.controller.records import (
     move_goal_in,
     partition_in,
     quota_entity_in,
+    server_plan_in,
     topic_id_in,
 )
 from ottla.controller.schema_records import REGISTRY_KINDS, RegistryReplay
@@ -114,6 +115,7 @@ class Replay:
         self._acls: dict[Acl, bool] = {}
         self._move_goals = state.image.move_goals
         self._archive = state.image.archive
+        self._server_plan = state.image.server_plan
         self._user_credentials: dict[UserMechanism, ScramCredential | None] = {}
         self._client_quotas: dict[QuotaEntity, Mapping[str, float] | None] = {}
         self._registry: RegistryReplay | None = None
@@ -158,6 +160,7 @@ class Replay:
             acls=self._image.acls.changed(self._acls),
             move_goals=self._move_goals,
             archive=self._archive,
+            server_plan=self._server_plan,
             user_credentials=with_changes(self._image.user_credentials, self._user_credentials),
             registry=self._image.registry if self._registry is None else self._registry.registry(),
             metadata_level=self._features.get(METADATA_FEATURE, FIRST_LEVEL),
@@ -264,6 +267,9 @@ class Replay:
             for owner, configs in self._broker_configs.items()
             if owner != broker.broker_id
         }
+
+    def _server_plan_recorded(self, whole: pb.MetadataRecord) -> None:
+        self._server_plan = server_plan_in(whole.server_plan_recorded)
 
     def _broker_config_changed(self, whole: pb.MetadataRecord) -> None:
         record = whole.broker_config_changed
@@ -442,6 +448,7 @@ class Replay:
         "broker_draining_changed": _broker_draining_changed,
         "move_goal_changed": _move_goal_changed,
         "broker_unregistered": _broker_unregistered,
+        "server_plan_recorded": _server_plan_recorded,
         "broker_config_changed": _broker_config_changed,
         "client_quota_changed": _client_quota_changed,
         "group_config_changed": _group_config_changed,

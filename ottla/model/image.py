@@ -37,6 +37,7 @@ from ottla.model.limits import REPLICAS_IN_SYNC_FOR_FAILOVER
 from ottla.model.metadata_levels import FIRST_LEVEL
 from ottla.model.moves import MoveGoal
 from ottla.model.registry import EMPTY_REGISTRY, Registry
+from ottla.model.server_plan import ServerPlan
 from ottla.model.users import ScramCredential, UserMechanism
 
 
@@ -262,6 +263,8 @@ class ClusterImage:
     """The goals that the controller moves replicas towards, sorted by key."""
     archive: ClusterArchive | None = None
     """``None`` until the cluster has a store and a topic to archive."""
+    server_plan: ServerPlan | None = None
+    """``None`` unless ``ottla server install`` has recorded its plan."""
     metadata_level: int = FIRST_LEVEL
     """What the log may hold, and brokers say to each other: :mod:`ottla.model.metadata_levels`."""
 

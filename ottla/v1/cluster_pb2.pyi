@@ -96,7 +96,7 @@ class DescribeClusterRequest(_message.Message):
     def __init__(self, only_cluster_id: _Optional[bool] = ..., without_counts: _Optional[bool] = ...) -> None: ...
 
 class DescribeClusterResponse(_message.Message):
-    __slots__ = ("cluster_id", "controller_id", "brokers", "topics", "partitions", "under_replicated_partitions", "offline_partitions", "metadata_offset", "metadata_level", "latest_metadata_level", "now_ms", "has_controller")
+    __slots__ = ("cluster_id", "controller_id", "brokers", "topics", "partitions", "under_replicated_partitions", "offline_partitions", "metadata_offset", "metadata_level", "latest_metadata_level", "now_ms", "has_controller", "server_plan")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     CONTROLLER_ID_FIELD_NUMBER: _ClassVar[int]
     BROKERS_FIELD_NUMBER: _ClassVar[int]
@@ -109,6 +109,7 @@ class DescribeClusterResponse(_message.Message):
     LATEST_METADATA_LEVEL_FIELD_NUMBER: _ClassVar[int]
     NOW_MS_FIELD_NUMBER: _ClassVar[int]
     HAS_CONTROLLER_FIELD_NUMBER: _ClassVar[int]
+    SERVER_PLAN_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     controller_id: int
     brokers: _containers.RepeatedCompositeFieldContainer[Broker]
@@ -121,7 +122,8 @@ class DescribeClusterResponse(_message.Message):
     latest_metadata_level: int
     now_ms: int
     has_controller: bool
-    def __init__(self, cluster_id: _Optional[str] = ..., controller_id: _Optional[int] = ..., brokers: _Optional[_Iterable[_Union[Broker, _Mapping]]] = ..., topics: _Optional[int] = ..., partitions: _Optional[int] = ..., under_replicated_partitions: _Optional[int] = ..., offline_partitions: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., metadata_level: _Optional[int] = ..., latest_metadata_level: _Optional[int] = ..., now_ms: _Optional[int] = ..., has_controller: _Optional[bool] = ...) -> None: ...
+    server_plan: ServerPlan
+    def __init__(self, cluster_id: _Optional[str] = ..., controller_id: _Optional[int] = ..., brokers: _Optional[_Iterable[_Union[Broker, _Mapping]]] = ..., topics: _Optional[int] = ..., partitions: _Optional[int] = ..., under_replicated_partitions: _Optional[int] = ..., offline_partitions: _Optional[int] = ..., metadata_offset: _Optional[int] = ..., metadata_level: _Optional[int] = ..., latest_metadata_level: _Optional[int] = ..., now_ms: _Optional[int] = ..., has_controller: _Optional[bool] = ..., server_plan: _Optional[_Union[ServerPlan, _Mapping]] = ...) -> None: ...
 
 class DescribeBrokerRequest(_message.Message):
     __slots__ = ("without_partitions", "with_history")
@@ -790,6 +792,30 @@ class UnregisterBrokerRequest(_message.Message):
     def __init__(self, broker_id: _Optional[int] = ...) -> None: ...
 
 class UnregisterBrokerResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ServerPlan(_message.Message):
+    __slots__ = ("revision", "installed_on", "has_ancestors", "removed_servers")
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    INSTALLED_ON_FIELD_NUMBER: _ClassVar[int]
+    HAS_ANCESTORS_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_SERVERS_FIELD_NUMBER: _ClassVar[int]
+    revision: int
+    installed_on: str
+    has_ancestors: bool
+    removed_servers: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, revision: _Optional[int] = ..., installed_on: _Optional[str] = ..., has_ancestors: _Optional[bool] = ..., removed_servers: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class RecordServerPlanRequest(_message.Message):
+    __slots__ = ("plan", "replaces_revision")
+    PLAN_FIELD_NUMBER: _ClassVar[int]
+    REPLACES_REVISION_FIELD_NUMBER: _ClassVar[int]
+    plan: ServerPlan
+    replaces_revision: int
+    def __init__(self, plan: _Optional[_Union[ServerPlan, _Mapping]] = ..., replaces_revision: _Optional[int] = ...) -> None: ...
+
+class RecordServerPlanResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 

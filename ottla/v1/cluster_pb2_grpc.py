@@ -100,6 +100,11 @@ class ClusterStub:
                 request_serializer=ottla_dot_v1_dot_cluster__pb2.UnregisterBrokerRequest.SerializeToString,
                 response_deserializer=ottla_dot_v1_dot_cluster__pb2.UnregisterBrokerResponse.FromString,
                 _registered_method=True)
+        self.RecordServerPlan = channel.unary_unary(
+                '/ottla.v1.Cluster/RecordServerPlan',
+                request_serializer=ottla_dot_v1_dot_cluster__pb2.RecordServerPlanRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_cluster__pb2.RecordServerPlanResponse.FromString,
+                _registered_method=True)
         self.ReadmitVoter = channel.unary_unary(
                 '/ottla.v1.Cluster/ReadmitVoter',
                 request_serializer=ottla_dot_v1_dot_cluster__pb2.ReadmitVoterRequest.SerializeToString,
@@ -247,6 +252,13 @@ class ClusterServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def RecordServerPlan(self, request, context):
+        """Record the plan that `ottla server install` applies. Needs metadata level 7.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def ReadmitVoter(self, request, context):
         """Let a voter that has lost its data directory vote again, with the empty one it has now.
         """
@@ -364,6 +376,11 @@ def add_ClusterServicer_to_server(servicer, server):
                     servicer.UnregisterBroker,
                     request_deserializer=ottla_dot_v1_dot_cluster__pb2.UnregisterBrokerRequest.FromString,
                     response_serializer=ottla_dot_v1_dot_cluster__pb2.UnregisterBrokerResponse.SerializeToString,
+            ),
+            'RecordServerPlan': grpc.unary_unary_rpc_method_handler(
+                    servicer.RecordServerPlan,
+                    request_deserializer=ottla_dot_v1_dot_cluster__pb2.RecordServerPlanRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_cluster__pb2.RecordServerPlanResponse.SerializeToString,
             ),
             'ReadmitVoter': grpc.unary_unary_rpc_method_handler(
                     servicer.ReadmitVoter,
@@ -845,6 +862,33 @@ class Cluster:
             '/ottla.v1.Cluster/UnregisterBroker',
             ottla_dot_v1_dot_cluster__pb2.UnregisterBrokerRequest.SerializeToString,
             ottla_dot_v1_dot_cluster__pb2.UnregisterBrokerResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RecordServerPlan(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.Cluster/RecordServerPlan',
+            ottla_dot_v1_dot_cluster__pb2.RecordServerPlanRequest.SerializeToString,
+            ottla_dot_v1_dot_cluster__pb2.RecordServerPlanResponse.FromString,
             options,
             channel_credentials,
             insecure,

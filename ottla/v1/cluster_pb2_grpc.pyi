@@ -71,6 +71,8 @@ class ClusterStub:
     """Demote a broker for maintenance, or end its demotion, whatever the cause. Needs metadata level 6."""
     UnregisterBroker: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.UnregisterBrokerRequest, _cluster_pb2.UnregisterBrokerResponse]
     """Unregister a broker that is permanently gone. It must be fenced and have no replicas."""
+    RecordServerPlan: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.RecordServerPlanRequest, _cluster_pb2.RecordServerPlanResponse]
+    """Record the plan that `ottla server install` applies. Needs metadata level 7."""
     ReadmitVoter: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.ReadmitVoterRequest, _cluster_pb2.ReadmitVoterResponse]
     """Let a voter that has lost its data directory vote again, with the empty one it has now."""
     AddVoter: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.AddVoterRequest, _cluster_pb2.AddVoterResponse]
@@ -127,6 +129,8 @@ class ClusterAsyncStub(ClusterStub):
     """Demote a broker for maintenance, or end its demotion, whatever the cause. Needs metadata level 6."""
     UnregisterBroker: _aio.UnaryUnaryMultiCallable[_cluster_pb2.UnregisterBrokerRequest, _cluster_pb2.UnregisterBrokerResponse]  # type: ignore[assignment]
     """Unregister a broker that is permanently gone. It must be fenced and have no replicas."""
+    RecordServerPlan: _aio.UnaryUnaryMultiCallable[_cluster_pb2.RecordServerPlanRequest, _cluster_pb2.RecordServerPlanResponse]  # type: ignore[assignment]
+    """Record the plan that `ottla server install` applies. Needs metadata level 7."""
     ReadmitVoter: _aio.UnaryUnaryMultiCallable[_cluster_pb2.ReadmitVoterRequest, _cluster_pb2.ReadmitVoterResponse]  # type: ignore[assignment]
     """Let a voter that has lost its data directory vote again, with the empty one it has now."""
     AddVoter: _aio.UnaryUnaryMultiCallable[_cluster_pb2.AddVoterRequest, _cluster_pb2.AddVoterResponse]  # type: ignore[assignment]
@@ -282,6 +286,14 @@ class ClusterServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_cluster_pb2.UnregisterBrokerResponse, _abc.Awaitable[_cluster_pb2.UnregisterBrokerResponse]]:
         """Unregister a broker that is permanently gone. It must be fenced and have no replicas."""
+
+    @_abc_1.abstractmethod
+    def RecordServerPlan(
+        self,
+        request: _cluster_pb2.RecordServerPlanRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_cluster_pb2.RecordServerPlanResponse, _abc.Awaitable[_cluster_pb2.RecordServerPlanResponse]]:
+        """Record the plan that `ottla server install` applies. Needs metadata level 7."""
 
     @_abc_1.abstractmethod
     def ReadmitVoter(

@@ -315,6 +315,7 @@ GRPC_ROWS = [
     row("Cluster.CancelMoves", "alter cluster"),
     row("Cluster.SetDraining", "alter cluster", broker_id=UNKNOWN_BROKER),
     row("Cluster.SetDemoted", "alter cluster", broker_id=UNKNOWN_BROKER, demoted=True),
+    row("Cluster.RecordServerPlan", "alter cluster"),
     row("Cluster.UnregisterBroker", "alter cluster", broker_id=UNKNOWN_BROKER),
     row("Cluster.ReadmitVoter", "alter cluster", broker_id=UNKNOWN_BROKER, directory_id=b"d" * 16),
     row("Cluster.AddVoter", "alter cluster", broker_id=UNKNOWN_BROKER),

@@ -22,6 +22,7 @@ CHANGING = {
     "SetDraining",
     "SetDemotion",
     "UnregisterBroker",
+    "RecordServerPlan",
     "ReadmitVoter",
     "SetFeatureLevel",
 }
@@ -61,10 +62,11 @@ async def test_permissions_decide_which_requests_reach_the_service(inner, rights
 @pytest.mark.parametrize(
     ("level", "unsupported"),
     [
-        (FIRST_LEVEL, {*MOVES, "SetDemotion"}),
-        (MOVE_GOALS - 1, {*MOVES, "SetDemotion"}),
-        (MOVE_GOALS, {"SetDemotion"}),
-        (DEMOTIONS - 1, {"SetDemotion"}),
+        (FIRST_LEVEL, {*MOVES, "SetDemotion", "RecordServerPlan"}),
+        (MOVE_GOALS - 1, {*MOVES, "SetDemotion", "RecordServerPlan"}),
+        (MOVE_GOALS, {"SetDemotion", "RecordServerPlan"}),
+        (DEMOTIONS - 1, {"SetDemotion", "RecordServerPlan"}),
+        (DEMOTIONS, {"RecordServerPlan"}),
         (LATEST_LEVEL, set()),
     ],
 )

@@ -21,6 +21,7 @@ from ottla.model.acls import Acl
 from ottla.model.demotion import Demotion
 from ottla.model.image import QuotaEntity
 from ottla.model.mirroring import MirrorStatus
+from ottla.model.server_plan import ServerPlan
 from ottla.model.users import ScramCredential
 from ottla.security.access import Verdict
 from ottla.v1 import (
@@ -57,6 +58,7 @@ MESSAGES_OF_VALUES = {
     moves.MoveGoal: cluster_pb2.MoveGoal,
     moves.MovesDescription: cluster_pb2.DescribeMovesResponse,
     requests.NewTopic: topics_pb2.NewTopic,
+    requests.RecordServerPlan: cluster_pb2.RecordServerPlanRequest,
     requests.ReadmitVoter: cluster_pb2.ReadmitVoterRequest,
     requests.Reassignment: cluster_pb2.ReassignRequest.Partition,
     requests.SetDraining: cluster_pb2.SetDrainingRequest,
@@ -76,6 +78,7 @@ VALUES_OF_MESSAGES = {message: value for value, message in MESSAGES_OF_VALUES.it
     access_pb2.DeleteAclsResponse.Deleted: requests.AclResult,
     access_pb2.TestAccessResponse: Verdict,
     cluster_pb2.Demotion: Demotion,
+    cluster_pb2.ServerPlan: ServerPlan,
     cluster_pb2.HostedPartition: administration.HostedPartition,
     cluster_pb2.ListReportedLogsResponse.Log: requests.ReportedLog,
     cluster_pb2.LogDirectory: administration.LogDirectory,

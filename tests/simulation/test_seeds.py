@@ -151,6 +151,7 @@ def test_no_metadata_is_lost_while_the_voters_change():
 
     assert [outcome.violation for outcome in outcomes] == [None] * 7
     assert sum(outcome.counts["voter changes"] for outcome in outcomes) >= 7
+    assert sum(outcome.counts["removed servers"] for outcome in outcomes) >= 3
 
 
 def test_idle_followers_stay_in_sync_however_their_clocks_run() -> None:

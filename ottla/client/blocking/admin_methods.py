@@ -39,6 +39,7 @@ from ottla.model.administration import (
 from ottla.model.ids import TopicPartition
 from ottla.model.image import QuotaEntity
 from ottla.model.moves import MoveGoal, MovesDescription
+from ottla.model.server_plan import ServerPlan
 
 
 class AdminMethods(BlockingClient):
@@ -458,6 +459,15 @@ class AdminMethods(BlockingClient):
         InvalidReplicaAssignmentError, NoReassignmentError.
         """
         self._call(self._admin.reassign, replicas)
+
+    def record_server_plan(self, plan: ServerPlan, *, replaces_revision: int) -> None:
+        """Record the plan that ``ottla server install`` applies; applications do not need this.
+
+        Once the brokers of the plan's removed servers are unregistered, they can never register
+        again. Raises PolicyViolationError unless the cluster has the revision
+        ``replaces_revision``, which is 0 for none.
+        """
+        self._call(self._admin.record_server_plan, plan, replaces_revision=replaces_revision)
 
     def remove_group_members(self, group_id: str, instance_ids: Iterable[str]) -> None:
         """Remove static members by ``group_instance_id``, so that the group rebalances at once.

@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from ottla.controller import demotions, move_goals, requests
+from ottla.controller import demotions, move_goals, requests, server_plans
 from ottla.model.acls import Operation
 from ottla.model.errors import ClusterAuthorizationError
 from ottla.model.image import ClusterImage
@@ -34,6 +34,7 @@ _REQUIREMENTS: Final[Mapping[type, Requirements]] = {
     requests.SetDraining: Requirements(Operation.ALTER),
     requests.SetDemotion: Requirements(Operation.ALTER, demotions.check_level),
     requests.UnregisterBroker: Requirements(Operation.ALTER),
+    requests.RecordServerPlan: Requirements(Operation.ALTER, server_plans.check_level),
     requests.ReadmitVoter: Requirements(Operation.ALTER),
     requests.SetFeatureLevel: Requirements(Operation.ALTER),
 }

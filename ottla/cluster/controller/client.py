@@ -49,6 +49,7 @@ from ottla.controller.requests import (
     ListReportedLogs,
     ReadmitVoter,
     RecordDeletions,
+    RecordServerPlan,
     RegisterBroker,
     RegisterSchema,
     RemoveVoter,
@@ -85,6 +86,7 @@ REPEATABLE: Final[frozenset[type]] = frozenset(
         BeginShutdown,
         AllocateProducerIds,  # a block whose answer was lost is never used
         ElectLeaders,
+        RecordServerPlan,
         SetDemotion,
         SetDraining,
         StartMoves,

@@ -9,12 +9,14 @@ image. :mod:`ottla.simulation.faults.voter_nemesis` changes the voters.
 ``ChangeIsOnMajority``   it commits them only by that majority
 ``MetadataIsKept``       every broker has every metadata change that was acknowledged while the
                          voters changed
+``RemovalIsKept``        every broker would reject a server whose removal was acknowledged
 =======================  =========================================================================
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from itertools import count
 from typing import Any, Final
 
@@ -23,16 +25,26 @@ from ottla.controller.raft.elections import is_majority
 from ottla.controller.raft.engine import RaftEngine
 from ottla.controller.raft.messages import AppendResponse, Message
 from ottla.controller.raft.voters import VoterChange, VoterSet
-from ottla.controller.requests import AlterClientQuotas, NewTopic, QuotaChanges, Request
-from ottla.model.errors import InvalidRequestError
+from ottla.controller.requests import (
+    AlterClientQuotas,
+    NewTopic,
+    QuotaChanges,
+    RecordServerPlan,
+    Request,
+)
+from ottla.controller.server_plans import check_not_removed
+from ottla.model.errors import InvalidRequestError, PolicyViolationError
 from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.model.image import QuotaEntity
+from ottla.model.server_plan import IDS_PER_SERVER, SERVERS_MAX, ServerPlan
 from ottla.simulation.machines.machine import Machine
+from ottla.simulation.machines.node import BrokerProcess
 from ottla.simulation.workloads.service_workload import Plan
 from ottla.simulation.workloads.workload import Site
 from ottla.simulation.world import Violation
 
 WRITE_PAUSE_MS: Final = (50, 700)
+WRITES_PER_REMOVAL: Final = 5
 
 
 class WatchedEngine(RaftEngine):
@@ -108,6 +120,7 @@ class VoterWorkload:
         self._world, self._machines, self._invariants = plan.world, plan.machines, plan.invariants
         self._numbers = count()
         self._acknowledged: list[QuotaEntity] = []
+        self._removed_servers: list[int] = []
         self._has_ended = False
         self._is_confirmed = False
         for machine in self._machines:
@@ -137,10 +150,14 @@ class VoterWorkload:
         del values
         for machine in self._machines:
             assert machine.process is not None
-            quotas = machine.process.broker.wired.control.machine.image.client_quotas
+            image = machine.process.broker.wired.control.machine.image
             for entity in self._acknowledged:
-                if entity not in quotas:
+                if entity not in image.client_quotas:
                     raise Violation("MetadataIsKept", f"broker {machine.id} lacks {entity}")
+            for number in self._removed_servers:
+                with suppress(PolicyViolationError):
+                    check_not_removed(image, BrokerId(number * IDS_PER_SERVER), "a server")
+                    raise Violation("RemovalIsKept", f"broker {machine.id} admits server {number}")
 
     def close(self) -> None:
         self._is_confirmed = True
@@ -149,7 +166,8 @@ class VoterWorkload:
         """Write until one write that began after the faults is acknowledged."""
         if self._is_confirmed:
             return
-        entity, is_final = QuotaEntity(client_id=str(next(self._numbers))), self._has_ended
+        number = next(self._numbers)
+        entity, is_final = QuotaEntity(client_id=str(number)), self._has_ended
 
         def done(answer: object) -> None:
             if isinstance(answer, tuple):
@@ -161,4 +179,19 @@ class VoterWorkload:
         if process is not None and process.started:
             quota = QuotaChanges(entity=entity, changes={"producer_byte_rate": 1e6})
             process.submit(AlterClientQuotas(entities=(quota,)), done)
+            if number % WRITES_PER_REMOVAL == WRITES_PER_REMOVAL - 1:
+                self._remove_server(process, min(number, SERVERS_MAX))
         self._world.after(self._world.between(*WRITE_PAUSE_MS), "write metadata", self._write)
+
+    def _remove_server(self, process: BrokerProcess, number: int) -> None:
+        """Record a plan that lists only this removal, on top of the one that the broker knows."""
+        before = process.broker.wired.control.machine.image.server_plan
+        plan = ServerPlan(revision=number, installed_on="a server", removed_servers=(number,))
+
+        def done(answer: object) -> None:
+            if answer is None:
+                self._world.counts["removed servers"] += 1
+                self._removed_servers.append(number)
+
+        replaced = 0 if before is None else before.revision
+        process.submit(RecordServerPlan(plan=plan, replaces_revision=replaced), done)

@@ -64,6 +64,7 @@ from ottla.controller.requests import (
     Reassign,
     Reassignment,
     RecordDeletions,
+    RecordServerPlan,
     RegisterBroker,
     RegisterSchema,
     RegistryRequest,
@@ -99,6 +100,7 @@ from ottla.model.image import BrokerListener, QuotaEntity
 from ottla.model.log_condition import LogCondition
 from ottla.model.moves import GoalProgress, MoveGoal, MoveGoalKind, MoveProgress, MovesDescription
 from ottla.model.registry import SchemaContent, StoredReference
+from ottla.model.server_plan import ServerPlan
 from ottla.model.users import ScramCredential, ScramMechanism
 from ottla.v1.controller_pb2 import ControllerRequest, ControllerResponse
 
@@ -237,6 +239,17 @@ REQUESTS: dict[type, st.SearchStrategy[object]] = {
     BeginShutdown: life(BeginShutdown),
     AllocateProducerIds: life(AllocateProducerIds),
     UnregisterBroker: st.builds(UnregisterBroker, broker_id=INT32),
+    RecordServerPlan: st.builds(
+        RecordServerPlan,
+        plan=st.builds(
+            ServerPlan,
+            revision=INT32,
+            installed_on=st.text("ab.", max_size=5),
+            has_ancestors=st.booleans(),
+            removed_servers=st.lists(INT32, max_size=3).map(tuple),
+        ),
+        replaces_revision=INT32,
+    ),
     SetDemotion: st.builds(
         SetDemotion,
         broker_id=INT32,
@@ -394,6 +407,7 @@ ANSWERS: dict[type, st.SearchStrategy[object]] = {
         ProducerIdBlock, first=st.integers(0, 2**63 - 1), count=st.integers(0, 2**31 - 1)
     ),
     UnregisterBroker: st.none(),
+    RecordServerPlan: st.none(),
     SetDemotion: st.none(),
     SetDraining: st.none(),
     AlterPartitions: OF_PARTITIONS,

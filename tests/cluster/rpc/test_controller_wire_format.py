@@ -57,6 +57,7 @@ from ottla.controller.requests import (
     Reassign,
     Reassignment,
     RecordDeletions,
+    RecordServerPlan,
     RegisterBroker,
     RegisterSchema,
     RemoveVoter,
@@ -93,6 +94,7 @@ from ottla.model.log_condition import LogCondition
 from ottla.model.metadata_levels import FIRST_LEVEL
 from ottla.model.moves import MoveGoal, MoveGoalKind
 from ottla.model.registry import SchemaContent, StoredReference
+from ottla.model.server_plan import ServerPlan
 from ottla.model.users import ScramCredential, ScramMechanism
 from ottla.v1.controller_pb2 import ControllerRequest
 
@@ -233,6 +235,12 @@ REQUESTS: Final[list[tuple[Any, str]]] = [
     (
         SetDemotion(broker_id=BrokerId(1), demotion=Demotion(cause=DemotionCause.DISK)),
         "0807a00102820606080112020802",
+    ),
+    (
+        RecordServerPlan(
+            plan=ServerPlan(revision=2, installed_on="a", removed_servers=(3,)), replaces_revision=1
+        ),
+        "0807a001028a060e0a0a080212016118012201031001",
     ),
     (SetDraining(broker_id=BrokerId(1), draining=True), "08078a010408011001a00102"),
     (
