@@ -3,12 +3,14 @@
 The options can come before a subcommand (``ottla --bootstrap b:7092 topic list``) or after it; the
 latter take precedence. The file options are named like the broker settings, such as
 ``ssl.ca.location``, and ``--certs`` selects the three client files of ``ottla certs create``. Other
-values come from the environment and the profile (:mod:`ottla.client.profile`).
+values come from the environment and the profile (:mod:`ottla.client.profile`). If there are none at
+all, root on a server of ``ottla server`` reaches the cluster of that server.
 """
 
 from __future__ import annotations
 
 import functools
+import os
 import shlex
 import sys
 from collections.abc import Callable, Mapping, Sequence
@@ -18,7 +20,13 @@ from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar, cast
 
 import click
 
-from ottla.client.profile import LOCAL_BOOTSTRAP, Profile, client_files, load_profile
+from ottla.client.profile import (
+    LOCAL_BOOTSTRAP,
+    PROFILE_VARIABLE,
+    Profile,
+    client_files,
+    load_profile,
+)
 from ottla.model.errors import InvalidConfigError
 
 if TYPE_CHECKING:
@@ -28,6 +36,9 @@ if TYPE_CHECKING:
 R = TypeVar("R")
 
 BOOTSTRAP_DEFAULT: Final = LOCAL_BOOTSTRAP
+
+INSTALLATION: Final = Path("/etc/ottla/server.json")
+"""Exists on a server that was installed from a join file."""
 
 CLIENT_ID: Final = "ottla-cli"
 
@@ -90,7 +101,25 @@ class Connection:
             "username": self.user,
         }
         given.update({name: value for name, value in named.items() if value is not None})
-        return load_profile(self.profile, given=given)
+        profile = load_profile(self.profile, given=given)
+        is_chosen = profile.values or self.profile or os.environ.get(PROFILE_VARIABLE)
+        return profile if is_chosen else _profile_of_root() or profile
+
+
+def is_on_server() -> bool:
+    """Return whether this machine was installed from a join file."""
+    return os.path.exists(INSTALLATION)  # noqa: PTH110 -- also without permission to look
+
+
+def _profile_of_root() -> Profile | None:
+    if not is_on_server() or os.geteuid() != 0:
+        return None
+    from ottla.cli.deployment.layout import Layout  # noqa: PLC0415 -- slow, and only for servers
+    from ottla.cli.deployment.own_cluster import profile_of_root  # noqa: PLC0415
+
+    layout = Layout()
+    installation = layout.installed()
+    return None if installation is None else profile_of_root(installation, layout)
 
 
 @functools.cache

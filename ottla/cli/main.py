@@ -23,7 +23,7 @@ from typing import Final
 import click
 
 from ottla import __version__
-from ottla.cli.connection import Connection, connection_options
+from ottla.cli.connection import Connection, connection_options, is_on_server
 from ottla.cli.failure import INTERRUPTED, CommandError
 from ottla.cli.lazy_group import LazyCommand, LazyGroup
 from ottla.cli.output import guard_output, say
@@ -31,6 +31,12 @@ from ottla.model.errors import OttlaError
 
 WIDTH_MAX: Final = 100
 READER_GONE: Final = 141
+
+_ADVICE_FOR_A_LAPTOP: Final = " ('ottla up' starts one)"
+_ADVICE_FOR_A_SERVER: Final = (
+    "to reach the cluster of this server, use sudo without connection options, or use --profile; "
+    "'systemctl status ottla-server' shows whether its brokers run"
+)
 
 _COMMANDS: Final = {
     "up": LazyCommand("ottla.cli.server.up:up", "Run a cluster on this machine.", needs_unix=True),
@@ -207,6 +213,8 @@ def _explained(error: BaseException) -> int:
 
 
 def _complain(text: str) -> None:
+    if _ADVICE_FOR_A_LAPTOP in text and is_on_server():
+        text = f"{text.replace(_ADVICE_FOR_A_LAPTOP, '')}\n{_ADVICE_FOR_A_SERVER}"
     for line in text.splitlines():
         say(f"ottla: {line}", level="ERROR")
 

@@ -23,6 +23,7 @@ from ottla.health import (
     machine_checks,
     mirror_checks,
     omissions,
+    plan_checks,
     producer_checks,
     settings_checks,
     size_limit_checks,
@@ -36,6 +37,7 @@ Check = Callable[[Facts], Iterator[Finding]]
 
 CHECKS: Final[tuple[Check, ...]] = (
     cluster_checks.check_brokers,
+    plan_checks.check_missing_servers,
     degradation_checks.check_demotions,
     degradation_checks.check_delays,
     load_checks.check_saturation,

@@ -82,6 +82,8 @@ class Facts:
     bootstrap: tuple[Address, ...]
     """By which the cluster was reached."""
     cluster: ClusterDescription
+    planned_servers: tuple[str, ...] = ()
+    """The servers in the cluster's plan, if this machine has that plan."""
     topics: tuple[TopicDescription, ...] = ()
     quorum: QuorumDescription | None = None
     answers: Mapping[int, Answered] = field(default_factory=dict)

@@ -30,6 +30,7 @@ HERE = Path(__file__).parent
 SITUATIONS = [*HERE.glob("test_*.py"), HERE.parent / "upgrade" / "test_advice.py"]
 
 MENTIONS = {
+    ("cli/main.py", "up"),  # which it removes from the errors on a server
     ("cli/server/local_cluster_plan.py", "up"),
     ("cli/server/secure.py", "up"),
     ("console/download.py", "sql"),

@@ -15,11 +15,14 @@ Read in this order:
 ``layout``           a server's files, ports and broker settings
 ``machine``          the operating system, which tests replace
 ``checks``           what must hold before a server is changed
+``trial``            has systemd try the service, without starting or stopping it
+``start_checks``     what the service checks in such a trial
 ``install``          the steps on one server
 ``backup_service``   the last of these steps, which starts the backups
 ``membership``       which voters, replicas and brokers the cluster should have; pure
 ``converge``         makes these changes
 ``waiting``          the probes of a whole server, and when it may restart
+``own_cluster``      how root's client commands reach the cluster without a profile
 ``running``          ``run`` and ``restart``
 ===================  ========================================================================
 """

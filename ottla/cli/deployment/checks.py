@@ -1,7 +1,8 @@
-"""What must hold before ``install`` changes a server. Each check raises :exc:`CommandError`."""
+"""What must hold before a server is changed or restarted. Checks raise :exc:`CommandError`."""
 
 from __future__ import annotations
 
+import ipaddress
 from collections.abc import Collection
 from typing import Final
 
@@ -23,6 +24,7 @@ from ottla.cli.server.ports import Endpoint, check_port
 from ottla.config.addresses import Address
 from ottla.config.registry_settings import REGISTRY_PORT_DEFAULT
 from ottla.model.wording import duration
+from ottla.runtime.listening import EVERY_ADDRESS
 from ottla.runtime.posix import PosixFileSystem
 from ottla.security.certificates import expiry_ms
 from ottla.security.expiry import DAY_MS, day
@@ -50,7 +52,7 @@ def check_names(join: JoinFile, machine: Machine, *, with_peers: bool) -> None:
         found = f"is {', '.join(addresses)}, not this machine" if addresses else "does not resolve"
         raise CommandError(
             f"the join file is for {name}, which {found}; use the file of this server, or, if this "
-            f"is {name}, add that name with one of its own addresses to /etc/hosts"
+            f"is {name}, {_how_to_own(name)}"
         )
     for peer in join.cluster.names if with_peers else ():
         if peer == name:
@@ -65,6 +67,72 @@ def check_names(join: JoinFile, machine: Machine, *, with_peers: bool) -> None:
                 f"the servers {peer} and {name} are both this machine; correct DNS or /etc/hosts, "
                 "or the plan"
             )
+
+
+def _how_to_own(name: str) -> str:
+    """Say how a server behind NAT reaches itself by its public name or address."""
+    try:
+        ipaddress.ip_address(name)
+    except ValueError:
+        return (
+            "add that name with one of its own addresses to /etc/hosts. Behind NAT, that is its "
+            "private address, which 'hostname -I' shows"
+        )
+    return (
+        f"behind NAT, run 'sudo ip address add {name} dev lo', and add that address to the "
+        "machine's network configuration, so that it survives a reboot"
+    )
+
+
+def check_addresses(installation: Installation, machine: Machine) -> None:
+    """Check that the brokers can listen where this server and the others will look for them."""
+    name, settings = installation.server_name, machine.layout.settings
+    host = broker_addresses(installation, machine.layout, GRPC_PORT)[0].host
+    peers = [each for each in installation.cluster.names if each != name]
+    of_peers = [address for peer in peers for address in machine.addresses_of(peer)]
+    if peers and not of_peers:
+        raise CommandError(
+            f"none of the other servers, such as {peers[0]}, resolves on {name}; add them to DNS "
+            "or /etc/hosts"
+        )
+    if host in EVERY_ADDRESS:
+        return
+    listening = [*filter(machine.has_address, machine.addresses_of(host))]
+    if not listening:
+        raise CommandError(
+            f"listen.host in {settings} is {host}, which is not an address of this machine; "
+            "remove that setting or, behind NAT, set it to the private address"
+        )
+    if all(map(_is_loopback, listening)) and not all(map(_is_loopback, of_peers)):
+        raise CommandError(
+            f"listen.host in {settings} is {host}, so the other servers cannot reach {name}; "
+            "remove that setting, or set it to an address that they reach"
+        )
+    own = [*filter(machine.has_address, machine.addresses_of(name))]
+    if own and set(own).isdisjoint(listening):
+        raise CommandError(
+            f"{name} is {', '.join(own)} here, but its brokers listen only on {listening[0]}; "
+            f"remove listen.host from {settings}, or make the name resolve to {listening[0]}, "
+            "also in /etc/hosts"
+        )
+
+
+def _is_loopback(address: str) -> bool:
+    return Address(address, 0).is_loopback
+
+
+def check_program(join: JoinFile, machine: Machine) -> None:
+    """Check that the service's user can run Ottla and read its settings."""
+    if (problem := machine.why_cannot_run_program()) is not None:
+        raise CommandError(
+            f"{join.server_name} is not installed, because the service could not start: {problem}"
+        )
+
+
+def check_service(machine: Machine, consequence: str) -> None:
+    """Check that the service could start now. ``consequence`` says what is left undone."""
+    if (problem := machine.why_cannot_start()) is not None:
+        raise CommandError(f"{consequence}, because the service could not start: {problem}")
 
 
 def check_time(join: JoinFile, now_ms: int) -> None:

@@ -51,6 +51,7 @@ from ottla.cli.deployment.layout import (
     ports_to_open,
 )
 from ottla.cli.deployment.machine import Account, Machine, acting_as
+from ottla.cli.deployment.trial import service_variables
 from ottla.cli.deployment.unit import unit_text
 from ottla.cli.deployment.waiting import is_ready_soon, restart, wait_ready, wait_synced, wait_until
 from ottla.cli.failure import CommandError
@@ -97,7 +98,7 @@ def print_files(join: JoinFile, machine: Machine) -> None:
         print(f"# {layout.backup_unit}\n{backup_service.unit_text(installation, layout)}")
     names = credential_names(join.server, installation.brokers)
     print("# Certificates and keys", layout.authorities, *map(layout.credential, names), sep="\n")
-    for settings in broker_settings(installation, layout):
+    for settings in broker_settings(installation, layout, service_variables(layout)):
         print(f"\n# Settings of broker {settings['node.id']}, derived at each start")
         print("\n".join(f"{key}={text}" for key, text in settings.items()))
 
@@ -204,16 +205,22 @@ class _Installer:
 
     def _check(self) -> None:
         join, machine = self._join, self._machine
-        broker_settings(self._installation, self._layout)
+        broker_settings(self._installation, self._layout, service_variables(self._layout))
+        if self._without_data:
+            checks.check_names(join, machine, with_peers=True)
+        checks.check_addresses(self._installation, machine)
         if not self._without_data:
+            if not machine.is_running():
+                checks.check_ports(self._installation, self._layout, self._with_data)
             return
-        checks.check_names(join, machine, with_peers=True)
         if self._founds:
             checks.check_may_found(join, self._installed, machine.now_ms())
         running = self._installed.broker_ids if self._installed and machine.is_running() else []
         checks.check_ports(self._installation, self._layout, set(self._without_data) - set(running))
         _make_directory(self._layout.data, _DATA_MODE)
         checks.check_disk(machine)
+        if self._installed is None:
+            checks.check_program(join, machine)
 
     def _write_credentials(self, account: Account) -> None:
         """The CAs come first: a broker that has loaded a new certificate has loaded them, too."""
@@ -319,6 +326,7 @@ class _Installer:
         installation, layout = self._installation, self._layout
         directories = map(layout.directory, installation.broker_ids)
         have_run = all((each / METADATA_DIRECTORY).exists() for each in directories)
+        checks.check_service(self._machine, f"{installation.server_name} is not installed")
         was_running = self._machine.is_running()
         self._machine.start()
         if was_running and not have_run:
@@ -326,7 +334,7 @@ class _Installer:
 
     def _awaits_other_servers(self) -> bool:
         """After a restore, or once certificates have expired, the first server lacks a majority."""
-        if self._without_data or is_ready_soon(self._installation, self._layout):
+        if self._without_data or is_ready_soon(self._installation, self._machine):
             return False
         serving = 1 + [*self._problems_of_peers().values()].count(None)
         return 2 * serving <= len(self._join.cluster.servers)
@@ -338,10 +346,10 @@ class _Installer:
         return {each: why_not_serving(each, cluster.authorities) for each in peers}
 
     def _wait_for_brokers(self) -> None:
-        installation, layout = self._installation, self._layout
+        installation = self._installation
         if self._mode is Mode.REPLACE:
             self._with_admin(lambda admin: readmit(admin, installation.broker_ids[0]))
-        wait_ready(installation, layout)
+        wait_ready(installation, self._machine)
         wait_until(
             self._why_not_reloaded,
             RELOADED_WITHIN_S,
@@ -350,7 +358,7 @@ class _Installer:
         # Withdrawing a CA closes the connections that it vouched for, also between brokers.
         trusted = self._installed.cluster.authorities if self._installed else ""
         if self._mode is Mode.REPLACE or trusted not in self._join.cluster.authorities:
-            wait_synced(installation, layout)
+            wait_synced(installation, self._machine)
 
     def _why_not_reloaded(self) -> str | None:
         join = self._join

@@ -8,6 +8,7 @@ directory (:mod:`ottla.storage.directory.quorum_voters`).
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Annotated, Final
@@ -87,6 +88,7 @@ class Layout:
     """Where a server's files are, below ``root``."""
 
     def __init__(self, root: Path = Path("/")) -> None:
+        self.root = root
         self.configuration = root / "etc/ottla"
         self.installation = self.configuration / "server.json"
         self.settings = self.configuration / "server.toml"
@@ -139,7 +141,9 @@ def first_addresses(servers: Iterable[Server], port: int) -> str:
     return ",".join(str(Address(each.name, port)) for each in servers)
 
 
-def broker_settings(installation: Installation, layout: Layout) -> list[Mapping[str, str]]:
+def broker_settings(
+    installation: Installation, layout: Layout, environment: Mapping[str, str] = os.environ
+) -> list[Mapping[str, str]]:
     """Return what each broker gets besides the user's own settings.
 
     Raises :exc:`CommandError` if those are invalid, or include one that is set here.
@@ -166,7 +170,7 @@ def broker_settings(installation: Installation, layout: Layout) -> list[Mapping[
             f"{fixed[0]} is set by the installation; remove it from {layout.settings}"
         )
     flags = [Found(key, text, _ORIGIN) for key, text in (shared | brokers[0]).items()]
-    load(layout.sources(), flags=flags)
+    load(layout.sources(), flags=flags, environment=environment)
     return [shared | each for each in brokers]
 
 

@@ -15,6 +15,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from ottla.cli.deployment import trial
 from ottla.cli.deployment.backup_plan import BACKUP_USER
 from ottla.cli.deployment.layout import BACKUP_UNIT, UNIT, USER, Layout, brokers_that_fit
 from ottla.cli.failure import CommandError
@@ -27,6 +28,8 @@ PROGRAM_TIMEOUT_S: Final = 180.0
 
 SYNCS_MEASURED: Final = 9
 _BLOCK: Final = bytes(4096)
+_FOR_ROOT: Final = "/usr/sbin:/sbin"
+"""These have ``useradd``, and are not in the search path after Debian's ``su``."""
 _HIDDEN_FROM_THE_UNIT: Final = ("/home/", "/root/")
 
 
@@ -78,8 +81,10 @@ class Machine:
         """Return whether an IP address is one of this machine's."""
         family = socket.AF_INET6 if ":" in address else socket.AF_INET
         try:
-            with socket.socket(family) as probe:
+            with socket.socket(family, socket.SOCK_DGRAM) as probe:
                 probe.bind((address, 0))
+                # With ip_nonlocal_bind, any address can be bound. This sends nothing.
+                probe.connect(probe.getsockname())
         except OSError:
             return False
         return True
@@ -110,9 +115,25 @@ class Machine:
         """Return whether the service is active."""
         return _run("systemctl", "show", "--property=ActiveState", "--value", UNIT) == "active"
 
+    def why_cannot_start(self) -> str | None:
+        """Return why systemd could not start the service now; ``None`` if it could."""
+        return trial.try_unit(self.layout, *self.account())
+
+    def why_cannot_run_program(self) -> str | None:
+        """Return why the service's user could not run Ottla, before there is a unit."""
+        return trial.try_program(self.layout, *self.account())
+
+    def last_lines(self) -> str:
+        """Return the end of the service's log."""
+        return trial.last_lines(UNIT)
+
+    def reload_units(self) -> None:
+        """Have systemd read the files of its units again."""
+        _run("systemctl", "daemon-reload")
+
     def start(self) -> None:
         """Load the unit, and have the service run, now and after each boot."""
-        _run("systemctl", "daemon-reload")
+        self.reload_units()
         _run("systemctl", "enable", "--now", UNIT)
 
     def restart(self) -> None:
@@ -175,6 +196,7 @@ def _run(*command: str) -> str:
             check=False,
             capture_output=True,
             text=True,
+            env={**os.environ, "PATH": f"{os.environ.get('PATH', os.defpath)}:{_FOR_ROOT}"},
             stdin=subprocess.DEVNULL,
             timeout=PROGRAM_TIMEOUT_S,
         )

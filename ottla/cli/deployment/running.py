@@ -2,28 +2,30 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Sequence
 
-from ottla.cli.deployment import waiting
+from ottla.cli.deployment import checks, waiting
+from ottla.cli.deployment.files import PUBLIC, write_file
 from ottla.cli.deployment.layout import Installation, Layout, broker_settings
 from ottla.cli.deployment.machine import Machine
+from ottla.cli.deployment.start_checks import check_can_start, check_has_data
+from ottla.cli.deployment.trial import TRIAL_VARIABLE
+from ottla.cli.deployment.unit import unit_text
 from ottla.cli.failure import CommandError
 from ottla.cli.server.child_output import ChildOutput
 from ottla.cli.server.local_cluster import broker_arguments, supervise, take_stop_signals
 from ottla.cli.server.supervisor import Child, Supervisor
-from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE
 
 
 def run_server(layout: Layout) -> int:
-    """Run this server's brokers until stopped; return the exit status."""
+    """Run this server's brokers until stopped, or only try that; return the exit status."""
+    if os.environ.pop(TRIAL_VARIABLE, None):
+        check_can_start(layout, Machine(layout).now_ms())
+        return 0
     installation = _installed(layout)
-    for directory in map(layout.directory, installation.broker_ids):
-        if not (directory / META_PROPERTIES_FILE).exists():
-            raise CommandError(
-                f"the data in {directory} is missing; mount its disk or, if that is permanently "
-                "lost, install this server's join file with --replace"
-            )
+    check_has_data(installation, layout)
     brokers = {
         f"broker-{settings['node.id']}": broker_arguments(settings, layout.sources())
         for settings in broker_settings(installation, layout)
@@ -41,12 +43,35 @@ async def _keep_running(children: Sequence[Child]) -> int:
 def restart_server(machine: Machine) -> None:
     """Restart this server's brokers without harm to clients, and wait until they are in sync."""
     machine.check_can_manage()
-    installation, layout = _installed(machine.layout), machine.layout
-    broker_settings(installation, layout)  # a mistake in them would keep the brokers down
+    installation = _installed(machine.layout)
+    checks.check_addresses(installation, machine)
+    if not machine.is_running():
+        checks.check_ports(installation, machine.layout, installation.broker_ids)
+    _upgrade_and_try_unit(installation, machine)
     waiting.restart(installation, machine)
-    waiting.wait_ready(installation, layout)
-    waiting.wait_synced(installation, layout)
+    waiting.wait_ready(installation, machine)
+    waiting.wait_synced(installation, machine)
     print(f"{installation.server_name} was restarted, and is in sync")
+
+
+def _upgrade_and_try_unit(installation: Installation, machine: Machine) -> None:
+    """Give the server the unit of this version, unless the service could not start with it."""
+    file = machine.layout.unit
+    try:
+        before = file.read_bytes() if file.exists() else b""
+        write_file(file, unit_text().encode(), PUBLIC)
+        try:
+            checks.check_service(machine, f"{installation.server_name} was not restarted")
+        except CommandError:
+            if before:
+                write_file(file, before, PUBLIC)
+                machine.reload_units()
+            raise
+    except OSError as error:
+        raise CommandError(
+            f"cannot write {error.filename or file}: {error.strerror}; fix that, and repeat this "
+            "command"
+        ) from error
 
 
 def server_health(layout: Layout, *, synced: bool) -> str:

@@ -28,7 +28,7 @@ SystemCallErrorNumber=EPERM
 """The restrictions that the units of a server share."""
 
 _UNIT: Final = """\
-# All Ottla brokers of this server. Each installation replaces this file;
+# All Ottla brokers of this server. Each installation or restart replaces this file;
 # change it with: systemctl edit ottla-server
 
 [Unit]
@@ -66,7 +66,12 @@ WantedBy=multi-user.target
 """
 
 
+def service_command() -> tuple[str, ...]:
+    """Return the command of the service, with the Python of this process."""
+    return (sys.executable, "-P", "-m", "ottla", "server", "run")
+
+
 def unit_text() -> str:
     """Return the unit, which runs the Python of this process."""
-    command = shlex.join((sys.executable, "-P", "-m", "ottla", "server", "run"))
+    command = shlex.join(service_command())
     return _UNIT.format(command=command.replace("%", "%%"), user=USER, sandbox=SANDBOX)

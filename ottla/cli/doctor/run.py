@@ -10,6 +10,7 @@ from ottla.cli.client_loop import run_client
 from ottla.cli.connection import Connection
 from ottla.cli.doctor.broker_logs import BrokerLog, fetch_logs
 from ottla.cli.doctor.bundle import write_bundle
+from ottla.cli.doctor.planned_servers import planned_servers
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, printable, say
 from ottla.client.admin.admin import Admin
@@ -17,6 +18,7 @@ from ottla.health.checks import examine
 from ottla.health.collect import ANSWER_TIMEOUT_S, Collector
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding, Severity
+from ottla.model.replacing import replace
 from ottla.model.wording import counted, named
 
 
@@ -42,6 +44,7 @@ def examine_cluster(
         facts, logs = run_client(collect())
     except CommandError as error:
         raise CouldNotLookError(error.message) from error
+    facts = replace(facts, planned_servers=planned_servers(connection, facts.cluster.cluster_id))
     findings = examine(facts, with_consequences=True)
     if as_json:
         print_json(

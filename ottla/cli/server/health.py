@@ -9,17 +9,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Final
 
 import click
 
+from ottla.cli.connection import is_on_server
 from ottla.cli.failure import CommandError
 from ottla.cli.server.broker import broker
 from ottla.cli.server.options import Sources, load, source_options
 from ottla.cli.server.probes import probe
 from ottla.config.sources import Found
-
-_INSTALLATION: Final = Path("/etc/ottla/server.json")
 
 
 @click.command
@@ -53,7 +51,7 @@ def health(
     installed from a join file, it checks all brokers, and needs no settings.
     """
     del as_json
-    if not (config_file or settings or process) and _INSTALLATION.exists():
+    if not (config_file or settings or process) and is_on_server():
         _check_server(synced=synced)
         return
     started = Sources(None, (), None) if process is None else _sources_of(process)

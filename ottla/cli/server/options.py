@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
@@ -86,7 +86,11 @@ def data_option(text: str) -> Callable[[Callable[..., R]], Callable[..., R]]:
 
 
 def load(
-    sources: Sources, *, flags: Sequence[Found] = (), defaults: Sequence[Found] = ()
+    sources: Sources,
+    *,
+    flags: Sequence[Found] = (),
+    defaults: Sequence[Found] = (),
+    environment: Mapping[str, str] = os.environ,
 ) -> BrokerConfig:
     """Read file, environment and command line; ``flags`` outrank all, ``defaults`` nothing.
 
@@ -95,7 +99,7 @@ def load(
     try:
         return load_broker_config(
             file=sources.config_file,
-            environment=os.environ,
+            environment=environment,
             flags=[*sources.settings, *flags],
             defaults=defaults,
             data_directory=sources.data,

@@ -11,6 +11,8 @@ from ottla.cli.deployment.install import Mode, install
 from ottla.cli.deployment.join_file import JoinFile, decode
 from ottla.cli.deployment.layout import Layout
 from ottla.cli.deployment.machine import Account, Machine
+from ottla.cli.deployment.start_checks import check_can_start
+from ottla.cli.failure import CommandError
 from ottla.client.profile import profile_file
 from tests.commands import OTTLA
 
@@ -93,6 +95,21 @@ class LocalServer(Machine):
 
     def account(self):
         return Account(os.geteuid(), os.getegid())
+
+    def why_cannot_start(self):
+        try:
+            check_can_start(self.layout, self.now_ms())
+        except CommandError as error:
+            return error.message
+        return None
+
+    why_cannot_run_program = why_cannot_start
+
+    def last_lines(self):
+        return "\n".join(self.log.splitlines()[-10:])
+
+    def reload_units(self):
+        pass
 
     def is_running(self):
         return self.process is not None and self.process.poll() is None

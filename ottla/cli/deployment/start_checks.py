@@ -1,0 +1,142 @@
+"""What the service checks in a trial: whether its brokers could start.
+
+These checks run as the service, with its user, variables and sandbox (:mod:`.trial`). They change
+nothing and open no port, so the real service may be running meanwhile.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+import sys
+import sysconfig
+from collections.abc import Iterator, Mapping
+from importlib import import_module
+from pathlib import Path
+
+from ottla.cli.deployment.layout import USER, Installation, Layout, broker_settings
+from ottla.cli.failure import CommandError
+from ottla.cli.server.options import load
+from ottla.config.settings import SETTINGS
+from ottla.config.sources import Found
+from ottla.config.values import FilePath
+from ottla.model.errors import InvalidConfigError, OttlaError
+from ottla.runtime.posix import PosixFileSystem
+from ottla.security.certificates import checked_credential, expiry_ms
+from ottla.security.expiry import day
+from ottla.security.identity import BROKER_NAME_PREFIX
+from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE, read_meta_properties
+
+
+def check_can_start(layout: Layout, now_ms: int) -> None:
+    """Raise :exc:`CommandError` with the first reason why a broker would not start.
+
+    Before the first installation, only the program and the user's own settings exist.
+    """
+    _check_program()
+    for path in (layout.configuration, layout.settings, layout.installation):
+        if os.path.lexists(path):
+            _check_readable(path)
+    if (installation := layout.installed()) is None:
+        return
+    _check_writable(layout.data, layout)
+    check_has_data(installation, layout)
+    _check_resolves(installation.server_name)
+    all_settings = broker_settings(installation, layout)
+    for broker_id, settings in zip(installation.broker_ids, all_settings, strict=True):
+        for file in _files_in(settings, layout):
+            _check_readable(file)
+        _check_certificate(f"{BROKER_NAME_PREFIX}{broker_id}", layout, now_ms)
+        _check_directory(layout.directory(broker_id), layout)
+
+
+def check_has_data(installation: Installation, layout: Layout) -> None:
+    """Check that each broker has its data directory, because none may start with an empty one."""
+    for directory in map(layout.directory, installation.broker_ids):
+        try:
+            (directory / META_PROPERTIES_FILE).stat()
+        except PermissionError:
+            raise _not_writable(directory, layout) from None
+        except OSError:
+            raise CommandError(
+                f"the data in {directory} is missing; mount its disk or, if that is permanently "
+                "lost, install this server's join file with --replace"
+            ) from None
+
+
+def _check_program() -> None:
+    """Brokers import some packages only when they need them, so all must be readable."""
+    if sys.prefix != sys.base_prefix:
+        for package in Path(sysconfig.get_path("purelib")).iterdir():
+            if package.is_dir() and not os.access(package, os.R_OK | os.X_OK):
+                raise CommandError(
+                    f"the user {USER} cannot read {package}; run: sudo chmod -R a+rX {sys.prefix}"
+                )
+    import_module("ottla.cli.server.run_broker")
+
+
+def _files_in(settings: Mapping[str, str], layout: Layout) -> Iterator[Path]:
+    flags = [Found(key, text, str(layout.installation)) for key, text in settings.items()]
+    for key, text in load(layout.sources(), flags=flags).values.items():
+        if text and key != "log.dir" and isinstance(SETTINGS[key].kind, FilePath):
+            yield Path(text).expanduser()
+
+
+def _check_readable(path: Path) -> None:
+    try:
+        os.close(os.open(path, os.O_RDONLY | os.O_NONBLOCK))
+    except OSError as error:
+        remedy = (
+            f"run: sudo chgrp {USER} {path} && sudo chmod g+rX {path}"
+            if isinstance(error, PermissionError) and os.path.exists(path)  # noqa: PTH110 -- never raises
+            else "the service sees neither home directories nor /tmp, so keep its files in "
+            "/etc/ottla, where installing the join file also restores the certificates"
+        )
+        raise CommandError(
+            f"the user {USER} cannot read {path} ({error.strerror}); {remedy}"
+        ) from None
+
+
+def _check_resolves(name: str) -> None:
+    try:
+        socket.getaddrinfo(name, None)
+    except OSError:
+        raise CommandError(
+            f"{name} does not resolve for the user {USER}; add it to DNS or /etc/hosts, and make "
+            "/etc/hosts and /etc/resolv.conf readable for all users"
+        ) from None
+
+
+def _check_certificate(name: str, layout: Layout, now_ms: int) -> None:
+    file, remedy = layout.credential(name), "repeat the plan, and install the new join file"
+    content = file.read_bytes()
+    try:
+        checked_credential(content, name, layout.authorities.read_bytes())
+    except (InvalidConfigError, ValueError):
+        raise CommandError(f"{file} or {layout.authorities} is damaged; {remedy}") from None
+    if (ends_ms := expiry_ms(content)) <= now_ms:
+        raise CommandError(f"the certificate in {file} expired on {day(ends_ms)}; {remedy}")
+
+
+def _check_directory(directory: Path, layout: Layout) -> None:
+    _check_writable(directory, layout)
+    for parent, directories, files in os.walk(directory):
+        for name in (*directories, *files):
+            _check_writable(Path(parent, name), layout)
+    try:
+        read_meta_properties(PosixFileSystem(), directory)
+    except OttlaError as error:
+        raise CommandError(str(error)) from error
+
+
+def _check_writable(path: Path, layout: Layout) -> None:
+    # A running broker may just have deleted the file.
+    if not os.access(path, os.R_OK | os.W_OK) and os.path.lexists(path):
+        raise _not_writable(path, layout)
+
+
+def _not_writable(path: Path, layout: Layout) -> CommandError:
+    return CommandError(
+        f"the user {USER} cannot write to {path}; if its disk is mounted read-only, repair that, "
+        f"or else run: sudo chown -R {USER}: {layout.data} && sudo chmod -R u+rwX {layout.data}"
+    )
