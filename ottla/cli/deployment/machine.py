@@ -26,6 +26,8 @@ from ottla.security.identity import BROKER_NAME_PREFIX
 PROGRAM_TIMEOUT_S: Final = 180.0
 """Twice as long as the unit may take to stop."""
 
+DATA_MODE: Final = 0o750
+
 SYNCS_MEASURED: Final = 9
 _BLOCK: Final = bytes(4096)
 _FOR_ROOT: Final = "/usr/sbin:/sbin"
@@ -107,6 +109,7 @@ class Machine:
     def give_data_to(self, account: Account) -> None:
         """Let the brokers own their disk, and directories that root has restored there."""
         os.chown(self.layout.data, *account)
+        self.layout.data.chmod(DATA_MODE)  # a new file system is readable for everyone
         for directory in self.layout.data.glob(f"{BROKER_NAME_PREFIX}*"):
             if directory.lstat().st_uid != account.user:
                 _run("chown", "-RP", f"{account.user}:{account.group}", str(directory))
