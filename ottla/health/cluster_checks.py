@@ -12,12 +12,12 @@ from ottla.client.admin.values import BrokerAddress, PartitionDescription
 from ottla.health.commands import about
 from ottla.health.facts import Facts, number
 from ottla.health.finding import Finding, Severity, first_topics
+from ottla.health.plan_checks import plan_name
 from ottla.model.demotion import DemotionCause
 from ottla.model.ids import NO_BROKER
 from ottla.model.limits import REPLICAS_FOR_FAILOVER
 from ottla.model.replica_health import is_under_replicated, lagging_replicas, required_replicas
 from ottla.model.wording import counted, duration, named, plural
-from ottla.security.identity import INSTALLER_PRINCIPAL
 
 CERTIFICATE_WARNING_MS: Final = 30 * 86_400_000
 """Enough time to renew a certificate during working hours."""
@@ -406,7 +406,7 @@ def check_certificates(facts: Facts) -> Iterator[Finding]:
             continue
         remedy = "Renew it on the machine with the CA key; the broker reloads it."
         command = "ottla certs renew --out DIR"
-        if (plan := _plan_name(facts)) is not None:
+        if (plan := plan_name(facts)) is not None:
             remedy = (
                 "Repeat the plan on your workstation, and run the commands that it prints; the "
                 "brokers reload their certificates."
@@ -423,14 +423,6 @@ def check_certificates(facts: Facts) -> Iterator[Finding]:
             command=command,
             broker_id=broker.broker_id,
         )
-
-
-def _plan_name(facts: Facts) -> str | None:
-    """Return the name of the cluster's plan; ``None`` if it was not installed from one."""
-    for settings in facts.broker_settings.values():
-        if INSTALLER_PRINCIPAL in settings.get("super.users", "").split(";"):
-            return settings.get("http.console.cluster.name") or "NAME"
-    return None
 
 
 def check_broker_authentication(facts: Facts) -> Iterator[Finding]:

@@ -10,10 +10,16 @@ from typing import Final
 from ottla.health.confirmation_checks import wrong_clocks
 from ottla.health.facts import NO_RESPONSE, Endpoint, Facts
 from ottla.health.finding import Finding, Severity
+from ottla.health.plan_checks import plan_name
 from ottla.model.wording import as_size, duration, named
 
 CLOCK_DIFFERENCE_MAX_MS: Final = 1_000
 """Time stamps, retention and certificates go by clocks; half a second is usual without NTP."""
+
+_OPEN_THE_PORTS: Final = (
+    "Open these ports in the firewalls, and forward them if the server is behind NAT. If only a "
+    "private network is meant to reach them, repeat this check there, such as on a server as root."
+)
 
 OPEN_FILES_SHARE_MAX: Final = 0.8
 OPEN_FILES_SHARE_HIGH: Final = 0.4
@@ -195,8 +201,6 @@ def check_addresses(facts: Facts) -> Iterator[Finding]:
             reached.add(endpoint.broker_id)
     for listener, endpoints in failed.items():
         first = endpoints[0]
-        setting = "grpc.advertised" if listener == GRPC else "advertised.listeners"
-        example = "HOST:PORT" if listener == GRPC else _advertised_listeners(facts, first)
         addresses = named([str(each.address) for each in endpoints])
         # Others may be meant for other networks, as in docker-compose.yml.
         is_other_network = listener != GRPC and all(e.broker_id in reached for e in endpoints)
@@ -204,17 +208,30 @@ def check_addresses(facts: Facts) -> Iterator[Finding]:
             reason = "which is the client's own machine, not the broker's"
         else:
             reason = f"which this machine cannot reach ({first.failure})"
+        remedy, command = _remedy_for(facts, first, is_other_network=is_other_network)
         yield Finding(
             severity=Severity.NOTE if is_other_network else Severity.ERROR,
             check="addresses",
             problem=f"Clients of {listener} are told to find broker "
             f"{named([each.broker_id for each in endpoints])} at {addresses}, {reason}.",
-            remedy="No action is needed if that listener is for another network."
-            if is_other_network
-            else "If the broker runs and is not overloaded, add this setting to its others, with "
-            "a HOST that clients reach.",
-            command="" if is_other_network else f"ottla broker --set {setting}={example}",
+            remedy=remedy,
+            command=command,
         )
+
+
+def _remedy_for(facts: Facts, wrong: Endpoint, *, is_other_network: bool) -> tuple[str, str]:
+    """Return the remedy for an address that clients cannot use, and its command."""
+    if is_other_network:
+        return "No action is needed if that listener is for another network.", ""
+    if plan_name(facts) is not None:  # its brokers always advertise the name of their server
+        return _OPEN_THE_PORTS, ""
+    setting = "grpc.advertised" if wrong.listener == GRPC else "advertised.listeners"
+    example = "HOST:PORT" if wrong.listener == GRPC else _advertised_listeners(facts, wrong)
+    remedy = (
+        "If the broker runs and is not overloaded, add this setting to its others, with a HOST "
+        "that clients reach."
+    )
+    return remedy, f"ottla broker --set {setting}={example}"
 
 
 def _advertised_listeners(facts: Facts, wrong: Endpoint) -> str:

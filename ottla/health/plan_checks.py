@@ -15,6 +15,14 @@ from ottla.security.identity import INSTALLER_PRINCIPAL
 _PEERS: Final = "controller.quorum.bootstrap.servers"
 
 
+def plan_name(facts: Facts) -> str | None:
+    """Return the name of the cluster's plan; ``None`` if it was not installed from one."""
+    for settings in facts.broker_settings.values():
+        if INSTALLER_PRINCIPAL in settings.get("super.users", "").split(";"):
+            return settings.get("http.console.cluster.name") or "NAME"
+    return None
+
+
 def check_missing_servers(facts: Facts) -> Iterator[Finding]:
     """Find planned servers that have never joined. One that is down is still registered."""
     joined = {broker.address.host for broker in facts.cluster.brokers}
@@ -38,10 +46,11 @@ def _planned_by_brokers(facts: Facts) -> list[str]:
     Neither list suffices. A broker's is as old as its start, so it may have a removed server, and
     a client's may have other names, such as that of a load balancer.
     """
+    if plan_name(facts) is None:
+        return []
     of_brokers = {
         address.host
         for settings in facts.broker_settings.values()
-        if INSTALLER_PRINCIPAL in settings.get("super.users", "").split(";")
         for address in parse_addresses(settings.get(_PEERS, ""))
     }
     return sorted(of_brokers.intersection(each.host for each in facts.bootstrap))

@@ -9,7 +9,7 @@ import re
 import pytest
 
 from tests.deploy.administrator import PLAN
-from tests.deploy.machines import ROOT, wait_until
+from tests.deploy.machines import ROOT, run, wait_until
 
 pytestmark = [pytest.mark.deploy, pytest.mark.integration, pytest.mark.timeout(900)]
 
@@ -57,6 +57,7 @@ def test_unreadable_settings_are_reported_before_the_first_installation(admin, s
     assert not any(server.disk.iterdir())
     admin.site.type_on(A, advised(message))
     assert f"{A} runs 1 broker" in admin.type_in(INSTALL)
+    assert server.run("stat -c %a /var/lib/ottla").stdout == "750\n"
 
 
 def test_commands_work_for_root_without_a_profile(admin, server):
@@ -97,6 +98,7 @@ def test_doctor_names_the_missing_servers(admin, server, command):
         (override("Service", "EnvironmentFile=/etc/missing"), "", "its trial failed"),
         (override("Service", "ExecStart=/bin/true"), "", "systemd rejects its unit"),
         (override("Unit", "ConditionPathExists=/missing"), "", "its trial failed"),
+        (f"echo 'archive.location = \"s3://bucket/path\"' > {SETTINGS}", "", "archive.location"),
         (f"chmod 750 {PACKAGES}/ottla", "advised", "cannot read /opt/ottla/lib"),
         ("chown root: /var/lib/ottla/broker-100/.lock", "advised", "cannot write to"),
     ],
@@ -108,6 +110,7 @@ def test_doctor_names_the_missing_servers(admin, server, command):
         "override",
         "unit",
         "condition",
+        "archive",
         "umask",
         "owner",
     ],
@@ -185,6 +188,15 @@ def test_service_starts_when_its_disk_appears_late(server):
     server.run("touch /run/disk")
 
     wait_ready(server)
+
+
+def test_foreign_address_is_recognized_although_it_can_be_bound(admin, server):
+    in_its_network = ["nsenter", f"--target={server.machine.pid}", "--net"]
+    run("echo 1 > /proc/sys/net/ipv4/ip_nonlocal_bind", within=in_its_network)
+
+    message = admin.refusal(INSTALL.replace(f"{A}.join", f"{B}.join"))
+
+    assert f"the join file is for {B}, which is 10.0.0.201, not this machine" in message
 
 
 def test_connect_starts_after_the_server(server):

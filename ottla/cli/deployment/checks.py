@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Collection
+from pathlib import Path
 from typing import Final
 
 from ottla.cli.deployment.handshakes import why_not_serving
@@ -13,6 +14,7 @@ from ottla.cli.deployment.layout import (
     HTTP_PORT,
     KAFKA_PORT,
     REPLICATION_PORT,
+    USER,
     Installation,
     Layout,
     broker_addresses,
@@ -191,6 +193,28 @@ def brokers_with_data(join: JoinFile, layout: Layout) -> list[int]:
             )
         found.append(meta.node_id)
     return found
+
+
+def check_has_data(installation: Installation, layout: Layout) -> None:
+    """Check that each broker has its data directory, because none may start with an empty one."""
+    for directory in map(layout.directory, installation.broker_ids):
+        try:
+            (directory / META_PROPERTIES_FILE).stat()
+        except PermissionError:
+            raise not_writable(directory, layout) from None
+        except OSError:
+            raise CommandError(
+                f"the data in {directory} is missing; mount its disk or, if that is permanently "
+                "lost, install this server's join file with --replace"
+            ) from None
+
+
+def not_writable(path: Path, layout: Layout) -> CommandError:
+    """Return the error for data that the service may not change."""
+    return CommandError(
+        f"the user {USER} cannot write to {path}; if its disk is mounted read-only, repair that, "
+        f"or else run: sudo chown -R {USER}: {layout.data} && sudo chmod -R u+rwX {layout.data}"
+    )
 
 
 def check_ports(installation: Installation, layout: Layout, new_brokers: Collection[int]) -> None:

@@ -10,7 +10,6 @@ from ottla.cli.deployment import checks, waiting
 from ottla.cli.deployment.files import PUBLIC, write_file
 from ottla.cli.deployment.layout import Installation, Layout, broker_settings
 from ottla.cli.deployment.machine import Machine
-from ottla.cli.deployment.start_checks import check_can_start, check_has_data
 from ottla.cli.deployment.trial import TRIAL_VARIABLE
 from ottla.cli.deployment.unit import unit_text
 from ottla.cli.failure import CommandError
@@ -22,10 +21,12 @@ from ottla.cli.server.supervisor import Child, Supervisor
 def run_server(layout: Layout) -> int:
     """Run this server's brokers until stopped, or only try that; return the exit status."""
     if os.environ.pop(TRIAL_VARIABLE, None):
-        check_can_start(layout, Machine(layout).now_ms())
+        from ottla.cli.deployment import start_checks  # noqa: PLC0415 -- imports the broker
+
+        start_checks.check_can_start(layout, Machine(layout).now_ms())
         return 0
     installation = _installed(layout)
-    check_has_data(installation, layout)
+    checks.check_has_data(installation, layout)
     brokers = {
         f"broker-{settings['node.id']}": broker_arguments(settings, layout.sources())
         for settings in broker_settings(installation, layout)

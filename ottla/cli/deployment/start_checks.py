@@ -10,26 +10,31 @@ import os
 import socket
 import sys
 import sysconfig
-from collections.abc import Iterator, Mapping
-from importlib import import_module
+from collections.abc import Mapping
 from pathlib import Path
 
-from ottla.cli.deployment.layout import USER, Installation, Layout, broker_settings
+from ottla.broker.access_parts import tokens_of
+from ottla.cli.deployment.checks import check_has_data, not_writable
+from ottla.cli.deployment.layout import USER, Layout, broker_settings
 from ottla.cli.failure import CommandError
 from ottla.cli.server.options import load
+from ottla.config.archive_settings import ARCHIVE_LOCATION
 from ottla.config.settings import SETTINGS
 from ottla.config.sources import Found
 from ottla.config.values import FilePath
 from ottla.model.errors import InvalidConfigError, OttlaError
+from ottla.runtime.objects import StoreError
 from ottla.runtime.posix import PosixFileSystem
+from ottla.runtime.stores import open_blocking_store
+from ottla.security.broker_secret import load_secret
 from ottla.security.certificates import checked_credential, expiry_ms
 from ottla.security.expiry import day
 from ottla.security.identity import BROKER_NAME_PREFIX
-from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE, read_meta_properties
+from ottla.storage.directory.checkpoints import read_meta_properties
 
 
 def check_can_start(layout: Layout, now_ms: int) -> None:
-    """Raise :exc:`CommandError` with the first reason why a broker would not start.
+    """Raise :exc:`CommandError` or :exc:`OttlaError` if a broker would not start.
 
     Before the first installation, only the program and the user's own settings exist.
     """
@@ -40,28 +45,15 @@ def check_can_start(layout: Layout, now_ms: int) -> None:
     if (installation := layout.installed()) is None:
         return
     _check_writable(layout.data, layout)
+    for directory in map(layout.directory, installation.broker_ids):
+        _check_writable(directory, layout)
     check_has_data(installation, layout)
     _check_resolves(installation.server_name)
     all_settings = broker_settings(installation, layout)
     for broker_id, settings in zip(installation.broker_ids, all_settings, strict=True):
-        for file in _files_in(settings, layout):
-            _check_readable(file)
+        _check_settings(settings, layout)
         _check_certificate(f"{BROKER_NAME_PREFIX}{broker_id}", layout, now_ms)
         _check_directory(layout.directory(broker_id), layout)
-
-
-def check_has_data(installation: Installation, layout: Layout) -> None:
-    """Check that each broker has its data directory, because none may start with an empty one."""
-    for directory in map(layout.directory, installation.broker_ids):
-        try:
-            (directory / META_PROPERTIES_FILE).stat()
-        except PermissionError:
-            raise _not_writable(directory, layout) from None
-        except OSError:
-            raise CommandError(
-                f"the data in {directory} is missing; mount its disk or, if that is permanently "
-                "lost, install this server's join file with --replace"
-            ) from None
 
 
 def _check_program() -> None:
@@ -72,14 +64,26 @@ def _check_program() -> None:
                 raise CommandError(
                     f"the user {USER} cannot read {package}; run: sudo chmod -R a+rX {sys.prefix}"
                 )
-    import_module("ottla.cli.server.run_broker")
+    import ottla.cli.server.run_broker  # noqa: F401, PLC0415 -- whether it can be imported
 
 
-def _files_in(settings: Mapping[str, str], layout: Layout) -> Iterator[Path]:
+def _check_settings(settings: Mapping[str, str], layout: Layout) -> None:
+    """Open the files and the archive that a broker's settings name. No bucket is contacted."""
     flags = [Found(key, text, str(layout.installation)) for key, text in settings.items()]
-    for key, text in load(layout.sources(), flags=flags).values.items():
+    config = load(layout.sources(), flags=flags)
+    for key, text in config.values.items():
         if text and key != "log.dir" and isinstance(SETTINGS[key].kind, FilePath):
-            yield Path(text).expanduser()
+            _check_readable(Path(text).expanduser())
+    load_secret(config.inter_broker)
+    tokens_of(config)
+    try:
+        if location := config.values.get(ARCHIVE_LOCATION):
+            open_blocking_store(location)
+    except (InvalidConfigError, StoreError) as error:
+        raise CommandError(
+            f"{ARCHIVE_LOCATION} cannot be used: {error}. The service reads its variables from "
+            f"{layout.configuration / 'server.env'}"
+        ) from error
 
 
 def _check_readable(path: Path) -> None:
@@ -119,7 +123,6 @@ def _check_certificate(name: str, layout: Layout, now_ms: int) -> None:
 
 
 def _check_directory(directory: Path, layout: Layout) -> None:
-    _check_writable(directory, layout)
     for parent, directories, files in os.walk(directory):
         for name in (*directories, *files):
             _check_writable(Path(parent, name), layout)
@@ -132,11 +135,4 @@ def _check_directory(directory: Path, layout: Layout) -> None:
 def _check_writable(path: Path, layout: Layout) -> None:
     # A running broker may just have deleted the file.
     if not os.access(path, os.R_OK | os.W_OK) and os.path.lexists(path):
-        raise _not_writable(path, layout)
-
-
-def _not_writable(path: Path, layout: Layout) -> CommandError:
-    return CommandError(
-        f"the user {USER} cannot write to {path}; if its disk is mounted read-only, repair that, "
-        f"or else run: sudo chown -R {USER}: {layout.data} && sudo chmod -R u+rwX {layout.data}"
-    )
+        raise not_writable(path, layout)

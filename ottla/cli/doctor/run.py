@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import asdict
 from pathlib import Path
+from typing import Final
 
 from ottla.cli.client_loop import run_client
 from ottla.cli.connection import Connection
 from ottla.cli.doctor.broker_logs import BrokerLog, fetch_logs
 from ottla.cli.doctor.bundle import write_bundle
-from ottla.cli.doctor.planned_servers import planned_servers
+from ottla.cli.doctor.planned_servers import has_plan, planned_servers
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, printable, say
 from ottla.client.admin.admin import Admin
@@ -20,6 +21,11 @@ from ottla.health.facts import Facts
 from ottla.health.finding import Finding, Severity
 from ottla.model.replacing import replace
 from ottla.model.wording import counted, named
+
+_PRIVATE: Final = (
+    "\nif the servers have private addresses that this machine cannot reach, repeat this command "
+    "on one of them, with sudo and without a profile"
+)
 
 
 class CouldNotLookError(CommandError):
@@ -43,8 +49,9 @@ def examine_cluster(
     try:
         facts, logs = run_client(collect())
     except CommandError as error:
-        raise CouldNotLookError(error.message) from error
-    facts = replace(facts, planned_servers=planned_servers(connection, facts.cluster.cluster_id))
+        advice = _PRIVATE if has_plan(connection) and "no broker responded" in error.message else ""
+        raise CouldNotLookError(error.message + advice) from error
+    facts = replace(facts, planned_servers=planned_servers(connection, facts.cluster))
     findings = examine(facts, with_consequences=True)
     if as_json:
         print_json(
