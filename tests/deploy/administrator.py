@@ -13,6 +13,9 @@ PLAN = "~/.config/ottla/prod"
 BROKERS = 2
 """Per server. The first plan gets ``--brokers``, because the default depends on the cores."""
 
+OF_THIS_MACHINE = {"load", "delays", "demotions", "disks", "leaders", "memory"}
+"""Checks that may report the busy machine which all servers of the test share."""
+
 
 def lines(title, block=0):
     return pages.blocks(PAGE, title)[block].splitlines()
@@ -51,6 +54,14 @@ class Administrator:
         text = f"ottla --profile prod {command} > answer.json"
         self.site.type_in(text, check=False)
         return json.loads(self.site.read("answer.json") or "null")
+
+    def problems(self):
+        findings = self.ask("doctor --json")["findings"]
+        return [
+            each["problem"]
+            for each in findings
+            if not each["caused_by"] and each["check"] not in OF_THIS_MACHINE
+        ]
 
     def profile(self):
         return tomllib.loads(self.site.read(f"{PLAN}.toml"))

@@ -80,7 +80,7 @@ class Applications:
             self._site.transcribe(
                 f"# {kind} has written", "", f"{time.monotonic() - began_s:.0f} s"
             )
-        acknowledged = self._acknowledged()
+        acknowledged = self.acknowledged()
 
         def has_read():
             assert self._consumer.poll() is None, self._consumed.read_text()[-1000:]
@@ -97,12 +97,12 @@ class Applications:
             self._stop_writer(kind)
         self._site.type_in(f"ottla --profile prod consume orders {AS_LINES} > stored")
         stored = self._site.read("stored").splitlines()
-        return sorted(with_offsets(self._acknowledged(), stored)), sorted(stored)
+        return sorted(with_offsets(self.acknowledged(), stored)), sorted(stored)
 
     def close(self):
         self._stack.close()
 
-    def _acknowledged(self):
+    def acknowledged(self):
         return {line for output in self._outputs for line in lines_of(output)}
 
     def _start_writer(self, kind, settings):

@@ -9,6 +9,7 @@ from contextlib import closing
 import pytest
 
 from tests.deploy.administrator import Administrator
+from tests.deploy.bucket import serving
 from tests.deploy.machines import need, need_namespaces
 from tests.deploy.site import Site, build_image
 
@@ -30,6 +31,12 @@ def site(tmp_path_factory, image):
 @pytest.fixture(scope="module")
 def admin(site):
     with closing(Administrator(site)) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def bucket(site):
+    with serving(site) as made:
         yield made
 
 

@@ -77,6 +77,7 @@ class Machine:
         self.home = directory / "home"
         self.home.mkdir(parents=True)
         self.address = None
+        self._image = image
         self._namespaces = ["--mount", "--uts", *(["--net"] if isolated else [])]
         # The namespaces last until this process's input is closed, at the latest when pytest ends.
         self._holder = subprocess.Popen(
@@ -89,12 +90,16 @@ class Machine:
         self.run(f"echo {name} > /proc/sys/kernel/hostname")
         for path in PRIVATE:
             upper, work = self.changes(path), directory / "work" / path[1:]
-            lower = path if image is None else f"{image.changes(path)}:{path}"
+            lower = path if image is None else image.layers(path)
             options = f"lowerdir={lower},upperdir={upper},workdir={work}"
             self.run(f"mkdir -p {upper} {work}; mount -t overlay -o {options} overlay {path}")
 
     def changes(self, path):
         return self.directory / "changes" / path[1:]
+
+    def layers(self, path):
+        """Return the directories that together have this machine's files, the topmost first."""
+        return f"{self.changes(path)}:{self._image.layers(path) if self._image else path}"
 
     @property
     def enter(self):

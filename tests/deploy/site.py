@@ -67,6 +67,12 @@ def installation():
     return pages.blocks("servers.md", "Install")[0]
 
 
+def upgrade():
+    """Return the one of those commands that an upgrade repeats."""
+    (line,) = (each for each in installation().splitlines() if "[buckets" in each)
+    return line
+
+
 def build_image(directory):
     """Return a stopped machine with Ottla, whose files the others start with."""
     with closing(Machine(directory, "localhost", isolated=False)) as image:
@@ -81,6 +87,18 @@ def build_image(directory):
         download([*image.enter, *AS_ADMIN], installation())
         download(image.enter, OFFLINE)
     return image
+
+
+def build_image_of_release(directory, image, release):
+    """Return an image that has the release installed, and the present code only in its clone."""
+    files = "ottla systemd pyproject.toml README.md LICENSE"
+    archive = directory / "release.tar"
+    if run(f"git archive -o {archive} {release.commit} {files}", cwd=ROOT, check=False).returncode:
+        pytest.skip(f"Ottla {release} is commit {release.commit}, which is not in this clone")
+    with closing(Machine(directory, "localhost", image=image)) as older:
+        older.run(f"mkdir /var/release; tar xf {archive} -C /var/release")
+        older.run("env -i /opt/ottla/bin/pip install -q /var/release")
+    return older
 
 
 def download(within, script, **variables):
@@ -102,17 +120,20 @@ class Server:
         self.disk.mkdir()
         machine.mount(self.disk, "/var/lib/ottla")
         self.run("hostname > /etc/hostname")
+        self.is_on = False
         self._power = ExitStack()
 
     def boot(self):
         self.run("ip link set eth0 up")
         self._power.enter_context(systemd.booted(self.machine))
         self._power.callback(self._keep_journal)
+        self.is_on = True
 
     def kill(self):
         """End all processes at once, and send no more packets."""
         self.run("ip link set eth0 down")
         self._power.close()
+        self.is_on = False
 
     def empty_disk(self):
         run(f"find {self.disk} -mindepth 1 -delete")

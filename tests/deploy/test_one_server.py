@@ -4,12 +4,14 @@ The tests are steps in the life of one cluster, as in ``test_servers.py``.
 """
 
 import re
+import shlex
 
 import pytest
 
 from tests.deploy import pages
 from tests.deploy.administrator import BROKERS, PLAN, lines
 from tests.deploy.applications import AS_LINES
+from tests.deploy.bucket import KEYS
 from tests.deploy.machines import wait_until
 
 pytestmark = [
@@ -32,9 +34,10 @@ def is_untouched(server):
     return server.property(UNIT, "LoadState") == "not-found" and not any(server.disk.iterdir())
 
 
-def test_join_file_alone_founds_no_cluster(admin):
+def test_join_file_alone_founds_no_cluster(admin, bucket):
     admin.site.add(A, B, C)
-    admin.type_in(f"ottla server plan prod {A} --brokers {BROKERS}")
+    backups = shlex.quote(bucket.url())
+    admin.type_in(f"ottla server plan prod {A} --brokers {BROKERS} --backups {backups}", **KEYS)
 
     assert "--new" in admin.refusal(install(A))
     assert is_untouched(admin.site.servers[A])
@@ -109,9 +112,9 @@ def test_grown_cluster_loses_no_record_with_its_first_server(admin):
     assert acknowledged == stored
 
 
-def test_join_files_on_emptied_disks_found_no_cluster(admin):
+def test_join_files_on_emptied_disks_found_no_cluster(admin, bucket):
     servers = admin.site.servers
-    admin.type_in("ottla --profile prod backup create backup")
+    bucket.have_created_by(servers[B])
     for server in servers.values():
         server.kill()
         server.empty_disk()
@@ -126,18 +129,23 @@ def test_join_files_on_emptied_disks_found_no_cluster(admin):
         assert not server.run("ss -Hltn sport 7092").stdout
 
 
-def test_cluster_is_restored_from_its_backup(admin):
+def test_cluster_is_restored_from_its_backup(admin, bucket):
     (restore,) = pages.blocks("backup.md", "A whole cluster")[0].splitlines()
-    restore = restore.replace("/backup/shop --backup 12", "backup")
+    restore = bucket.in_place_of_the_example(restore.replace("12", str(bucket.newest())))
+    (keys,) = re.findall("`(set -a.*?)`", pages.section("backup.md", "A whole cluster"))
     for number, name in enumerate(admin.site.servers, 1):
-        admin.type_in(f"scp -qr backup {name}:", f"ssh {name} sudo systemctl stop {UNIT}")
+        admin.type_in(f"ssh {name} sudo systemctl stop {UNIT}")
         for index in range(BROKERS):
-            command = restore.replace("100", str(100 * number + index))
-            printed = admin.type_in(f"ssh {name} sudo {command}")
-    cluster_id = re.search(r"has the id ([\w-]{22})", printed)[1]
+            command = re.sub(r"(?<=[ -])100\b", str(100 * number + index), restore)
+            printed = admin.site.type_on(name, f"sudo sh -c {shlex.quote(f'{keys}; {command}')}")
+    cluster_id = re.search(r"has the id ([\w-]{22})", printed.stdout)[1]
+    plan = f"ottla server plan prod --restored={cluster_id}"
+    assert "--backups" in admin.refusal(plan)
 
-    admin.type_in(f"ottla server plan prod --restored={cluster_id}", "on_all install")
+    backups = shlex.quote(bucket.url("restored"))
+    admin.type_in(f"{plan} --backups {backups}", "on_all install", **KEYS)
 
+    assert bucket.newest("restored") >= 1
     admin.settles_on(A, B, C)
     admin.type_in(f"ottla --profile prod consume orders {AS_LINES} > restored")
     restored, stored = (admin.site.read(each).splitlines() for each in ("restored", "stored"))

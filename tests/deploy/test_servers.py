@@ -5,14 +5,17 @@ are interrupted, and then typed again. Applications write and read all the time.
 """
 
 import re
+from types import SimpleNamespace
 
 import pytest
 
 from tests.deploy import pages
 from tests.deploy.administrator import BROKERS, PLAN, lines
-from tests.deploy.backup_unit import check_backs_up_and_stops
+from tests.deploy.applications import AS_LINES, with_offsets
+from tests.deploy.bucket import KEYS
+from tests.deploy.bucket import UNIT as BACKUP_UNIT
 from tests.deploy.machines import wait_until
-from tests.deploy.site import installation
+from tests.deploy.scraper import scraping
 
 pytestmark = [
     pytest.mark.deploy,
@@ -23,21 +26,10 @@ pytestmark = [
 
 A, B, C, D, E = (f"{letter}.example" for letter in "abcde")
 UNIT = "ottla-server"
-OF_THIS_MACHINE = {"load", "delays", "demotions", "disks", "leaders", "memory"}
-"""Checks that may report the busy machine which all servers of the test share."""
 
 
 def has_installed(name):
     return lambda output: f"{name} runs" in output
-
-
-def problems(admin):
-    findings = admin.ask("doctor --json")["findings"]
-    return [
-        each["problem"]
-        for each in findings
-        if not each["caused_by"] and each["check"] not in OF_THIS_MACHINE
-    ]
 
 
 def certificates(admin):
@@ -58,7 +50,7 @@ def test_five_commands_install_three_servers(admin):
 
     admin.settles_on(A, B, C)
     assert len(installs) == 3
-    assert problems(admin) == []
+    assert admin.problems() == []
 
 
 def test_systemd_analyze_finds_nothing_in_the_unit(admin):
@@ -95,10 +87,38 @@ def test_repeated_installation_restarts_nothing(admin):
     assert len(before) == 3 * BROKERS
 
 
-def test_backup_unit_creates_backups_and_stops_cleanly(admin):
-    script = pages.blocks("backup.md", "Continuous backups")[1]
+def test_plan_starts_backups_on_every_server(admin, bucket):
+    plan, install = map(bucket.in_place_of_the_example, lines("Backups"))
 
-    check_backs_up_and_stops(admin.site, B, script, PASSWORD=admin.profile()["password"])
+    admin.type_in(f"{plan} --backup-every 10s", install, **KEYS)
+
+    assert bucket.newest() >= 1
+    for server in admin.site.servers.values():
+        assert server.property(BACKUP_UNIT, "ActiveState") == "active"
+    done = server.run(f"systemd-analyze verify /etc/systemd/system/{BACKUP_UNIT}.service")
+    assert done.stdout + done.stderr == ""
+
+
+def test_backups_have_their_own_user_who_cannot_read_what_brokers_have(admin):
+    server = admin.site.servers[A]
+    process = f"/proc/{server.property(BACKUP_UNIT, 'MainPID')}"
+
+    def readable(user):
+        find = "find /etc/ottla /var/lib/ottla -type f -readable -printf '%f '"
+        return set(server.run(f"cd /; runuser -u {user} -- {find}", check=False).stdout.split())
+
+    assert server.run(f"stat -c %U {process}").stdout == "ottla-backup\n"
+    secret = KEYS["AWS_SECRET_ACCESS_KEY"]
+    assert f"={secret}\0" in server.run(f"cat {process}/environ").stdout
+    assert readable("ottla-backup") - readable("nobody") == {"ottla-backup.pem"}
+    assert readable("ottla").isdisjoint({"ottla-backup.pem", "backup-keys.env"})
+
+
+def test_doctor_reports_backups_that_are_too_old(admin):
+    doctor = "ottla --profile prod doctor || true"
+
+    assert "backup" not in admin.type_in(doctor)
+    assert "The newest complete backup is " in admin.type_in(f"faketime -f +1h {doctor}")
 
 
 def test_added_server_gets_its_share(admin):
@@ -117,9 +137,22 @@ def test_running_server_is_removed(admin):
     admin.site.type_on(D, re.search("run '(.*?)' there", message)[1])
     admin.type_in("on_all install")
 
-    admin.site.servers.pop(D).kill()
     admin.settles_on(A, B, C)
     admin.applications.check_progress()
+    assert admin.site.servers[D].property(BACKUP_UNIT, "ActiveState") == "inactive"
+
+
+def test_uninstalling_leaves_nothing_but_the_mount_point(admin):
+    admin.site.type_on(D, pages.blocks("servers.md", "Uninstall")[0])
+
+    server = admin.site.servers.pop(D)
+    left = server.run(
+        "find /etc /opt /usr/bin /usr/local/bin /var/lib -path '*ottla*';"
+        "grep -h ottla /etc/passwd /etc/group || systemctl list-units --all | grep ottla",
+        check=False,
+    )
+    server.kill()
+    assert left.stdout.split() == ["/var/lib/ottla"]
 
 
 def test_server_rejoins_by_itself_after_a_power_cut(admin):
@@ -137,7 +170,7 @@ def test_server_that_lost_its_data_rejoins_only_on_request(admin):
     server.empty_disk()
     server.boot()
     wait_until(lambda: "--replace" in server.journal(UNIT), "the unit does not name the remedy")
-    wait_until(lambda: B in "".join(problems(admin)), "doctor does not name the server")
+    wait_until(lambda: B in "".join(admin.problems()), "doctor does not name the server")
     admin.applications.check_progress()
     (replace,) = lines("Replace a server")
     for option in ("", " --new"):
@@ -149,14 +182,29 @@ def test_server_that_lost_its_data_rejoins_only_on_request(admin):
     admin.applications.check_progress()
 
 
+@pytest.fixture(scope="module")
+def dead(admin, bucket):
+    """Kill a server that has just created a backup."""
+    server = admin.site.servers.pop(C)
+    backup = bucket.have_created_by(server)
+    server.kill()
+    return SimpleNamespace(server=server, backup=backup)
+
+
+@pytest.mark.usefixtures("dead")
 def test_dead_server_is_one_finding(admin):
-    admin.site.servers.pop(C).kill()
     admin.applications.check_progress()
 
-    (problem,) = wait_until(lambda: problems(admin), "doctor finds nothing")
+    (problem,) = wait_until(admin.problems, "doctor finds nothing")
 
     assert problem.startswith(f"Server {C} is down")
     assert wait_until(lambda: admin.console(A, "/")[1].count(f"Server {C} is down")) == 1
+
+
+def test_backups_continue_without_the_dead_server(bucket):
+    before = bucket.newest()
+
+    wait_until(lambda: bucket.newest() > before, "no new backup", interval_s=2)
 
 
 def test_another_server_replaces_the_dead_one(admin):
@@ -169,23 +217,35 @@ def test_another_server_replaces_the_dead_one(admin):
     assert admin.has_spread_replicas()
 
 
-def test_upgrade_restarts_every_broker_cleanly(admin):
-    (install,) = (line for line in installation().splitlines() if "pip install" in line)
-    for name in admin.site.servers:
-        admin.site.type_on(name, "sed -i '/^__version__/s/\"$/+next\"/' ottla/__init__.py")
-        admin.site.type_on(name, install)
-    before = admin.processes()
+def test_backups_from_before_and_after_the_replacement_are_restored(admin, bucket, dead):
+    def restored(number):
+        command = pages.blocks("backup.md", "Backup and restore")[0].splitlines()[2]
+        admin.type_in(
+            f"{bucket.in_place_of_the_example(command).partition('#')[0]} --backup {number}",
+            f"ottla consume orders-old {AS_LINES} > restored",
+            "ottla topic delete orders-old",
+            OTTLA_PROFILE="prod",
+            **KEYS,
+        )
+        return set(admin.site.read("restored").splitlines())
 
-    admin.interrupt_and_repeat(
-        *lines("Restart or upgrade"), when=lambda _: admin.processes() != before
-    )
+    acknowledged = admin.applications.acknowledged()
 
-    status = admin.settles_on(A, B, E)
+    after = restored(bucket.have_created_by(admin.site.servers[E]))
+
+    assert with_offsets(acknowledged, after) <= after
+    assert set() < restored(dead.backup) < after
+
+
+def test_removed_server_that_boots_is_rejected(admin, bucket, dead):
+    dead.server.boot()
+
+    wait_until(lambda: "removed" in dead.server.journal(UNIT), lambda: dead.server.journal(UNIT))
+
     admin.applications.check_progress()
-    assert all(each["version"].endswith("+next") for each in status["brokers"])
-    for server in admin.site.servers.values():
-        stops = re.findall(r"broker\.stopped .*clean=(\w+)", server.journal(UNIT).lower())
-        assert stops[-BROKERS:] == ["true"] * BROKERS
+    admin.settles_on(A, B, E)
+    assert bucket.created_by(dead.server) == []
+    dead.server.kill()
 
 
 def test_certificates_are_renewed_without_a_restart(admin):
@@ -240,13 +300,19 @@ def test_lost_workstation_is_regained_from_a_server(admin):
     admin.type_in(*lines("Replace the CA")[1:])
 
     admin.settles_on(A, B, E)
-    assert problems(admin) == []
+    assert admin.problems() == []
 
 
-def test_running_applications_reconnect_with_the_latest_ca(admin):
-    admin.type_in(*lines("Restart or upgrade"))
+def test_applications_backups_and_prometheus_connect_with_the_latest_ca(admin, bucket):
+    with scraping(admin.site) as wait_for:
+        admin.type_in(*lines("Restart or upgrade"))
+        before = bucket.newest()
 
-    admin.applications.check_progress()
+        admin.applications.check_progress()
+        wait_for(f'count(up{{job="ottla-prod"}}) == sum(up{{job="ottla-prod"}}) == {3 * BROKERS}')
+        wait_for('ottla_group_lag_records{group="billing", topic="orders"}')
+        wait_for("count(ottla_backup_last_success_timestamp_seconds > 0) == 3")
+        wait_until(lambda: bucket.newest() > before, "no new backup", interval_s=2)
 
 
 def test_every_record_was_acknowledged_and_is_stored_once_at_its_offset(admin):

@@ -24,9 +24,10 @@ class MockBucket(ThreadingHTTPServer):
 
     request_queue_size = 64
 
-    def __init__(self):
-        super().__init__(("127.0.0.1", 0), Handler)
-        self.endpoint = f"http://127.0.0.1:{self.server_port}"
+    def __init__(self, address=("127.0.0.1", 0), page=PAGE):
+        super().__init__(address, Handler)
+        self.endpoint = f"http://{address[0]}:{self.server_port}"
+        self.page = page
         self.objects, self.requests, self.failure = {}, [], None
         self.lock = threading.Lock()
         self.rule = lambda _request: None
@@ -127,7 +128,7 @@ class Handler(BaseHTTPRequestHandler):
                     f"<LastModified>{now}</LastModified></Contents>"
                 )
         names = sorted(name for name in entries if name > query.get("continuation-token", ""))
-        page = "".join(sorted(entries[name] for name in names[:PAGE]))
-        if len(names) > PAGE:
-            page += f"<NextContinuationToken>{names[PAGE - 1]}</NextContinuationToken>"
+        page = "".join(sorted(entries[name] for name in names[: self.server.page]))
+        if len(names) > self.server.page:
+            page += f"<NextContinuationToken>{names[self.server.page - 1]}</NextContinuationToken>"
         return page
