@@ -119,6 +119,13 @@ def prometheus(directory: Path) -> Iterator[dict[str, Job]]:
         ],
     }
     (directory / "prometheus.yml").write_text(json.dumps(configuration))
+    with started(directory, address):
+        yield jobs
+
+
+@contextmanager
+def started(directory: Path, address: str) -> Iterator[None]:
+    """Run Prometheus with the ``prometheus.yml`` in a directory."""
     command = [
         program("prometheus"),
         "--config.file=prometheus.yml",
@@ -129,7 +136,7 @@ def prometheus(directory: Path) -> Iterator[dict[str, Job]]:
     with subprocess.Popen(command, cwd=directory) as process:
         try:
             wait_until(lambda: _is_ready(address), "Prometheus did not start")
-            yield jobs
+            yield
         finally:
             process.kill()
 
