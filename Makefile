@@ -1,4 +1,4 @@
-# The two commands a newcomer needs are `make demo` and `make test`; both set up what they need.
+# The two commands a newcomer needs are `make up` and `make test`; both set up what they need.
 PY := .venv/bin/python
 READY := .venv/.ready
 STREAMS := .venv-streams/.ready
@@ -25,7 +25,7 @@ JAVA := javac=default-jdk-headless mvn=maven
 # Tests start hundreds of processes. Where images set this, each would compile the package anew.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help setup demo demo-cdc demo-logs demo-orders demo-jobs demo-activity demo-warehouse test check fmt lint types layers proto \
+.PHONY: help setup up demo demo-cdc demo-logs demo-orders demo-jobs demo-activity demo-warehouse test check fmt lint types layers proto \
 	proto-check integration faults simulate chaos containers package bench bench-peers compat streams upgrade browser monitoring clean \
 	smoke slow fuzz workflows tidy
 
@@ -67,6 +67,9 @@ $(MUTANTS): $(READY)
 	@$(PY) -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[mutants]' && touch $@
 
 setup: $(READY)      ## make .venv with the project and its tools
+
+up: $(READY)         ## run three brokers on this machine, until Ctrl-C
+	@.venv/bin/ottla up
 
 demo: $(READY)       ## stream INPUT=FILE through three brokers, kill a leader, check all
 	@$(PY) examples/drills/leader/demo.py $(if $(INPUT),--input "$(INPUT)")

@@ -1,7 +1,8 @@
 """Follows the README of a clone word for word, with an empty home directory and the default ports.
 
-The first shell block installs Ottla and ends with ``ottla up``. The others, and the Python program,
-run as in a second terminal. A comment ``# prints: TEXT`` is compared with its line's output.
+Its first command starts the cluster. The Python program and the commands of ``ottla`` then run as
+in a second terminal, and a comment ``# prints: TEXT`` is compared with its line's output. The last
+block installs Ottla elsewhere. The gate runs ``make test``, and ``make containers`` runs Compose.
 """
 
 from __future__ import annotations
@@ -26,27 +27,27 @@ def main() -> int:
     """Return the exit status; a command that fails raises."""
     os.chdir(sys.argv[1])
     readme = Path("README.md").read_text()
-    first, *others = (each.splitlines() for each in re.findall(r"(?s)```sh\n(.*?)```", readme))
+    first, commands, _compose, install = re.findall(r"(?s)```sh\n(.*?)```", readme)
     (program,) = re.findall(r"(?s)```python\n(.*?)```", readme)
     (activate,) = re.findall(r"In a second terminal, after `(.*?)`", readme)
     with tempfile.TemporaryDirectory() as home:
         become_newcomer(home)
-        run("\n".join(first[:-1]))
         if taken := [port for port in PORTS if not is_free(port)]:
             print(f"not run: the README needs the ports {taken}, which are in use")
             return NOT_RUN
-        with cluster(f"{activate}\nexec {first[-1]}") as greeting:
-            assert re.match(r"Ottla \S+: 3 brokers are ready", greeting), greeting
-            for line in (line for block in others for line in block):
-                run(f"{activate}\n{line}")
+        with cluster(first.splitlines()[0]) as greeting:
+            assert re.search(r"(?m)^Ottla \S+: 3 brokers are ready", greeting), greeting
             run(f"{activate}\npython - <<'END'\n{program}END")
+            for line in commands.splitlines():
+                run(f"{activate}\n{line}")
             urls = dict(re.findall(r"(?m)^(Open|POST|Use) +(\S+)", greeting))
             assert "<html" in run(f"curl -fsS {urls['Open']}")
             assert '"offset"' in run(
                 f"curl -fsS -d 1 -H content-type:application/json {urls['POST']}"
             )
-            assert "-value" in run(f"curl -fsS {urls['Use']}/subjects")
-            run(f"{activate}\npython -P -c 'import obstore, ottla.celery'")
+            assert run(f"curl -fsS {urls['Use']}/subjects").strip() == "[]"
+            run(f"{install}ottla sql 'select count(*) from orders'  # prints: 1")
+            run(f"{install}python -P -c 'import obstore, ottla.celery'")
     print("the README, word for word: works")
     return 0
 
@@ -86,7 +87,11 @@ def run(script: str) -> str:
 def cluster(script: str) -> Iterator[str]:
     """Give the output up to the end of the greeting; afterwards, press Ctrl-C."""
     up = subprocess.Popen(
-        ["bash", "-ec", script], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+        ["bash", "-ec", script],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        start_new_session=True,
     )
     assert up.stdout is not None
     try:
@@ -97,9 +102,11 @@ def cluster(script: str) -> Iterator[str]:
             output += line
         yield output
     finally:
-        up.send_signal(signal.SIGINT)
+        os.killpg(up.pid, signal.SIGINT)
         log, _ = up.communicate(timeout=TIMEOUT_S)
-    assert up.returncode == 0, log
+    # make ends by the signal, and prints a line with *** if its command has failed.
+    assert up.returncode == -signal.SIGINT, log
+    assert "***" not in log, log
 
 
 if __name__ == "__main__":

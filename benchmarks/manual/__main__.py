@@ -70,8 +70,9 @@ def _write_pages() -> None:
     rounds = pieces.finished_rounds(_RESULTS)
     manual, readme = ROOT / "docs" / "benchmarks.md", ROOT / "README.md"
     manual.write_text(sections.filled_page(manual.read_text(), rounds))
-    if (degraded := page.DEGRADED.select(rounds)) and pieces.is_reliable(degraded):
-        plots.draw(degraded, manual.parent)
+    for part in (page.DEGRADED, page.BROKERS):
+        if (own := part.select(rounds)) and pieces.is_reliable(own):
+            plots.draw(own, manual.parent)
     readme.write_text(sections.filled_readme(readme.read_text(), manual.read_text()))
 
 

@@ -21,7 +21,7 @@ PIECE_MAX_S: Final = 25 * 60
 
 
 class Piece(msgspec.Struct, frozen=True):
-    """One run."""
+    """A piece is one run of some scenarios, with its further arguments."""
 
     scenarios: Sequence[str]
     arguments: str = ""
@@ -38,6 +38,7 @@ PIECES: Final = {
         ["waiting", "lone", "java", "tasks", "three", "queues", "failover"],
         "--workers 16 --warm 180",
     ),
+    "brokers": Piece(["brokers"], "--systems ottla"),
     "paced": Piece(["light", "batched"]),
     "coordinators": Piece(["transaction", "commit"], "--rounds 5 --warm 400"),
     "secured": Piece(["secured-waiting", "secured-lone"], "--rounds 5 --warm 400"),
@@ -48,7 +49,7 @@ PIECES: Final = {
     "overload": Piece(["overload"], "--systems ottla --rounds 1"),
     "overload-kafka": Piece(["overload"], "--shapes rollout --systems kafka --rounds 1"),
 }
-"""By name, the most important first."""
+"""The most important pieces come first."""
 
 
 def run(command: Sequence[str], directory: Path, *, limit_s: float = PIECE_MAX_S) -> int:

@@ -14,7 +14,6 @@ from benchmarks.peers.table import Row
 _ZONES: Final = distance.work_of(*distance.ZONES)
 _SLOW_DISK: Final = degraded.work_of("disk-100ms", "kafka")
 _SLOW_LINKS: Final = degraded.work_of("link-200ms", "kafka")
-_STEADY: Final = f"p90 after {degraded.ONSET_S:g} s, ms"
 
 ROWS: Final = {
     Heading.LATENCY: (
@@ -69,55 +68,55 @@ ROWS: Final = {
 }
 METHODS: Final = {
     Heading.LATENCY: f"""\
-Times are milliseconds until the acknowledgement. At 200 records/s (ten clients, no linger) and
-5,000 (one client, one partition, a linger of 5 ms), they are *end to end*: from when a record was
-due until a consumer has it. *Across zones*, a round trip between brokers takes
-{distance.ZONES[0]} ms, and a sync {distance.ZONES[1]} ms.
+Times are milliseconds until a write is acknowledged. *Across zones* means that a round trip between
+brokers takes {distance.ZONES[0]} ms, and a sync {distance.ZONES[1]} ms.
+
+The rows for 200 and 5,000 records/s are *end to end* instead: they count from when a record was due
+to be sent until a consumer has it. The first load has ten clients without linger. The second has
+one client, one partition, and a linger of 5 ms.
 """,
     Heading.DEGRADED: f"""\
-Links and syncs take 1 ms, until those of one broker become slow. That broker is not the controller.
+At first, all links and syncs take 1 ms. Then those of one broker, not the controller, become slow.
 librdkafka writes {degraded.RATE} records/s to {degraded.PARTITIONS} partitions, with its linger \
 of 5 ms.
-Times are milliseconds, of one round. A fault's p90 omits its first {degraded.ONSET_S:g} s.
+Times are milliseconds, from a single round. The p90 during a fault leaves out the fault's first
+{degraded.ONSET_S:g} s, which the slowest write includes.
 """,
     Heading.THROUGHPUT: """\
-These loads have small batches. Each client or task waits for every record. The tasks share one
-process, with `ottla.client` on Ottla and aiokafka on Kafka. `java` is `ProducerPerformance` with
-its defaults and 1 KB records.
+These loads have small batches. In `waiting`, each client waits for a record's acknowledgement
+before it sends the next. In `tasks`, the asyncio tasks of one Python process do the same, with
+`ottla.client` on Ottla and aiokafka on Kafka. `java` is Kafka's `ProducerPerformance` with its
+defaults and records of 1 KB.
 """,
     Heading.BULK: """\
-Figures are MB/s, in bursts of 1.5 s. One librdkafka or nats.c client sends 1 KB records to four
-partitions or streams, with large batches. Reads come from the page cache.
+Figures are MB/s, measured over 1.5 s. One librdkafka client sends records of 1 KB to four
+partitions, in large batches. On NATS, one nats.c client sends them to four streams. Reads come from
+the page cache.
 """,
     Heading.QUEUES: """\
 Workers drain a backlog of 100-byte jobs that do nothing, from one partition or stream. They use
-confluent-kafka or nats-py. Latency is measured at 500 jobs/s.
+confluent-kafka, or nats-py on NATS. Latency is measured at 500 jobs/s.
 """,
     Heading.OPERATION: """\
-Fail-over lasts from `kill -9` of a leader until a write is acknowledged. Ottla reacts to the closed
-connections, so a machine that goes silent takes longer. Kafka has its start script's 1 GB heap.
+Fail-over lasts from `kill -9` of a leader until a write is acknowledged. Ottla detects the crash by
+its closed connections; if a machine goes silent instead, fail-over takes about 3 s. Kafka has the
+heap of 1 GB that its start script sets.
 """,
 }
 
 README_ROWS: Final = (
-    Row("one record at a time, median latency, ms", "lone", "p50"),
-    Row("... across zones", _ZONES, "lone p50"),
-    Row(f"one machine's syncs take 100 ms: {_STEADY}", _SLOW_DISK, "degraded p90"),
-    Row("... slowest write", _SLOW_DISK, "slowest"),
-    Row(f"one machine's round trips take 200 ms: {_STEADY}", _SLOW_LINKS, "degraded p90"),
-    Row("... slowest write", _SLOW_LINKS, "slowest"),
-    Row("64 clients that wait for each record, records/s", "waiting", "records/s"),
-    Row("64 such tasks in one Python process, records/s", "tasks", "records/s"),
-    Row("Java's load tool with its defaults, records/s", "java", "records/s"),
-    Row("bulk writes, MB/s", "three produce 1000", "MB/s"),
-    Row("a queue with 16 confluent-kafka workers, jobs/s", "jobs 16", "records/s"),
-    Row("writes resume after `kill -9` of a leader, s", "failover", "s"),
-    Row("start, s", "start", "s"),
-    Row("an idle broker's memory, MB", "idle", "MB"),
+    Row("Median latency of a single write, ms", "lone", "p50"),
+    Row("Median latency of a single write across zones, ms", _ZONES, "lone p50"),
+    Row("64 clients that wait for every record, records/s", "waiting", "records/s"),
+    Row("64 waiting tasks in one Python process, records/s", "tasks", "records/s"),
+    Row("Bulk writes in large batches, MB/s", "three produce 1000", "MB/s"),
+    Row("Slowest write when one broker's disk becomes slow, ms", _SLOW_DISK, "slowest"),
+    Row("Pause of writes after a leader is killed, s", "failover", "s"),
+    Row("Memory of an idle broker, MB", "idle", "MB"),
 )
-"""Each repeats the medians of one of :data:`ROWS`."""
+"""Each of these rows repeats the medians of one of :data:`ROWS`."""
 README_METHOD: Final = """\
-Three brokers on two cores, with `acks=all`; the best figure is bold. Ottla syncs every replica to
-disk. By default, Apache Kafka does not, and relies on replication instead. Compare only within a
-row, because rows were measured on machines whose speeds differ up to fivefold.
+Three brokers and their clients shared two cores, and wrote with `acks=all`. The best figure of each
+row is bold. Ottla syncs every replica to disk before it acknowledges a write. Apache Kafka does
+that only with `flush.messages=1`; by default, it relies on replication instead.
 """

@@ -49,9 +49,16 @@ _BY_RATE: Final = {
     "busy %": "the busiest broker is busy, %",
     "load %": "its load, %",
 }
+
+
+def work_of(size: int) -> str:
+    """Return the name under which the rounds with that many brokers are recorded."""
+    return f"{size} brokers"
+
+
 SECTIONS: Final[Sections] = {
     **{
-        title: [Row(f"{size} brokers", f"{size} brokers", figure) for size in SIZES]
+        title: [Row(f"{size} brokers", work_of(size), figure) for size in SIZES]
         for figure, title in _BY_SIZE.items()
     },
     **{
@@ -65,7 +72,7 @@ SECTIONS: Final[Sections] = {
 
 
 def on_three_servers(bench: Bench) -> None:
-    """Waiting clients and partitions in proportion to the brokers, and one consumer."""
+    """Measure one consumer, with waiting clients and partitions in proportion to the brokers."""
     for size in SIZES:
         flags = {"clients": CLIENTS_PER_BROKER * size, "consumers": 1, "lead-in": size / 4 + 1}
         run = franz_go(bench, flags | {"seconds": 4})
@@ -78,11 +85,11 @@ def on_three_servers(bench: Bench) -> None:
                     meter, (syncs, records) = bench.quiet_meter(system), _syncs_and_records(system)
                     figures, after = run(system, load), _syncs_and_records(system)
                     figures["syncs"] = (after[0] - syncs) / max(1, after[1] - records)
-                    bench.record(f"{size} brokers", system, figures | idle, meter.doubts())
+                    bench.record(work_of(size), system, figures | idle, meter.doubts())
 
 
 def at_rising_rates(bench: Bench) -> None:
-    """Single records and one consumer, for as long as a broker takes to measure its load."""
+    """Send single records to one consumer, for as long as a broker takes to measure its load."""
     for system in bench.systems(SERVERS, of=Ottla):
         assert isinstance(system, Ottla)
         with bench.attempt(system.name), system.topic(PARTITIONS) as load, system.admin() as admin:

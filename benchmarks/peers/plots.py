@@ -14,6 +14,7 @@ from matplotlib.patches import Patch
 from matplotlib.ticker import LogLocator, NullLocator
 
 from benchmarks.hosts import degraded
+from benchmarks.peers import brokers
 from benchmarks.peers.curve import RATES, work_at
 from benchmarks.peers.results import KAFKA, NATS, OTTLA, SYNCED_KAFKA, SYSTEMS, Round, counted
 from benchmarks.peers.table import SIZES, short
@@ -37,11 +38,16 @@ _DEGRADED: Final = {
     degraded.work_of("link-200ms", "kafka"): "Its round trips take 200 ms",
 }
 _CURVE: Final = {"p50": "Median, ms", "p99": "p99, ms", "records/s": "Acknowledged records/s"}
-"""These panels show figures of the same rounds; the others show works."""
+_COST: Final = {"brokers us": "Records that are sent one by one, with three replicas"}
+_WORKS_OF_FIGURE: Final = {
+    **dict.fromkeys(_CURVE, tuple(map(work_at, RATES))),
+    **dict.fromkeys(_COST, tuple(map(brokers.work_of, brokers.SIZES))),
+}
+"""These panels show one figure of several works. Every other panel shows one work."""
 
 
 def draw(rounds: Sequence[Round], directory: Path) -> dict[str, str]:
-    """Write those that there are rounds for; return the title of each by the name of its file."""
+    """Write every picture that has rounds, and return the titles by the names of the files."""
     rates, costs = partial(_bars, figure="MB/s"), partial(_bars, figure="ms/MB")
     drawn = {}
     for name, title, panels, paint in (
@@ -51,6 +57,7 @@ def draw(rounds: Sequence[Round], directory: Path) -> dict[str, str]:
         ("cpu", "CPU of all brokers, ms a megabyte (less is better)", _THROUGHPUT, costs),
         ("curve", "Latency and throughput by offered records/s", _CURVE, _by_rate),
         ("degraded", "Every write while one of three machines is slow", _DEGRADED, _over_time),
+        ("brokers", "Cost per record by the number of brokers", _COST, _by_brokers),
     ):
         of_panel = {work: _of_panel(rounds, work) for work in panels}
         works = [work for work in panels if of_panel[work]]
@@ -73,7 +80,7 @@ def draw(rounds: Sequence[Round], directory: Path) -> dict[str, str]:
 
 
 def _of_panel(rounds: Sequence[Round], panel: str) -> list[Round]:
-    works = tuple(map(work_at, RATES)) if panel in _CURVE else panel
+    works = _WORKS_OF_FIGURE.get(panel, panel)
     return [each for each in rounds if each.work.startswith(works)]
 
 
@@ -102,7 +109,7 @@ def _bars(axes: Axes, rounds: Sequence[Round], work: str, *, figure: str) -> Non
 
 
 def _percentiles(axes: Axes, rounds: Sequence[Round], work: str) -> None:
-    """The median of the rounds at each percentile, as in the table."""
+    """Draw the median of the rounds at each percentile, as the table has it."""
     one_in = [2 * 500 ** (step / 60) for step in range(61)]
     for system in _systems(rounds):
         found = counted(rounds, work, system)
@@ -137,8 +144,22 @@ def _by_rate(axes: Axes, rounds: Sequence[Round], figure: str) -> None:
     axes.grid(alpha=0.3)
 
 
+def _by_brokers(axes: Axes, rounds: Sequence[Round], figure: str) -> None:
+    for system in _systems(rounds):
+        points = {}
+        for size in brokers.SIZES:
+            if found := counted(rounds, brokers.work_of(size), system):
+                points[size] = statistics.median(each.figures[figure] for each in found)
+                label = f"{short(points[size])}{_mark(found[0])}\n"
+                axes.text(size, points[size], label, ha="center", va="bottom")
+        axes.plot(list(points), list(points.values()), "o-", color=_COLOURS[system])
+    axes.set(xlabel="brokers on three servers", ylabel="CPU time of all brokers, µs")
+    axes.set(xticks=brokers.SIZES, ylim=(0, 1.25 * axes.get_ylim()[1]))
+    axes.grid(axis="y", alpha=0.3)
+
+
 def _over_time(axes: Axes, rounds: Sequence[Round], work: str) -> None:
-    """The first round that counts. Ottla is drawn last, so that no other system hides its peaks."""
+    """Draw the first round that counts. Ottla comes last, so that nothing hides its peaks."""
     shown = [counted(rounds, work, system)[0] for system in reversed(_systems(rounds))]
     for each in shown:
         times_s = degraded.due_times_s(each)

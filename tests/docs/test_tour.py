@@ -31,13 +31,6 @@ EXPECTED = {
     "ottla consume web --from-beginning --max 1": r"hello",
     """curl -d '{"id": 1}' -H 'content-type: application/json' """
     "localhost:8092/v1/topics/web/records": r'"offset":[01]',
-    """echo '{"type": "record", "name": "Sale", "fields": [{"name": "total", "type": "int"}]}' """
-    "| ottla schema register sales-value - --type avro": r"version 1",
-    r"""printf '{"total": 30}\n{"total": 12}\n' | ottla produce sales --schema""": r"2 records",
-    "ottla sql 'select sum(total) from sales'": r"\A42\n",
-    "ottla topic create seats --config key.index=true": r"created topic seats",
-    "ottla key put seats a1 alice --if-absent": r"\A0\n",
-    "ottla key get seats a1": r"\Aalice",
     "ottla topic create ports --partitions 6 --config retention.ms=604800000": r"created topic",
     "ottla produce ports < /etc/services": r"acknowledged: \d+ records",
     "ottla consume ports --from-beginning --max 5 --format '%p %o %v'": r"\A(\d \d+ .*\n){5}\Z",
@@ -51,6 +44,13 @@ EXPECTED = {
     "ottla consume logins --from-beginning --json": r'"key": "alice", "value": "logout", '
     r'"headers": \[{"key": "source", "value": "tour"}\]',
     "ottla consume logins --follow": r"\A\Z",
+    """echo '{"type": "record", "name": "Sale", "fields": [{"name": "total", "type": "int"}]}' """
+    "| ottla schema register sales-value - --type avro": r"version 1",
+    r"""printf '{"total": 30}\n{"total": 12}\n' | ottla produce sales --schema""": r"2 records",
+    "ottla sql 'select sum(total) from sales'": r"\A42\n",
+    "ottla topic create seats --config key.index=true": r"created topic seats",
+    "ottla key put seats a1 alice --if-absent": r"\A0\n",
+    "ottla key get seats a1": r"\Aalice",
     "ottla cluster status --watch": r"^cluster\t",
     "kill -9 $(cat ~/.local/share/ottla/broker-1/.lock)": r"\A\Z",
     "ottla consume logins --group readers --from-beginning": r"login",
@@ -60,14 +60,14 @@ EXPECTED = {
 }
 """What each command prints, in the order of the tour."""
 
-FIRST_COMMANDS = 5
-"""``make test`` types these; ``make slow`` types the whole tour."""
-
-INSTALL = (
+TYPED_ELSEWHERE = (
     "python3 -m venv ~/ottla-env && . ~/ottla-env/bin/activate",
     "pip install '.[standard]'",
+    "make up",
+    "make test",
+    "docker compose up --build",
 )
-"""These download packages, so only ``make package`` types them."""
+"""These download packages. ``make package``, the gate and ``make containers`` run them."""
 
 WITHOUT_END = ("ottla up", "--follow", "--watch", "--group readers")
 """What ends with Ctrl-C only."""
@@ -82,7 +82,8 @@ def commands() -> list[str]:
         for block in re.findall(r"```sh\n(.*?)```", page.read_text(), re.DOTALL)
     ]
     shown = [line.partition("  #")[0].rstrip() for block in blocks for line in block.splitlines()]
-    return [command for command in dict.fromkeys(shown) if command not in INSTALL]
+    in_order = dict.fromkeys(["ottla up", *shown])  # the README starts it with `make up`
+    return [command for command in in_order if command not in TYPED_ELSEWHERE]
 
 
 def reserve_ports(count: int, held: ExitStack) -> range:
@@ -188,13 +189,7 @@ def test_program_of_the_readme_prints_the_record_that_it_sent(newcomer: Newcomer
     assert (done.returncode, done.stdout, done.stderr) == (0, "b'3 apples'\n", "")
 
 
-@pytest.mark.parametrize(
-    "command",
-    [
-        pytest.param(command, marks=() if number < FIRST_COMMANDS else pytest.mark.slow)
-        for number, command in enumerate(EXPECTED)
-    ],
-)
+@pytest.mark.parametrize("command", EXPECTED)
 @pytest.mark.slow
 def test_command_of_the_tour_prints_what_it_is_there_for(newcomer: Newcomer, command: str) -> None:
     printed = newcomer.type_up_to(command)
