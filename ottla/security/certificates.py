@@ -35,7 +35,7 @@ from cryptography.hazmat.primitives.serialization import (
     PrivateFormat,
     load_pem_private_key,
 )
-from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+from cryptography.x509.oid import CertificatePoliciesOID, ExtendedKeyUsageOID, NameOID
 from msgspec import Struct
 
 from ottla.model.errors import InvalidConfigError
@@ -123,15 +123,17 @@ class Authority:
         """The authority's own certificate and key; the key stays with who signs."""
         return _as_pem(self._certificate, self._key)
 
-    def issue(self, name: str, *, days: int, hosts: Sequence[str] = ()) -> Credential:
+    def issue(
+        self, name: str, *, days: int, hosts: Sequence[str] = (), note: str = ""
+    ) -> Credential:
         """Return a new certificate for ``name``, who is found at ``hosts``: names or addresses.
 
         With hosts it is good for both ends of a connection, without for a client only. It does not
-        outlive the authority.
+        outlive the authority. TLS ignores the ``note``, which :func:`note_in` returns.
         """
         key = ec.generate_private_key(ec.SECP256R1())
         names = x509.SubjectAlternativeName([_host(host) for host in hosts]) if hosts else None
-        return _as_pem(self._sign(_name(name), key.public_key(), names, days=days), key)
+        return _as_pem(self._sign(_name(name), key.public_key(), names, days=days, note=note), key)
 
     def renew(self, certificate: bytes, *, days: int, hosts: Sequence[str] = ()) -> bytes:
         """Return ``certificate`` with a later end, for its key; ``hosts`` replace its hosts.
@@ -159,6 +161,7 @@ class Authority:
         names: x509.SubjectAlternativeName | None,
         *,
         days: int,
+        note: str = "",
     ) -> x509.Certificate:
         now = self._now()
         if self.ends <= now:
@@ -182,6 +185,10 @@ class Authority:
         )
         if names is not None:
             builder = builder.add_extension(names, critical=False)
+        if note:
+            notice = x509.UserNotice(notice_reference=None, explicit_text=note)
+            policy = x509.PolicyInformation(CertificatePoliciesOID.ANY_POLICY, [notice])
+            builder = builder.add_extension(x509.CertificatePolicies([policy]), critical=False)
         return builder.sign(self._key, hashes.SHA256())
 
 
@@ -216,6 +223,16 @@ def checked_credential(content: bytes, name: str, authorities: bytes) -> bytes:
 def expiry_ms(content: bytes) -> int:
     """Return when the first certificate in a text expires."""
     return int(x509.load_pem_x509_certificate(content).not_valid_after_utc.timestamp()) * 1000
+
+
+def note_in(content: bytes) -> str:
+    """Return the note of the first certificate in a text; it is empty if there is none."""
+    for extension in x509.load_pem_x509_certificate(content).extensions:
+        if isinstance(extension.value, x509.CertificatePolicies):
+            for notice in extension.value[0].policy_qualifiers or ():
+                if isinstance(notice, x509.UserNotice):
+                    return notice.explicit_text or ""
+    return ""
 
 
 def _builder(

@@ -6,7 +6,9 @@ import pytest
 
 from ottla.connect.jars import LOCK, InstalledJars
 from ottla.connect.plugin import plugin_directory
+from tests.advice.server_errors import Operator
 from tests.advice.user import User
+from tests.cli.deployment.servers import local_servers
 from tests.integration.test_connect_up import JAVA
 
 
@@ -28,3 +30,9 @@ def fake_java(user, tmp_path):
     plugin_directory(installed).mkdir()
     user.set_variable("JAVA_HOME", str(tmp_path / "java"))
     user.set_variable("XDG_CACHE_HOME", str(tmp_path / "cache"))
+
+
+@pytest.fixture
+def operator(user, monkeypatch, tmp_path):
+    with local_servers(tmp_path, 5) as servers:
+        yield Operator(user, servers, monkeypatch, tmp_path)

@@ -17,6 +17,9 @@ Read in this order:
 ``checks``           what must hold before a server is changed
 ``trial``            has systemd try the service, without starting or stopping it
 ``start_checks``     what the service checks in such a trial
+``lineage``          whether a plan descends from the installed one; pure
+``founding``         whether a server may create the cluster; pure
+``admission``        asks the other servers for the facts that these two need
 ``install``          the steps on one server
 ``backup_service``   the last of these steps, which starts the backups
 ``membership``       which voters, replicas and brokers the cluster should have; pure

@@ -7,8 +7,7 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import Final
 
-from ottla.cli.deployment.handshakes import why_not_serving
-from ottla.cli.deployment.join_file import JoinFile, server_number
+from ottla.cli.deployment.join_file import JoinFile
 from ottla.cli.deployment.layout import (
     GRPC_PORT,
     HTTP_PORT,
@@ -25,11 +24,12 @@ from ottla.cli.output import say
 from ottla.cli.server.ports import Endpoint, check_port
 from ottla.config.addresses import Address
 from ottla.config.registry_settings import REGISTRY_PORT_DEFAULT
+from ottla.model.server_plan import server_number
 from ottla.model.wording import duration
 from ottla.runtime.listening import EVERY_ADDRESS
 from ottla.runtime.posix import PosixFileSystem
 from ottla.security.certificates import expiry_ms
-from ottla.security.expiry import DAY_MS, day
+from ottla.security.expiry import day
 from ottla.security.identity import BROKER_NAME_PREFIX
 from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE, read_meta_properties
 
@@ -39,11 +39,6 @@ CLOCK_DIFFERENCE_MAX_MS: Final = 60_000
 SYNC_SLOW_MS: Final = 10.0
 SYNC_MAX_MS: Final = 500.0
 """A controller steps down after one second without a majority, and each entry needs two syncs."""
-
-FOUNDING_DAYS: Final = 7
-"""Later, ``--new`` on an empty disk is far more likely to be an old script than a new cluster."""
-
-_REPLACE: Final = "if this server has lost its data, use --replace instead of --new"
 
 
 def check_names(join: JoinFile, machine: Machine, *, with_peers: bool) -> None:
@@ -161,17 +156,6 @@ def check_clock_of_peer(name: str, peer: str, ahead_ms: float) -> None:
         )
 
 
-def check_revision(join: JoinFile, installed: Installation | None) -> None:
-    """Reject an older file, which could bring back a withdrawn CA or password."""
-    if installed is None or installed.cluster.cluster_id != join.cluster.cluster_id:
-        return
-    if join.cluster.revision < installed.cluster.revision:
-        raise CommandError(
-            f"the join file is older than the one that is installed on {join.server_name}; repeat "
-            "the plan on the workstation, and use the new file"
-        )
-
-
 def brokers_with_data(join: JoinFile, layout: Layout) -> list[int]:
     """Return the brokers that have a data directory, after checking that they are this server's."""
     for file in (layout.data / META_PROPERTIES_FILE, layout.configuration / "ottla.toml"):
@@ -245,23 +229,3 @@ def check_disk(machine: Machine) -> None:
         raise CommandError(f"{found}, which is too slow for a cluster; mount a faster disk there")
     slow = "; producers wait at least that long, so prefer an SSD" if time_ms > SYNC_SLOW_MS else ""
     say(found + slow)
-
-
-def check_may_found(join: JoinFile, installed: Installation | None, now_ms: int) -> None:
-    """Look for any sign that the cluster exists already."""
-    cluster = join.cluster
-    if installed is not None and installed.cluster.cluster_id == cluster.cluster_id:
-        raise CommandError(
-            f"{join.server_name} was a server of {cluster.name} before, but its data is missing; "
-            f"mount its disk or, {_REPLACE}"
-        )
-    if now_ms - cluster.created_ms > FOUNDING_DAYS * DAY_MS:
-        raise CommandError(
-            f"--new is accepted only for {FOUNDING_DAYS} days after a cluster's first plan; "
-            f"{_REPLACE}. For a new cluster, make a plan with a new name"
-        )
-    for peer in cluster.names:
-        if why_not_serving(Address(peer, GRPC_PORT), cluster.authorities) is None:
-            raise CommandError(
-                f"{cluster.name} is already running on {peer}; omit --new to join it or, {_REPLACE}"
-            )

@@ -17,6 +17,8 @@ from ottla.cli.cluster.grow import raise_min_insync
 from ottla.cli.cluster.growth import MIN_INSYNC_KEY, REPLICATION_FACTOR_KEY
 from ottla.cli.cluster.reassignment_run import carry_out, make_plan
 from ottla.cli.deployment.join_file import Cluster
+from ottla.cli.deployment.layout import Installation
+from ottla.cli.deployment.lineage import Revision, Witnessed, check_may_install, to_record
 from ottla.cli.deployment.membership import changes_for, offline_partitions
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
@@ -25,6 +27,7 @@ from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage
 from ottla.model.limits import REPLICAS_FOR_FAILOVER, REPLICAS_IN_SYNC_FOR_FAILOVER
+from ottla.model.metadata_levels import SERVER_PLANS
 from ottla.model.moves import MoveGoal, MoveGoalKind
 from ottla.model.wording import counted, named
 
@@ -33,6 +36,19 @@ READMITTED_WITHIN_S: Final = 120.0
 READMISSION_POLL_S: Final = 0.2
 
 _AGAIN: Final = "ottla server install"
+
+
+async def agree_on_plan(
+    admin: Admin, wanted: Revision, name: str, installed: Installation | None
+) -> None:
+    """Check that a plan undoes no change, and record it, so that no older one can follow."""
+    cluster = await admin.describe_cluster()
+    # After a restore, a broker has no address until it registers.
+    hosts = {each.broker_id: each.address.host for each in cluster.brokers if each.address.host}
+    check_may_install(wanted, name, installed, Witnessed(plan=cluster.server_plan, hosts=hosts))
+    recorded = 0 if cluster.server_plan is None else cluster.server_plan.revision
+    if cluster.metadata_level >= SERVER_PLANS and recorded != wanted.cluster.revision:
+        await admin.record_server_plan(to_record(wanted, name), replaces_revision=recorded)
 
 
 async def converge(admin: Admin, cluster: Cluster, *, is_joining: bool) -> bool:
@@ -55,6 +71,8 @@ async def converge(admin: Admin, cluster: Cluster, *, is_joining: bool) -> bool:
         await _grow(admin, changes.replicas)
     if changes.leaving:
         await _unregister(admin, changes.leaving)
+        if image.metadata_level < SERVER_PLANS:
+            say("a removed server can rejoin until you finish the upgrade and repeat this command")
     return True
 
 

@@ -7,11 +7,15 @@ import ssl
 from pathlib import Path
 from typing import Final
 
+from cryptography import x509
+
 from ottla.config.addresses import Address
 
 HANDSHAKE_TIMEOUT_S: Final = 3.0
 RELOADED_WITHIN_S: Final = 20.0
 """A broker looks at its files every five seconds."""
+
+CERTIFICATE_NOT_ACCEPTED: Final = "its certificate is not accepted"
 
 
 def presented_certificate(
@@ -41,10 +45,20 @@ def why_not_serving(address: Address, authorities: str) -> str | None:
     try:
         presented_certificate(address, authorities)
     except ssl.SSLCertVerificationError as error:
-        return f"its certificate is not accepted, {error.verify_message}"
+        return f"{CERTIFICATE_NOT_ACCEPTED}, {error.verify_message}"
     except OSError as error:
         return error.strerror or "no response"
     return None
+
+
+def issuer_at(address: Address) -> str | None:
+    """Return the name of the CA in the certificate that is presented there, without trusting it."""
+    try:
+        presented = ssl.get_server_certificate(address, timeout=HANDSHAKE_TIMEOUT_S)
+        issuer = x509.load_pem_x509_certificate(presented.encode()).issuer
+    except (OSError, ValueError):
+        return None
+    return issuer.rfc4514_string().removeprefix("CN=")
 
 
 def is_listening(address: Address) -> bool:

@@ -3,7 +3,7 @@
 Every step may be repeated. Whether the server is new is decided by its data directories alone.
 They are created here, with the cluster's id, and only
 
-* with ``--new``, if nothing suggests that the cluster exists, or
+* with ``--new`` on the plan's first server, if nothing suggests that the cluster exists, or
 * after the running cluster has confirmed that it does not know these brokers, or
 * with ``--replace``, after it has confirmed that they are down. It then also readmits the voter.
 
@@ -25,29 +25,28 @@ from typing import Final, TypeVar
 from msgspec import UNSET
 
 from ottla.cli.client_loop import run_client
-from ottla.cli.connection import CLIENT_ID
 from ottla.cli.deployment import backup_service, checks
+from ottla.cli.deployment.admission import admit_founder, admit_plan, installer_admin
 from ottla.cli.deployment.backup_plan import BACKUP_USER
-from ottla.cli.deployment.converge import converge, readmit
+from ottla.cli.deployment.converge import agree_on_plan, converge, readmit
 from ottla.cli.deployment.files import FOR_GROUP, PRIVATE, PUBLIC, write_file
+from ottla.cli.deployment.founding import advice_without_peers
 from ottla.cli.deployment.handshakes import (
+    CERTIFICATE_NOT_ACCEPTED,
     RELOADED_WITHIN_S,
     presented_certificate,
     why_not_serving,
 )
 from ottla.cli.deployment.join_file import (
     ADMINISTRATOR,
-    IDS_PER_SERVER,
     JoinFile,
     credential_names,
     encode,
-    server_number,
 )
 from ottla.cli.deployment.layout import (
     GRPC_PORT,
     Installation,
     broker_settings,
-    first_addresses,
     ports_to_open,
 )
 from ottla.cli.deployment.machine import Account, Machine, acting_as
@@ -61,6 +60,7 @@ from ottla.client.admin.backup_reports import forget_reports
 from ottla.config.addresses import Address
 from ottla.model.errors import InvalidConfigError
 from ottla.model.ids import NO_BROKER, BrokerId
+from ottla.model.server_plan import IDS_PER_SERVER, server_number
 from ottla.model.wording import counted
 from ottla.runtime.posix import PosixFileSystem
 from ottla.security.certificates import checked_credential, expiry_ms
@@ -152,7 +152,9 @@ def _installation(join: JoinFile, machine: Machine, known: Collection[int]) -> I
         say(f"{join.server_name} keeps its {least} brokers; to have fewer, replace the server")
     fitting = min(machine.fitting_brokers(), join.cluster.fitting_brokers_max)
     brokers = max(wanted or 1, least) if known else wanted or fitting
-    return Installation(cluster=join.cluster, server_name=join.server_name, brokers=brokers)
+    return Installation(
+        cluster=join.cluster, server_name=join.server_name, brokers=brokers, ancestry=join.ancestry
+    )
 
 
 class _Installer:
@@ -162,7 +164,6 @@ class _Installer:
         self._layout = machine.layout
         self._mode = mode
         self._installed = self._layout.installed()
-        checks.check_revision(join, self._installed)
         self._with_data = checks.brokers_with_data(join, self._layout)
         self._installation = _installation(join, machine, self._with_data)
         self._is_empty = self._installation.broker_ids[0] not in self._with_data
@@ -177,6 +178,8 @@ class _Installer:
     def run(self) -> None:
         join, layout = self._join, self._layout
         self._check()
+        if not self._founds:
+            admit_plan(join, self._installed, layout, self._machine.now_ms())
         account = self._machine.account()
         self._machine.give_data_to(account)
         self._write_credentials(account)
@@ -214,7 +217,7 @@ class _Installer:
                 checks.check_ports(self._installation, self._layout, self._with_data)
             return
         if self._founds:
-            checks.check_may_found(join, self._installed, machine.now_ms())
+            admit_founder(join, self._installed, machine.now_ms())
         running = self._installed.broker_ids if self._installed and machine.is_running() else []
         checks.check_ports(self._installation, self._layout, set(self._without_data) - set(running))
         _make_directory(self._layout.data, _DATA_MODE)
@@ -259,11 +262,13 @@ class _Installer:
         if None in problems.values() or (not self._is_empty and self._machine.is_running()):
             return
         tried = "; ".join(f"{address}: {problem}" for address, problem in problems.items())
-        otherwise = (
-            _ALL_LOST
-            if self._mode is Mode.REPLACE
-            else "If this is the first server of a new cluster, add --new"
+        join, now_ms = self._join, self._machine.now_ms()
+        founding = advice_without_peers(
+            join.cluster, join.server_name, self._installed, now_ms=now_ms
         )
+        otherwise = founding if founding and self._mode is Mode.JOIN else _ALL_LOST
+        if CERTIFICATE_NOT_ACCEPTED in tried:
+            otherwise = "If the CA was replaced, use a join file of the latest plan"
         raise CommandError(
             f"{self._join.server_name} reaches no other server of {self._join.cluster.name} "
             f"({tried or 'there is none'}); start one, and open its ports. {otherwise}"
@@ -374,23 +379,15 @@ class _Installer:
         return None
 
     async def _adapt_cluster(self, admin: Admin, *, is_joining: bool) -> bool:
+        await agree_on_plan(admin, self._join, self._join.server_name, None)
         await admin.set_password(ADMINISTRATOR, self._join.password)
         return await converge(admin, self._join.cluster, is_joining=is_joining)
 
     def _with_admin(self, call: Callable[[Admin], Awaitable[T]]) -> T:
-        """Neither the environment nor a profile may choose the cluster or the user."""
         cluster, credential = self._join.cluster, self._layout.credential(INSTALLER)
 
         async def run() -> T:
-            async with Admin(
-                first_addresses(cluster.servers + cluster.removed, GRPC_PORT),
-                cluster_id=cluster.cluster_id,
-                ssl_ca_location=self._layout.authorities,
-                ssl_certificate_location=credential,
-                ssl_key_location=credential,
-                client_id=CLIENT_ID,
-                profile="",
-            ) as admin:
+            async with installer_admin(cluster, self._layout.authorities, credential) as admin:
                 return await call(admin)
 
         return run_client(run())

@@ -3,8 +3,8 @@
 ``install`` reads it as root. So it has no paths and no free text: each value is a number, matches a
 pattern, or is a certificate that is parsed and written anew.
 
-Servers are numbered from 1, and a number is never used again. The brokers of server 3 have the ids
-300, 301 and so on, so the plan need not know how many brokers fit on a server.
+A broker's id follows from its server's number (:mod:`ottla.model.server_plan`), so the plan need
+not know how many brokers fit on a server.
 """
 
 from __future__ import annotations
@@ -20,17 +20,17 @@ from ottla.cli.deployment.backup_plan import BACKUP_USER, Backups, BackupSecrets
 from ottla.cli.failure import CommandError
 from ottla.model.errors import InvalidConfigError
 from ottla.model.ids import BrokerId
-from ottla.security.certificates import checked_authorities, checked_credential
+from ottla.model.server_plan import IDS_PER_SERVER, SERVERS_MAX
+from ottla.security.certificates import checked_authorities, checked_credential, note_in
 from ottla.security.identity import BROKER_NAME_PREFIX, INSTALLER
 
 T = TypeVar("T")
 
-IDS_PER_SERVER: Final = 100
 BROKERS_PER_SERVER_MAX: Final = 32
 """A join file has a certificate for each."""
 
-SERVERS_MAX: Final = 1_000
-"""Including those that were removed."""
+ANCESTORS_MAX: Final = 1_000
+"""A plan forgets its oldest revisions beyond this number."""
 
 FILE_BYTES_MAX: Final = 1 << 20
 
@@ -72,9 +72,13 @@ class Server(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return [BrokerId(self.number * IDS_PER_SERVER + index) for index in range(count)]
 
 
-def server_number(broker_id: int) -> int:
-    """Return the number of a broker's server."""
-    return broker_id // IDS_PER_SERVER
+class Ancestry(Struct, frozen=True, kw_only=True):
+    """Where a revision of a plan comes from. It is empty if 0.6.0 wrote the file."""
+
+    revisions: Annotated[tuple[_Time, ...], Meta(max_length=ANCESTORS_MAX)] = ()
+    """The earlier revisions, oldest first."""
+    recovered_ms: _Time = 0
+    """When the plan was last recovered from a server; 0 if it never was."""
 
 
 class Cluster(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -84,7 +88,7 @@ class Cluster(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omi
     cluster_id: Annotated[str, Meta(pattern=CLUSTER_ID)]
     created_ms: _Time
     revision: _Time
-    """Increases with each plan. It is a time, so that a recovered plan overtakes the lost one."""
+    """Increases with each plan. It is a time, so that two copies of a plan never share one."""
     servers: Annotated[tuple[Server, ...], Meta(min_length=1, max_length=SERVERS_MAX)]
     removed: Annotated[tuple[Server, ...], Meta(max_length=SERVERS_MAX)] = ()
     shared_names: tuple[str, ...] = ()
@@ -159,6 +163,16 @@ class JoinFile(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def server(self) -> Server:
         """The server that it is for."""
         return self.cluster.server(self.server_name)
+
+    @property
+    def ancestry(self) -> Ancestry:
+        """The plan's earlier revisions.
+
+        They are a note in the installer's certificate, because 0.6.0 rejects unknown fields.
+        """
+        note = note_in(self.credentials[INSTALLER].encode())
+        remedy = "repeat the plan on the workstation, and use the new file"
+        return decode(note.encode() or b"{}", Ancestry, what="the join file", remedy=remedy)
 
 
 def credential_names(server: Server, brokers: int) -> list[str]:

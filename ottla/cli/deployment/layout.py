@@ -19,6 +19,7 @@ from ottla.cli.deployment.backup_plan import BACKUP_METRICS_PORT, BACKUP_USER
 from ottla.cli.deployment.join_file import (
     ADMINISTRATOR,
     BROKERS_PER_SERVER_MAX,
+    Ancestry,
     Cluster,
     Server,
     decode,
@@ -69,6 +70,7 @@ class Installation(Struct, frozen=True, kw_only=True):
     cluster: Cluster
     server_name: str
     brokers: Annotated[int, Meta(ge=1, le=BROKERS_PER_SERVER_MAX)]
+    ancestry: Ancestry = Ancestry()
 
     def __post_init__(self) -> None:
         self.cluster.server(self.server_name)

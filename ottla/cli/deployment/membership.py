@@ -11,12 +11,13 @@ from collections.abc import Collection
 from msgspec import Struct
 
 from ottla.cli.cluster.growth import usable_brokers
-from ottla.cli.deployment.join_file import IDS_PER_SERVER, Cluster, server_number
+from ottla.cli.deployment.join_file import Cluster
 from ottla.cli.failure import CommandError
 from ottla.cli.server.local_voters import voters_of
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import REPLICAS_FOR_FAILOVER
+from ottla.model.server_plan import IDS_PER_SERVER, server_number
 
 
 class Changes(Struct, frozen=True, kw_only=True):
@@ -36,14 +37,8 @@ def changes_for(
 ) -> Changes:
     """Return the changes. Unless a server is joining or leaving, an operator's choices stay.
 
-    Raises :exc:`CommandError` if the plan is outdated, or a leaving voter has no successor.
+    Raises :exc:`CommandError` if a leaving voter has no successor.
     """
-    for broker in image.brokers.values():
-        if server_number(broker.broker_id) > cluster.last_number:
-            raise CommandError(
-                f"the cluster has the server {broker.host}, which this join file does not know; "
-                "use a file of the latest plan, or recover the plan from that server"
-            )
     registered = set(map(server_number, image.brokers))
     removed = {each.number for each in cluster.removed}
     leaving = tuple(sorted(each for each in image.brokers if server_number(each) in removed))

@@ -22,16 +22,20 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Final, Literal
 
+import msgspec
 from msgspec import UNSET, Struct
 
 from ottla.cli.deployment.backup_plan import BACKUP_USER, BackupSecrets
 from ottla.cli.deployment.join_file import (
+    ANCESTORS_MAX,
     BROKERS_PER_SERVER_MAX,
+    Ancestry,
     Cluster,
     JoinFile,
     Server,
     credential_names,
 )
+from ottla.cli.deployment.lineage import Revision
 from ottla.cli.failure import CommandError
 from ottla.cli.tools.certs_create import AUTHORITY_DAYS_MIN
 from ottla.model.limits import REPLICAS_FOR_FAILOVER
@@ -49,6 +53,8 @@ SETTLED: Final = 3
 FITTING_BROKERS_MAX: Final = 4
 """Per server of a new plan, unless the user asks for more; docs/sizing.md has the reasons."""
 
+_REVISION_SPREAD: Final = 100
+
 
 class Plan(Struct, frozen=True, kw_only=True):
     """A cluster with its secrets."""
@@ -57,6 +63,7 @@ class Plan(Struct, frozen=True, kw_only=True):
     authority_certificate: str
     authority_key: str
     password: str
+    ancestry: Ancestry = Ancestry()
     ca_round: Round = SETTLED
     brokers: int | None = None
     """For servers that are added."""
@@ -89,12 +96,15 @@ def new_plan(name: str, hosts: Sequence[str], *, now_ms: int) -> Plan:
     return _signed_by(authority, cluster, password=new_password(), ca_round=SETTLED)
 
 
-def recovered_plan(cluster: Cluster, *, now_ms: int) -> Plan:
-    """Return a plan for what a server knows of its cluster, with a new CA and password."""
-    authority = _new_authority(cluster.name, now_ms)
-    trusting = replace(cluster, authorities=cluster.authorities + authority.certificate.decode())
-    plan = _signed_by(authority, trusting, password=new_password(), ca_round=TRUSTING)
-    return replace(plan, brokers=cluster.servers[-1].brokers)
+def recovered_plan(installed: Revision, *, now_ms: int) -> Plan:
+    """Return a plan for what a server knows of its cluster, with a new CA and password.
+
+    The cluster exists, so this plan can never found it.
+    """
+    cluster = replace(installed.cluster, created_ms=0)
+    ancestry = replace(installed.ancestry, recovered_ms=max(now_ms, cluster.revision + 1))
+    plan = _trusting_a_new_authority(cluster, now_ms)
+    return replace(plan, ancestry=ancestry, brokers=cluster.servers[-1].brokers)
 
 
 def new_password() -> str:
@@ -151,12 +161,13 @@ def in_round(plan: Plan, wanted: Round, *, now_ms: int) -> Plan:
     The caller must have checked that the present round is complete, unless it is the last.
     """
     if plan.ca_round == SETTLED and wanted == TRUSTING:
-        renewed = recovered_plan(plan.cluster, now_ms=now_ms)
+        renewed = _trusting_a_new_authority(plan.cluster, now_ms)
         return replace(
-            renewed,
-            password=plan.password,
-            brokers=plan.brokers,
-            backup_variables=plan.backup_variables,
+            plan,
+            cluster=renewed.cluster,
+            authority_certificate=renewed.authority_certificate,
+            authority_key=renewed.authority_key,
+            ca_round=TRUSTING,
         )
     if (plan.ca_round, wanted) in {(SETTLED, SWITCHING), (TRUSTING, SETTLED)}:
         raise CommandError(
@@ -171,16 +182,25 @@ def in_round(plan: Plan, wanted: Round, *, now_ms: int) -> Plan:
 
 
 def revised(plan: Plan, *, now_ms: int) -> Plan:
-    """Return the plan with a revision that is higher than all before."""
-    revision = max(now_ms, plan.cluster.revision + 1)
-    return replace(plan, cluster=replace(plan.cluster, revision=revision))
+    """Return the plan with a revision that is higher than all before, and descends from them."""
+    before = plan.cluster.revision
+    # If the clock is behind, two copies of a plan must still get different revisions.
+    revision = now_ms if now_ms > before else before + 1 + secrets.randbelow(_REVISION_SPREAD)
+    revisions = (*plan.ancestry.revisions, before)[-ANCESTORS_MAX:]
+    return replace(
+        plan,
+        cluster=replace(plan.cluster, revision=revision),
+        ancestry=replace(plan.ancestry, revisions=revisions),
+    )
 
 
 def join_file(plan: Plan, server: Server, *, days: int, now_ms: int) -> JoinFile:
     """Return the join file of a server, with new keys and certificates."""
     authority, hosts = plan.authority(now_ms), (server.name, *plan.cluster.shared_names)
+    ancestry = msgspec.json.encode(plan.ancestry).decode()
+    installer = authority.issue(INSTALLER, days=days, note=ancestry)
     credentials = {
-        name: authority.issue(name, days=days, hosts=() if name == INSTALLER else hosts)
+        name: installer if name == INSTALLER else authority.issue(name, days=days, hosts=hosts)
         for name in credential_names(server, BROKERS_PER_SERVER_MAX)
     }
     backup_secrets = BackupSecrets(
@@ -198,6 +218,11 @@ def join_file(plan: Plan, server: Server, *, days: int, now_ms: int) -> JoinFile
     )
 
 
+def authority_prefix(name: str) -> str:
+    """Return how the names of all CAs of the cluster ``name`` begin."""
+    return f"Ottla {name[:40]} "
+
+
 def _numbered(hosts: Sequence[str], *, after: int, brokers: int | None) -> tuple[Server, ...]:
     return tuple(
         Server(name=name, number=number, brokers=brokers)
@@ -205,9 +230,15 @@ def _numbered(hosts: Sequence[str], *, after: int, brokers: int | None) -> tuple
     )
 
 
+def _trusting_a_new_authority(cluster: Cluster, now_ms: int) -> Plan:
+    authority = _new_authority(cluster.name, now_ms)
+    trusting = replace(cluster, authorities=cluster.authorities + authority.certificate.decode())
+    return _signed_by(authority, trusting, password=new_password(), ca_round=TRUSTING)
+
+
 def _new_authority(name: str, now_ms: int) -> Credential:
     """TLS libraries find an issuer by its name, so two CAs of one cluster must not share it."""
-    title = f"Ottla {name[:40]} {secrets.token_hex(4)}"
+    title = authority_prefix(name) + secrets.token_hex(4)
     return Authority.create(title, days=AUTHORITY_DAYS_MIN, now=lambda: _moment(now_ms)).credential
 
 

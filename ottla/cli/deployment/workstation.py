@@ -32,6 +32,7 @@ from ottla.cli.deployment.join_file import (
     encode,
 )
 from ottla.cli.deployment.layout import GRPC_PORT, KAFKA_PORT, Installation, first_addresses
+from ottla.cli.deployment.lineage import descends, is_same_plan
 from ottla.cli.deployment.plan import SETTLED, SWITCHING, TRUSTING, Plan, Round
 from ottla.cli.deployment.prometheus import write_prometheus_files
 from ottla.cli.failure import CommandError
@@ -101,14 +102,17 @@ def _present_plan(wanted: Wanted, directory: Path, profile: Path, now_ms: int) -
     if wanted.recover_from is not None:
         remedy = "pass a server's /etc/ottla/server.json on standard input"
         found = decode(wanted.recover_from, Installation, what="the input", remedy=remedy)
-        recovered = replace(found.cluster, name=wanted.name)
+        recovered = replace(found, cluster=replace(found.cluster, name=wanted.name))
     if file.exists():
         remedy = "restore it, or remove it and use --recover"
         plan = decode(file.read_bytes(), Plan, what=str(file), remedy=remedy)
-        if recovered is not None and recovered.cluster_id != plan.cluster.cluster_id:
+        if recovered is not None and not is_same_plan(plan, recovered):
             raise CommandError(f"{file} is the plan of another cluster; choose another name")
-        return plan
-    if profile.exists() and (recovered is None or _pinned_in(profile) != recovered.cluster_id):
+        if recovered is None or descends(plan, recovered):
+            return plan
+    elif profile.exists() and (
+        recovered is None or _pinned_in(profile) != recovered.cluster.cluster_id
+    ):
         raise CommandError(
             f"the profile {profile} exists, but {file} does not; choose another name for a new "
             "cluster, or use --recover if the plan is lost"

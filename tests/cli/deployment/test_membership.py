@@ -103,13 +103,6 @@ def test_voter_is_not_removed_while_its_successor_is_down():
         changes_for(cluster, image, {100, 200, 300}, is_joining=False)
 
 
-def test_outdated_plan_changes_nothing():
-    image = image_of(cluster_of("abcd").servers)
-
-    with pytest.raises(CommandError, match="the server d, which this join file does not know"):
-        changes_for(cluster_of("abc"), image, {100, 200, 300}, is_joining=False)
-
-
 def test_only_leaderless_partitions_of_leaving_brokers_prevent_a_drain():
     partitions = tuple(
         PartitionImage(

@@ -37,7 +37,7 @@ def history(seed):
                     assert plans.in_round(after, wanted, now_ms=now_ms) == after
                     assert after.password == plan.password
                 case _:
-                    after = plans.recovered_plan(plan.cluster, now_ms=now_ms)
+                    after = plans.recovered_plan(plan, now_ms=now_ms)
         after = plans.revised(after, now_ms=now_ms)
         yield plan, after
         plan = after
