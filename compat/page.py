@@ -18,12 +18,14 @@ PATH: Final = ROOT / "docs" / "compatibility.md"
 _HEAD: Final = """\
 # Compatibility with Kafka
 
-Scores of Kafka clients, and of their own test suites, against three brokers. Some suites were also
-run against one node of Apache Kafka {kafka}, because some cases fail there too.
+This page shows which Kafka clients and tools have been tested against a cluster of three Ottla
+brokers, and how many test cases each has passed. To connect a client, see
+[Kafka clients](kafka.md).
 
-`make compat ONLY=NAME` runs one suite. With `DOCS=1` it records the result and writes this page;
-that needs an unmodified checkout and a run of the whole suite. A score holds for the commit in its
-row. [`compat/recorded`](../compat/recorded) has every case, and the dates.
+Some suites were also run against one node of Apache Kafka {kafka}, because some cases fail there
+too. The last column has that result, or a dash if the suite was not run there. Each of Ottla's
+results was measured at the commit in its row. "With kills" means that processes were killed during
+the test.
 
 | suite | name | passed | at commit | Apache Kafka |
 | --- | --- | --: | --- | --: |
@@ -32,6 +34,9 @@ row. [`compat/recorded`](../compat/recorded) has every case, and the dates.
 _FAILED: Final = """
 ## What does not pass
 
+These cases failed or were skipped. The suite `rights` compares Ottla's error codes with Kafka's, so
+its rows are the known differences in access control and in the checking of requests.
+
 | suite | case | Ottla | Apache Kafka | why |
 | --- | --- | --- | --- | --- |
 """
@@ -39,8 +44,19 @@ _FAILED: Final = """
 _LEFT_OUT: Final = """
 ## What is left out
 
+These cases of the clients' own suites are not run, and do not count in the results above.
+
 | suite | cases | why |
 | --- | --: | --- |
+"""
+
+_RUNNING: Final = """
+## Running a suite
+
+`make compat ONLY=NAME` runs one suite, where `NAME` is from the second column of the first table.
+With `DOCS=1`, it also records the result and rewrites this page. For that, the checkout must have
+no changes, and the whole suite must run. The directory `compat/recorded` has the result of every
+case, and the date of each run.
 """
 
 
@@ -71,6 +87,7 @@ def text(ours: Record, theirs: Record) -> str:
             *_failed(scores, ours, theirs),
             _LEFT_OUT,
             *_left_out(scores),
+            _RUNNING,
         ]
     )
 
