@@ -52,7 +52,7 @@ def _settings_of_topics() -> Iterator[str]:
     yield ""
     rows = (*TOPIC_SETTINGS.values(), *OPT_IN_SETTINGS.values())
     of_tools = [row.key for row in rows if row.key.startswith(SET_BY_TOOLS)]
-    yield "The broker setting in parentheses changes the default for all topics."
+    yield "To change a default for all topics, set the broker setting that is in parentheses."
     yield ""
     yield from table(
         ("setting", "default", "meaning"),
@@ -67,11 +67,14 @@ def _settings_of_topics() -> Iterator[str]:
         ),
     )
     yield ""
-    yield f"Restores and mirrors keep their own state in {_keys(of_tools)}."
+    yield (
+        "`ottla restore` and `ottla mirror` record their state in further settings of a topic: "
+        f"{_keys(of_tools)}."
+    )
     yield ""
     yield (
-        f"As in Kafka, brokers also accept coarser units: {_keys(UNIT_ROWS)}. "
-        "If several are set, the finest unit applies."
+        f"As in Kafka, some broker settings also exist with coarser units: {_keys(UNIT_ROWS)}. "
+        "If a time is set in several units, the setting with the finest unit applies."
     )
     yield ""
     yield "### Without effect"
@@ -95,8 +98,9 @@ def _settings_of_brokers() -> Iterator[str]:
     )
     yield ""
     yield (
-        "These can delete data or end jobs, so [other brokers must confirm](clocks.md#settings) "
-        f"the value in a broker's file: {_keys(DELETING)}."
+        "The following settings can delete data or end jobs. If one broker's configuration would "
+        "delete more than most others', that broker [follows the majority](clocks.md#settings): "
+        f"{_keys(DELETING)}."
     )
     yield ""
     for section in Section:
@@ -112,9 +116,12 @@ def _settings_of_groups() -> Iterator[str]:
     yield ""
     overrides = _keys(key for key, row in OF_ONE_GROUP.items() if key != row.key)
     yield (
-        f"A group can override these broker settings, whose keys start with `group.`: {overrides}. "
-        "The following settings exist only for individual share groups:"
+        "Change a group's settings with `ottla group alter NAME --config KEY=VALUE`, or a queue's "
+        "with `ottla queue alter`. Each of these overrides the broker setting that has the same "
+        f"name with the prefix `group.`: {overrides}."
     )
+    yield ""
+    yield "The following settings exist only for individual share groups:"
     yield ""
     yield from _table_of(SHARE_GROUP_ONLY_ROWS)
     yield ""
@@ -125,8 +132,9 @@ def _settings_without_effect() -> Iterator[str]:
     yield f"## {Section.INERT.value}"
     yield ""
     yield (
-        "Brokers accept these, so that Kafka's configurations and tools work unchanged. "
-        f"`ottla settings NAME` explains why each has no effect: {_keys(row.key for row in inert)}."
+        "Brokers accept the following settings, so that Kafka's configurations and tools work "
+        f"unchanged, but ignore them: {_keys(row.key for row in inert)}. "
+        "`ottla settings NAME` explains why a setting has no effect."
     )
 
 
@@ -155,7 +163,7 @@ def _meaning(documentation: str, takes: str) -> str:
         return documentation if is_implied else f"{documentation} Values: {takes}."
     minimum, maximum, note = number.groups()
     if note:
-        return f"{documentation} It is {note}."
+        return f"{documentation} The value is {note}."
     if int(maximum) in {INT32_MAX, INT64_MAX}:
         return documentation
     return f"{documentation} Range: {minimum} to {maximum}."

@@ -313,8 +313,8 @@ class SchemaSettings(ConnectionSettings):
     """Where the schemas of records are."""
 
     schema_registry: str | RegistryClient | None = field(default=None, repr=False)
-    """Another [schema registry](schemas.md) than the cluster's: its URL, or a
-    :class:`~ottla.client.SchemaRegistry`. It does not get this client's credentials.
+    """The [schema registry](schemas.md) to use instead of the cluster's: its URL, or a
+    :class:`~ottla.client.SchemaRegistry`. This client's credentials are not sent there.
     """
 
     def validate(self) -> None:
@@ -338,8 +338,8 @@ class ProducerSettings(SchemaSettings):
     """``gzip``, ``snappy``, ``lz4`` or ``zstd``. ``None`` or ``none``: no compression."""
 
     linger_ms: float = 5
-    """How long a batch that is not full waits for more records; newer batches are sent with it. The
-    default is Kafka's since 4.0. ``send_and_wait`` does not linger.
+    """How long a batch that is not full waits for more records. When it is sent, newer batches go
+    with it. The default is the same as in Kafka 4. ``send_and_wait`` does not wait for this time.
     """
 
     batch_size: int = _BATCH_BYTES_DEFAULT
@@ -348,13 +348,14 @@ class ProducerSettings(SchemaSettings):
     """
 
     batch_size_max: int | None = None
-    """Batches grow up to this size while a partition has more than four full ones unacknowledged,
-    as it has with a distant broker. ``None``: 1 MB, unless ``batch_size`` is changed.
+    """The size up to which batches grow when they queue up, as they do if the broker is far away.
+    They grow while a partition has more than four full batches that are not acknowledged.
+    ``None``: 1 MB if ``batch_size`` has its default; otherwise batches do not grow.
     """
 
     buffer_memory: int = 32 * MIB
-    """Memory for unacknowledged records. Each batch takes ``batch_size``, or what it has grown to,
-    or the size of its single record if that is larger. When the buffer is full, ``send`` waits.
+    """Memory for unacknowledged records. When it is full, ``send`` waits. A batch counts as at
+    least ``batch_size``, and as more if it has grown or holds one larger record.
     """
 
     max_block_ms: int = 60_000
@@ -424,7 +425,8 @@ class ProducerSettings(SchemaSettings):
 
     plain_keys: bool | None = None
     """Whether a [key](values.md#keys) such as a UUID, date or decimal is sent as its plain text, or
-    in JSON's quotes, which makes it another key than its text. ``None``: in quotes, with a warning.
+    as a JSON string with quotes. The two forms are different keys. ``None``: with quotes, and with
+    a warning.
     """
 
     allow_auto_create_topics: bool = True
@@ -555,9 +557,9 @@ class ConsumerSettings(SchemaSettings):
 
     max_poll_interval_ms: int = 300_000
     """If the application has received records and does not ask for more within this time, it is
-    considered dead, and other members read its partitions until it does. It is also the time that
-    the application and its rebalance listener have to give up partitions. Raise it if processing a
-    batch may take longer.
+    considered dead. Other members then read its partitions, until it asks for records again. Raise
+    it if processing a batch may take longer. In a rebalance, the application and its rebalance
+    listener must also give up their partitions within this time.
     """
 
     auto_offset_reset: Literal["latest", "earliest", "none"] = "latest"
@@ -723,9 +725,9 @@ class WorkerSettings(SchemaSettings):
     """
 
     blocked_timeout_ms: int = 3_600_000
-    """How long the worker's locks outlast their duration while it is connected but cannot renew
-    them, because a job holds the GIL or blocks the event loop. A shorter ``time_limit_ms``
-    replaces it.
+    """How much longer the brokers keep the locks on a worker's jobs if the worker is connected but
+    cannot renew them. That happens while a job holds the GIL or blocks the event loop. If
+    ``time_limit_ms`` is shorter, it applies instead.
     """
 
     value_type: object = None

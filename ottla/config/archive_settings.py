@@ -45,8 +45,9 @@ ARCHIVE_ROWS: Final = (
         section=Section.STORAGE,
         kind=Number(minimum=0, unit="bytes"),
         default=str(512 * MIB),
-        documentation="Disk space for archived records that consumers are reading. Each "
-        "partition that is read needs 8 to 40 MiB; with less, partitions take turns.",
+        documentation="Disk space for archived records that consumers are reading. Each partition "
+        "that is read needs 8 to 40 MiB. If the cache is too small for all of them, they take "
+        "turns.",
     ),
     BrokerSetting(
         key=ARCHIVE_DELETE_DELAY,
@@ -55,6 +56,7 @@ ARCHIVE_ROWS: Final = (
         default="300000",
         deletes=Deletes(least_with=str(_DELAY_MAX_MS), since=7, until_confirmed=False),
         documentation="How long objects stay in the archive after their records were deleted, so "
-        "that reads in progress can finish, and a copy of the cluster is detected first.",
+        "that reads in progress can finish. The delay also gives brokers time to detect a [copy "
+        "of the cluster](archive.md#copies-of-a-cluster) that still needs the objects.",
     ),
 )

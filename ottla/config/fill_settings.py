@@ -20,7 +20,8 @@ FILL_ROWS: Final = (
         kind=Flag(),
         default="true",
         documentation="Whether the controller moves replicas to a new broker until it has its "
-        "share of them. An [upgrade](upgrading.md#from-020-or-earlier) can set it to false.",
+        "share of them. After an [upgrade from an early "
+        "release](upgrading.md#from-020-or-earlier), it can be false until you set it.",
         dynamic=True,
     ),
     BrokerSetting(
@@ -28,7 +29,8 @@ FILL_ROWS: Final = (
         section=Section.REPLICATION,
         kind=Number(minimum=0, maximum=INT32_MAX, unit="ms"),
         default="60000",
-        documentation="How long a new broker must serve before the controller starts to fill it.",
+        documentation="How long a new broker must serve before the controller starts to move "
+        "replicas to it.",
         dynamic=True,
     ),
     BrokerSetting(
@@ -36,8 +38,9 @@ FILL_ROWS: Final = (
         section=Section.REPLICATION,
         kind=Number(minimum=1, maximum=INT64_MAX, unit="bytes per second"),
         default="50000000",
-        documentation="Maximum rate at which a broker copies replicas while it is being filled. "
-        "`follower.replication.throttled.rate` applies if it is lower.",
+        documentation="Maximum rate at which a broker copies the replicas that the controller "
+        "moves to it as a new broker. `follower.replication.throttled.rate` applies if it is "
+        "lower.",
         dynamic=True,
     ),
 )

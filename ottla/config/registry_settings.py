@@ -80,19 +80,19 @@ REGISTRY_ROWS: Final = (
         kind=Listen(),
         default=AUTO,
         documentation="Listening address of the [schema registry](schemas.md). It serves plaintext "
-        "and TLS like `http.listen`. auto: the host of the first gRPC listener, with port "
-        f"{REGISTRY_PORT_DEFAULT} if that is free and gRPC uses its default port, and otherwise "
-        "any free port.",
+        "and TLS like `http.listen`. With auto, it listens on the host of the first gRPC "
+        f"listener. Its port is then {REGISTRY_PORT_DEFAULT} if that is free and gRPC uses its "
+        "default port; otherwise it is any free port.",
     ),
     BrokerSetting(
         key=REGISTRY_ADVERTISED,
         section=Section.LISTENERS,
         kind=Urls(),
         default="",
-        documentation="URL of this broker's schema registry that Ottla's clients are given. With "
-        "several gRPC listeners, `NAME=URL` applies to the clients of one. Default: the "
-        "listener's advertised host with the registry's port. Without a scheme, it is https if the "
-        "listener uses TLS.",
+        documentation="The URL of this broker's schema registry, as it is advertised to Ottla's "
+        "clients. With several gRPC listeners, write `NAME=URL` to give the clients of each "
+        "listener their own URL. Default: the listener's advertised host with the registry's "
+        "port. Without a scheme, it is https if the listener uses TLS.",
     ),
 )
 

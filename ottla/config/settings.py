@@ -82,8 +82,9 @@ _OWN_ROWS: Final = (
         section=Section.NODE,
         kind=Number(minimum=1, maximum=1000),
         default="1",
-        documentation="Number of brokers that share this broker's memory and disk. Each plans with "
-        "its share of the memory and of the free space, and the disk keeps a reserve for each.",
+        documentation="Number of brokers that share this broker's memory and disk. Each broker "
+        "then uses only its share of the memory and of the free disk space, and a disk reserve is "
+        "kept free for each.",
     ),
     BrokerSetting(
         key="log.dir",
@@ -107,10 +108,11 @@ _OWN_ROWS: Final = (
         kind=Voters(),
         default="",
         documentation="The 1, 3 or 5 initial voters of the metadata quorum, with their gRPC "
-        "addresses: `0@host-a:7092,1@host-b:7092,2@host-c:7092`. The ids must be the same on every "
-        "broker that sets it. Once `ottla cluster voters set` has changed the voters, it only "
-        "overrides addresses. If neither this nor `controller.quorum.bootstrap.servers` is set, a "
-        "new broker creates a cluster in which it is the only voter.",
+        "addresses: `0@host-a:7092,1@host-b:7092,2@host-c:7092`. The ids must be the same on "
+        "every broker that sets it. Once `ottla cluster voters set` has changed the voters, this "
+        "setting no longer decides who votes, and only overrides the voters' addresses. If "
+        "neither this nor `controller.quorum.bootstrap.servers` is set, a new broker creates a "
+        "cluster in which it is the only voter.",
     ),
     BrokerSetting(
         key="controller.quorum.bootstrap.servers",
@@ -207,17 +209,18 @@ _OWN_ROWS: Final = (
         default="",
         documentation="The listener in `grpc.listen` that serves calls between brokers and that "
         "this broker uses to connect to others; by default the first. `controller.quorum.voters` "
-        "must list its addresses. While brokers move to another listener, list both: `NEW,OLD` "
-        "serves on both and connects through NEW.",
+        "must list its addresses. While brokers move to another listener, list both: with "
+        "`NEW,OLD`, this broker accepts other brokers on both, and connects to them through NEW.",
     ),
     BrokerSetting(
         key="grpc.replication.listen",
         section=Section.LISTENERS,
         kind=HostPort(optional=True),
         default="",
-        documentation="A further address, which only followers use, and which [makes writes "
-        "faster](networking.md#the-replication-port). They connect to this port on the broker's "
-        "usual host. Port 0 picks a free port. If it is not set, followers use the gRPC port.",
+        documentation="Listening address of a separate port for replication, which [makes writes "
+        "faster](networking.md#the-replication-port). Followers connect to it at the same host as "
+        "to the broker's gRPC port. Port 0 picks a free port. If it is not set, followers use the "
+        "gRPC port.",
     ),
     BrokerSetting(
         key="http.listen",
@@ -250,7 +253,8 @@ _OWN_ROWS: Final = (
         kind=Text(),
         default="",
         documentation="Comma-separated `HOST:PORT` addresses that `/metrics/targets` lists for "
-        "Prometheus's HTTP service discovery. A [server](servers.md#monitoring) lists its brokers.",
+        "Prometheus's HTTP service discovery. `ottla server` sets it to [the brokers of each "
+        "server](servers.md#monitoring).",
     ),
     BrokerSetting(
         key="http.console.hosts",
@@ -351,8 +355,9 @@ _OWN_ROWS: Final = (
         kind=Number(minimum=1, maximum=1_000, unit="windows"),
         default="11",
         documentation="Number of windows over which a client's byte rate is measured for quotas. "
-        "An idle client may burst by the quota of all windows but one. A client over its quota is "
-        "throttled for at most the length of all windows.",
+        "A client that has been idle may send a burst as large as its quota for all windows "
+        "except one. A client that exceeds its quota is delayed by at most the total length of "
+        "the windows.",
     ),
     BrokerSetting(
         key="quota.window.size.seconds",
@@ -530,8 +535,9 @@ _OWN_ROWS: Final = (
         kind=Number(minimum=0, maximum=INT32_MAX, unit="ms"),
         default="21600000",
         deletes=Deletes(least_with=str(INT32_MAX), since=7),
-        documentation="If the clocks of all brokers jump ahead by more than a day, data expires "
-        "for this long as if they had not, so that a wrong clock can be corrected.",
+        documentation="If the clocks of all brokers jump ahead by more than a day, data keeps "
+        "expiring as if there had been no jump. That lasts for this long, which gives you time to "
+        "correct the clocks.",
     ),
     BrokerSetting(
         key="log.verification.interval.ms",

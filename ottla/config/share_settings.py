@@ -208,16 +208,17 @@ SHARE_GROUP_ONLY_ROWS: Final = (
         KEEP_UNFINISHED,
         Flag(),
         "false",
-        "If true, retention deletes no record of the topic that has the group's name until the "
-        "group has finished it, regardless of retention.ms and retention.bytes. New queues have "
-        "it. Enabling it requires CREATE or ALTER_CONFIGS on that topic.",
+        "If true, a record is kept until the group has finished it, regardless of retention.ms and "
+        "retention.bytes. This applies only to the topic that has the same name as the group. New "
+        "queues set it to true. Enabling it requires CREATE or ALTER_CONFIGS on that topic.",
     ),
     _row(
         DEAD_LETTER_TOPIC,
         _DeadLetterTopic(),
         "",
-        "The topic for records that a share group rejected or that used up their attempts. The "
-        f"topic must have {DEAD_LETTERS_ALLOWED.key}=true. Setting it requires WRITE on the topic.",
+        "The topic that receives the group's dead letters, which are the records that a member has "
+        "rejected or that have used up their delivery attempts. The topic must have "
+        f"{DEAD_LETTERS_ALLOWED.key}=true. Setting it requires WRITE on the topic.",
     ),
     _row(
         "errors.deadletterqueue.copy.record.enable",

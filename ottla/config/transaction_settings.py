@@ -57,9 +57,9 @@ TRANSACTION_ROWS: Final = (
         kind=Number(minimum=1, maximum=REPLICATION_FACTOR_MAX, unit="replicas"),
         default="2",
         documentation="`min.insync.replicas` of `__transaction_state` and `__scheduled_records`. "
-        "If such a topic is created with fewer replicas than configured, the value is lowered so "
-        "that one replica may be down. It rises again with the replicas, up to the brokers' "
-        "`min.insync.replicas`.",
+        "If the cluster is too small to give such a topic all its replicas, the topic gets a "
+        "lower value, so that it still accepts writes while one replica is down. As the topic "
+        "gains replicas, its value rises again, up to the brokers' `min.insync.replicas`.",
     ),
     BrokerSetting(
         key="transaction.state.log.segment.bytes",
