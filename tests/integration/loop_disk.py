@@ -113,6 +113,11 @@ class LoopDisk:
     def restore_power(self) -> None:
         """Mount the disk again, as a machine does when it boots."""
         self.unmount()
+        # While another namespace has a copy of the mount, mounting returns the dead file system.
+        wait_until(
+            lambda: not subprocess.check_output(["losetup", "--associated", self._image]),
+            f"another mount namespace, created during this test, keeps {self.directory} mounted",
+        )
         self._mount()
 
     def unmount(self) -> None:
