@@ -10,7 +10,7 @@ from ottla.cli.deployment import checks, waiting
 from ottla.cli.deployment.files import PUBLIC, write_file
 from ottla.cli.deployment.layout import Installation, Layout, broker_settings
 from ottla.cli.deployment.machine import Machine
-from ottla.cli.deployment.trial import TRIAL_VARIABLE
+from ottla.cli.deployment.trial import TRIAL_VARIABLE, WITHOUT_UNIT
 from ottla.cli.deployment.unit import unit_text
 from ottla.cli.failure import CommandError
 from ottla.cli.server.child_output import ChildOutput
@@ -20,10 +20,11 @@ from ottla.cli.server.supervisor import Child, Supervisor
 
 def run_server(layout: Layout) -> int:
     """Run this server's brokers until stopped, or only try that; return the exit status."""
-    if os.environ.pop(TRIAL_VARIABLE, None):
+    if trial := os.environ.pop(TRIAL_VARIABLE, None):
         from ottla.cli.deployment import start_checks  # noqa: PLC0415 -- imports the broker
 
-        start_checks.check_can_start(layout, Machine(layout).now_ms())
+        now_ms = Machine(layout).now_ms()
+        start_checks.check_can_start(layout, now_ms, with_files=trial != WITHOUT_UNIT)
         return 0
     installation = _installed(layout)
     checks.check_has_data(installation, layout)

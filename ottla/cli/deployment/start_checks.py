@@ -33,10 +33,11 @@ from ottla.security.identity import BROKER_NAME_PREFIX
 from ottla.storage.directory.checkpoints import read_meta_properties
 
 
-def check_can_start(layout: Layout, now_ms: int) -> None:
+def check_can_start(layout: Layout, now_ms: int, *, with_files: bool = True) -> None:
     """Raise :exc:`CommandError` or :exc:`OttlaError` if a broker would not start.
 
     Before the first installation, only the program and the user's own settings exist.
+    ``with_files`` includes the files that the brokers have created in their directories.
     """
     _check_program()
     for path in (layout.configuration, layout.settings, layout.installation):
@@ -53,7 +54,8 @@ def check_can_start(layout: Layout, now_ms: int) -> None:
     for broker_id, settings in zip(installation.broker_ids, all_settings, strict=True):
         _check_settings(settings, layout)
         _check_certificate(f"{BROKER_NAME_PREFIX}{broker_id}", layout, now_ms)
-        _check_directory(layout.directory(broker_id), layout)
+        if with_files:
+            _check_directory(layout.directory(broker_id), layout)
 
 
 def _check_program() -> None:
@@ -104,7 +106,7 @@ def _check_readable(path: Path) -> None:
 def _check_resolves(name: str) -> None:
     try:
         socket.getaddrinfo(name, None)
-    except OSError:
+    except (OSError, UnicodeError):
         raise CommandError(
             f"{name} does not resolve for the user {USER}; add it to DNS or /etc/hosts, and make "
             "/etc/hosts and /etc/resolv.conf readable for all users"

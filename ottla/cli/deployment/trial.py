@@ -25,6 +25,9 @@ from ottla.cli.deployment.layout import UNIT, USER, Layout
 from ottla.cli.deployment.unit import service_command
 
 TRIAL_VARIABLE: Final = "OTTLA_SERVER_TRIAL"
+WITHOUT_UNIT: Final = "without-unit"
+"""The variable's value in a trial that can only assume which user runs the brokers."""
+
 TRIAL_UNIT: Final = "ottla-trial.service"
 TRIAL_TIMEOUT_S: Final = 120
 """A trial takes a second or two, and longer with very many files or on an overloaded server."""
@@ -77,8 +80,12 @@ def try_unit(layout: Layout, user: int, group: int) -> str | None:
 
 def try_program(layout: Layout, user: int, group: int) -> str | None:
     """Return why the service's user could not run the service; ``None`` if it could."""
-    variables = {"PATH": _SEARCH_PATH, **service_variables(layout), TRIAL_VARIABLE: "1"}
-    account = {"user": user, "group": group, "extra_groups": os.getgrouplist(USER, group)}
+    variables = {"PATH": _SEARCH_PATH, **service_variables(layout), TRIAL_VARIABLE: WITHOUT_UNIT}
+    account: dict[str, Any] = {
+        "user": user,
+        "group": group,
+        "extra_groups": os.getgrouplist(USER, group),
+    }
     has_passed, output = _call(
         *service_command(),
         f"--root={layout.root}",

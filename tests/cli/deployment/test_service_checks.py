@@ -7,8 +7,13 @@ import pytest
 from ottla.cli.deployment import checks
 from ottla.cli.deployment.layout import Layout
 from ottla.cli.deployment.own_cluster import profile_of_root
-from ottla.cli.deployment.running import restart_server
-from ottla.cli.deployment.trial import service_variables, trial_unit_text
+from ottla.cli.deployment.running import restart_server, run_server
+from ottla.cli.deployment.trial import (
+    TRIAL_VARIABLE,
+    WITHOUT_UNIT,
+    service_variables,
+    trial_unit_text,
+)
 from ottla.cli.failure import CommandError
 from ottla.cli.main import run
 from ottla.model.replacing import replace
@@ -96,6 +101,16 @@ def test_addresses_that_cannot_work_are_reported(tmp_path, own, listen, message)
         server.install("--new")
 
     assert not server.layout.installation.exists()
+
+
+def test_trial_without_a_unit_does_not_judge_what_brokers_have_written(server, monkeypatch):
+    (server.layout.directory(100) / "unusable").symlink_to("nowhere")
+
+    monkeypatch.setenv(TRIAL_VARIABLE, WITHOUT_UNIT)
+    assert run_server(server.layout) == 0
+    monkeypatch.setenv(TRIAL_VARIABLE, "1")
+    with pytest.raises(CommandError, match="cannot write to"):
+        run_server(server.layout)
 
 
 def test_brokers_may_listen_only_on_the_address_of_their_name(server):
