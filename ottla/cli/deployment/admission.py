@@ -20,8 +20,11 @@ from ottla.cli.deployment.layout import GRPC_PORT, Installation, Layout, first_a
 from ottla.cli.deployment.lineage import check_may_install, is_same_plan
 from ottla.cli.deployment.plan import authority_prefix
 from ottla.client.admin.admin import Admin
+from ottla.client.errors import BrokerUnavailableError, NoResponseError
 from ottla.config.addresses import Address
+from ottla.model.administration import BrokerDescription
 from ottla.model.errors import OttlaError, PolicyViolationError
+from ottla.model.ids import NO_BROKER
 from ottla.security.certificates import expiry_ms
 from ottla.security.identity import INSTALLER
 
@@ -37,6 +40,18 @@ def installer_admin(cluster: Cluster, authorities: Path, credential: Path) -> Ad
         client_id=CLIENT_ID,
         profile="",
     )
+
+
+async def describe_controller(admin: Admin) -> BrokerDescription | None:
+    """Return the broker that is the controller now; ``None`` if there is none within reach.
+
+    The cluster's metadata cannot tell, because it keeps naming the last one that was elected.
+    """
+    leader_id = (await admin.describe_quorum()).leader_id
+    if leader_id != NO_BROKER:
+        with suppress(BrokerUnavailableError, NoResponseError):
+            return await admin.describe_broker(leader_id, with_partitions=False)
+    return None
 
 
 def admit_founder(join: JoinFile, installed: Installation | None, now_ms: int) -> None:

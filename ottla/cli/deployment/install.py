@@ -26,7 +26,12 @@ from msgspec import UNSET
 
 from ottla.cli.client_loop import run_client
 from ottla.cli.deployment import backup_service, checks
-from ottla.cli.deployment.admission import admit_founder, admit_plan, installer_admin
+from ottla.cli.deployment.admission import (
+    admit_founder,
+    admit_plan,
+    describe_controller,
+    installer_admin,
+)
 from ottla.cli.deployment.backup_plan import BACKUP_USER
 from ottla.cli.deployment.converge import agree_on_plan, converge, readmit
 from ottla.cli.deployment.files import FOR_GROUP, PRIVATE, PUBLIC, write_file
@@ -59,7 +64,7 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.backup_reports import forget_reports
 from ottla.config.addresses import Address
 from ottla.model.errors import InvalidConfigError
-from ottla.model.ids import NO_BROKER, BrokerId
+from ottla.model.ids import BrokerId
 from ottla.model.server_plan import IDS_PER_SERVER, server_number
 from ottla.model.wording import counted
 from ottla.runtime.posix import PosixFileSystem
@@ -279,10 +284,10 @@ class _Installer:
         join, name = self._join, self._join.server_name
         self._check_reaches_a_peer()
         cluster = self._with_admin(lambda admin: admin.describe_cluster())
-        if cluster.controller_id == NO_BROKER:
+        if (peer := self._with_admin(describe_controller)) is None:
             raise CommandError(
-                f"{join.cluster.name} has no controller, so {name} cannot join; start the other "
-                f"servers. {_ALL_LOST}"
+                f"{name} reaches no controller of {join.cluster.name}, so it cannot join; start "
+                f"the other servers, and open their ports. {_ALL_LOST}"
             )
         own = [b for b in cluster.brokers if server_number(b.broker_id) == join.server.number]
         lost = [each for each in own if each.broker_id not in self._with_data]
@@ -301,9 +306,6 @@ class _Installer:
         self._was_member = bool(lost)
         known = [*self._with_data, *(each.broker_id for each in lost)]
         self._installation = _installation(join, self._machine, known)
-        peer = self._with_admin(
-            lambda admin: admin.describe_broker(cluster.controller_id, with_partitions=False)
-        )
         if peer.machine is not None:
             host = next(b.address.host for b in cluster.brokers if b.broker_id == peer.broker_id)
             checks.check_clock_of_peer(name, host, self._machine.now_ms() - peer.machine.now_ms)
@@ -358,7 +360,8 @@ class _Installer:
         wait_until(
             self._why_not_reloaded,
             RELOADED_WITHIN_S,
-            "look for tls.certificates_rejected in 'journalctl -u ottla-server'",
+            "look for tls.certificates_rejected in 'journalctl -u ottla-server', fix its cause, "
+            "and repeat this command",
         )
         # Withdrawing a CA closes the connections that it vouched for, also between brokers.
         trusted = self._installed.cluster.authorities if self._installed else ""
