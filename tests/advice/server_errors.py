@@ -31,6 +31,12 @@ class ErrorSite(NamedTuple):
     lines: range
     text: str
     """``FILE:FUNCTION``, the fixed parts of the message, and a dollar sign for the end."""
+    parts: tuple[str, ...]
+    """The fixed parts alone."""
+
+
+class PrintedError(click.ClickException):
+    """An error that another process has printed, so only its words show where it was raised."""
 
 
 @cache
@@ -46,10 +52,11 @@ def error_sites():
     for file, function in functions:
         for node in ast.walk(function):
             if function.name not in helpers and _is_error(node, helpers):
-                texts = (each.value for each in ast.walk(node) if isinstance(each, ast.Constant))
+                texts = [each.value for each in ast.walk(node) if isinstance(each, ast.Constant)]
                 text = f"{file.name}:{function.name} {''.join(map(str, texts))}$"
+                parts = tuple(each for each in texts if isinstance(each, str))
                 lines = range(node.lineno, node.end_lineno + 1)
-                sites[file, node.lineno] = ErrorSite(str(file), lines, text)
+                sites[file, node.lineno] = ErrorSite(str(file), lines, text, parts)
     return [*sites.values()]
 
 
@@ -139,10 +146,15 @@ class Operator:
         with pytest.raises(click.ClickException) as caught:
             yield
         self.message = caught.value.format_message()
-        frames = traceback.walk_tb(caught.value.__traceback__)
-        is_there = (f.f_code.co_filename == site.file and n in site.lines for f, n in frames)
-        assert any(is_there), f"another error came first: {self.message}"
+        assert _comes_from(caught.value, site), f"another error came first: {self.message}"
         assert advice in self.message
+
+    @contextmanager
+    def without_waiting(self, limit):
+        """Let a wait of minutes or hours, given as ``MODULE.CONSTANT``, run out at once."""
+        with self._monkeypatch.context() as shortened:
+            shortened.setattr(f"ottla.cli.deployment.{limit}", 0)
+            yield
 
     def arrives(self, *servers, plan="prod"):
         """Check that exactly these servers form the cluster, and that the profile can use it."""
@@ -153,6 +165,13 @@ class Operator:
         brokers = with_admin(lambda admin: admin.describe_cluster()).brokers
         assert {each.address.host for each in brokers} == {each.name for each in servers}
         self.user.run("topic", "create", "arrived")
+
+
+def _comes_from(error, site):
+    if isinstance(error, PrintedError):
+        return all(each in error.message for each in site.parts)
+    frames = traceback.walk_tb(error.__traceback__)
+    return any(f.f_code.co_filename == site.file and n in site.lines for f, n in frames)
 
 
 def _is_in_sync(server):

@@ -81,7 +81,7 @@ def test_unreachable_advertised_address_is_replaced(user, tmp_path):
     with BrokerProcess(subcommand=("broker",), arguments=wrong, data_directory=tmp_path) as broker:
         user.connect_to(broker.grpc_address)
         with user.resolving(
-            "health/machine_checks.py:check_addresses", "broker --set", "cannot reach"
+            "health/machine_checks.py:_remedy_for", "broker --set", "cannot reach"
         ) as advice:
             *command, setting = advice.arguments()
             broker.stop()

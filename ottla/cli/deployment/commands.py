@@ -218,7 +218,10 @@ def install(*, new: bool, replace: bool, prints: bool) -> None:
     """
     require_unix("server install")
     if new and replace:
-        raise click.UsageError("--new and --replace exclude each other")
+        raise click.UsageError(
+            "--new and --replace exclude each other; use --new only to create the cluster, and "
+            "--replace only if this server has lost its data"
+        )
     from ottla.cli.deployment import install as installing  # noqa: PLC0415 -- needs Unix
     from ottla.cli.deployment.machine import Machine  # noqa: PLC0415
 

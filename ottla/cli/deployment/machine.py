@@ -12,7 +12,6 @@ import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 from typing import Final, NamedTuple
 
 from ottla.cli.deployment import trial
@@ -52,7 +51,7 @@ class Machine:
         """Raise :exc:`CommandError` unless this process can install and start the unit."""
         if os.geteuid() != 0:
             raise CommandError("this command must run as root; repeat it with sudo")
-        if not Path("/run/systemd/system").is_dir():
+        if not (self.layout.root / "run/systemd/system").is_dir():
             raise CommandError(
                 "systemd is not running on this machine; use a server that has it, or follow "
                 "docs/operations.md for other service managers"

@@ -48,6 +48,9 @@ class LocalServer(Machine):
         self.clock_ahead_ms = 0
         self.sync_ms = 1.0
         self.unknown_names = set()
+        self.hosts, self.further_addresses = {}, set()
+        self.before_start = None
+        """Is called after all checks, like another program that changes this server's files."""
         self._prepare()
 
     def install(self, *flags, join=None):
@@ -85,10 +88,10 @@ class LocalServer(Machine):
         return self.fitting
 
     def addresses_of(self, name):
-        return [] if name in self.unknown_names else [name]
+        return [] if name in self.unknown_names else self.hosts.get(name, [name])
 
     def has_address(self, address):
-        return address == self.name
+        return address in {self.name, *self.further_addresses}
 
     def sync_time_ms(self):
         return self.sync_ms
@@ -115,6 +118,8 @@ class LocalServer(Machine):
         return self.process is not None and self.process.poll() is None
 
     def start(self):
+        if self.before_start is not None:
+            self.before_start()
         if not self.is_running():
             self.starts += 1
             with (self.root / "log").open("ab") as log:
