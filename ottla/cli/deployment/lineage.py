@@ -12,6 +12,7 @@ There are three exceptions:
 * Plans of 0.6.0 list no revisions. They give way to any plan whose list begins after them.
 * A plan that reached a server while the cluster was unavailable gives way if the cluster has
   recorded one from which it does not descend, because no other server will ever accept it.
+  It does not give way to a plan that trusts a CA which it has withdrawn.
 """
 
 from __future__ import annotations
@@ -64,7 +65,7 @@ def check_may_install(
     if recorded is not None:
         _check_against_cluster(wanted, recorded)
     if witnessed is not None:
-        _check_knows_all_servers(wanted.cluster, witnessed.hosts)
+        _check_knows_all_servers(wanted, witnessed.hosts)
 
 
 def to_record(wanted: Revision, name: str) -> ServerPlan:
@@ -124,15 +125,21 @@ def _check_against_server(
                 f"the plan was recovered from a server that missed a change, which {name} has; "
                 f"instead, {_recovery(wanted.cluster, name)}"
             )
-    elif recorded is None or _replaces(installed, recorded):
+    elif recorded is None or _replaces(installed, recorded) or _has_withdrawn_ca(wanted, installed):
         raise _outdated(wanted, revision, name)
+
+
+def _has_withdrawn_ca(wanted: Revision, installed: Installation) -> bool:
+    """Return whether a plan trusts a CA that the server has withdrawn; the oldest is the first."""
+    oldest, _, _ = installed.cluster.authorities.partition("-----END")
+    return wanted.cluster.authorities.find(oldest) > 0
 
 
 def _is_better_informed(installed: Installation, recovered: Revision) -> bool:
     """Return whether a recovered plan lacks a change that the installed one has."""
     theirs, ours = recovered.cluster, installed.cluster
-    if theirs.authorities.find(ours.authorities) > 0:
-        return True  # It trusts a CA that this server has withdrawn.
+    if _has_withdrawn_ca(recovered, installed):
+        return True
     earlier = [each for each in _revisions(recovered) if each < recovered.ancestry.recovered_ms]
     if not earlier or not _descends(installed, earlier[-1], has_ancestors=False):
         return False
@@ -155,16 +162,20 @@ def _check_against_cluster(wanted: Revision, recorded: ServerPlan) -> None:
             )
 
 
-def _check_knows_all_servers(cluster: Cluster, hosts: Mapping[int, str]) -> None:
+def _check_knows_all_servers(wanted: Revision, hosts: Mapping[int, str]) -> None:
     """Two copies of a plan may even have given one number to different servers."""
+    cluster = wanted.cluster
     names = {each.number: each.name for each in cluster.servers + cluster.removed}
     for broker_id, host in hosts.items():
         number = server_number(broker_id)
         is_other = broker_id % IDS_PER_SERVER == 0 and names.get(number, host) != host
         if is_other or number > cluster.last_number:
+            # If two copies were both installed somewhere, neither server has the whole plan.
+            can_add = wanted.ancestry.recovered_ms and number == cluster.last_number + 1
+            merge = f"\nIf a server rejects that one too, add {host} to this plan instead"
             raise CommandError(
                 f"the cluster has the server {host}, which this join file does not know; "
-                f"{_ways_to_the_plan(cluster, host)}"
+                f"{_ways_to_the_plan(cluster, host)}{merge if can_add else ''}"
             )
 
 

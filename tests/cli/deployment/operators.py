@@ -270,7 +270,7 @@ class Site:
             except CommandError as error:
                 errors.append(error.message)
                 self.actions.append(error.message)
-                self.do_as_told(error.message, has_copied=len(errors) > 1)
+                self.do_as_told(error.message, earlier=errors[:-1])
             else:
                 return
         raise AssertionError("the advice goes in a circle")
@@ -282,12 +282,15 @@ class Site:
             if machine is not None and machine.number in {None, server.number}:
                 assert self.install(plan, server.name)
 
-    def do_as_told(self, message, *, has_copied):
+    def do_as_told(self, message, *, earlier):
         plan = self.workstations[0]
         source = re.search(r"ssh (\w+) cat", message)
         removed = re.match(r"(\w+) was removed from", message)
-        if "copy ~/.config" in message and not has_copied:
+        missing = re.search(r"add (\w+) to this plan", message)
+        if "copy ~/.config" in message and not earlier:
             self.save(0, self.workstations[1])
+        elif missing and message in earlier:
+            self.save(0, plans.with_servers(plan, added=[missing[1]], removed=()))
         elif removed or (down := re.search(r"while (\w+)", message)):
             name = (removed or down)[1]
             if removed:
@@ -302,7 +305,7 @@ class Site:
 
     def replace_server(self, plan, name):
         """Remove a server, empty its machine, and add that as a new server."""
-        spare = f"spare-{next(self.incarnations)}"
+        spare = f"spare{next(self.incarnations)}"
         self.machines[spare] = Machine()
         self.save(0, plans.with_servers(plan, added=[spare], removed=[name]))
 

@@ -67,6 +67,15 @@ def test_plan_that_the_cluster_never_accepted_gives_way_on_its_server():
     assert not is_accepted(recorded, installed=stray, recorded=FIRST)
 
 
+def test_ca_that_was_withdrawn_while_the_cluster_was_unavailable_does_not_return():
+    shared = revised(plans.in_round(FIRST, plans.TRUSTING, now_ms=NOW_MS), 1)
+    switched = plans.in_round(shared, plans.SWITCHING, now_ms=NOW_MS)
+    stray = revised(plans.in_round(switched, plans.SETTLED, now_ms=NOW_MS), 2)
+    recorded = revised(shared, 3)
+
+    assert not is_accepted(recorded, installed=stray, recorded=recorded)
+
+
 def test_recovery_from_a_server_that_missed_only_a_new_password_is_accepted():
     missed = revised(FIRST, 1)
     latest = revised(replace(missed, password=plans.new_password()), 2)
