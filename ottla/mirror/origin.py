@@ -37,7 +37,8 @@ class Stop(Enum):
         if self is Stop.OLD_FORMAT:
             return (
                 "the source has records in a format from before Kafka 0.11; delete them there, "
-                "then delete the copy so that it is copied again"
+                "then delete the copy so that it is copied again, or copy the topic with "
+                "MirrorMaker (docs/migration.md)"
             )
         first = "raise the source's retention and " if self is Stop.EXPIRED else ""
         return (

@@ -94,7 +94,7 @@ def test_key_of_a_jks_file_is_read(tmp_path):
         ("security.protocol=TLS", "specify one of PLAINTEXT"),
         (
             "security.protocol=SASL_SSL\nsasl.mechanism=OAUTHBEARER",
-            "not support the SASL mechanism",
+            "not support the SASL mechanism .* or copy with MirrorMaker",
         ),
         ("security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.password=hunter2", "lacks a user"),
         ("security.protocol=SSL\nssl.ca.location=/missing", "cannot read /missing"),

@@ -177,7 +177,8 @@ class _Connection:
         if version is None:
             raise MirrorError(
                 f"the source's broker {self._address} lacks version {versions.start} of the "
-                f"request {APIS[key].name}; upgrade it to Kafka 3.0, or copy with MirrorMaker"
+                f"request {APIS[key].name}; upgrade it to Kafka 3.0, or copy with MirrorMaker "
+                "(docs/migration.md)"
             )
         self._correlation_id = (self._correlation_id + 1) % 2**31
         parts = write_request_frame(key, version, self._correlation_id, CLIENT_ID, request)

@@ -131,7 +131,8 @@ def _login(values: Mapping[str, str], path: Path) -> Login:
     if mechanism not in _MECHANISMS:
         raise InvalidConfigError(
             f"the mirror does not support the SASL mechanism {mechanism}; set sasl.mechanism in "
-            f"{path} to one of {', '.join(_MECHANISMS)}, or use a client certificate"
+            f"{path} to one of {', '.join(_MECHANISMS)}, use a client certificate, or copy with "
+            "MirrorMaker (docs/migration.md)"
         )
     jaas = {
         name: _unescaped("".join(value))
