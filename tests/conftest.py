@@ -11,6 +11,7 @@ from collections.abc import Iterator
 import pytest
 from hypothesis import settings
 
+from ottla.client.loop_thread import report_exception
 from ottla.runtime.scheduler import SLICE_S, Scheduler
 from tests.unheard import no_exception_is_lost
 
@@ -59,6 +60,7 @@ def no_collections():
 def _loop_with_counted_time():
     """Return a loop whose turns do not depend on the machine's load: a slice has 32 readings."""
     loop = asyncio.new_event_loop()
+    loop.set_exception_handler(report_exception)  # An earlier test's gRPC calls may end late.
     Scheduler(loop, itertools.count(0, SLICE_S / 32).__next__)
     return loop
 

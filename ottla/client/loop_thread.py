@@ -33,7 +33,7 @@ class LoopThread:
 
     def __init__(self) -> None:
         self._loop = asyncio.new_event_loop()  # here, so that the caller gets its failure
-        self._loop.set_exception_handler(_report)
+        self._loop.set_exception_handler(report_exception)
         self._stopping = asyncio.Event()
         self._thread = threading.Thread(target=self._run, name="ottla-client", daemon=True)
         self._thread.start()
@@ -156,10 +156,10 @@ class _SocketLoopThread(LoopThread):
             threading.Event().wait()  # it cannot end, because `threading` has forgotten it
 
 
-def _report(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+def report_exception(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
     """Report an exception in a callback, unless nothing is lost by it.
 
-    gRPC uses a loop to pass on, late, what was asked for by one that is closed.
+    gRPC uses any running loop to deliver the late results of a loop that is closed, which fails.
     """
     is_of_grpc = "PollerCompletionQueue" in repr(context.get("handle"))
     if not is_of_grpc or not isinstance(context.get("exception"), RuntimeError):

@@ -151,7 +151,7 @@ def test_every_part_of_the_metadata_is_either_restored_or_left_out_on_purpose():
     }
     of_the_source = {
         *("cluster_id", "metadata_offset", "controller_id", "controller_epoch", "brokers"),
-        *("voters", "voter_ids", "move_goals", "archive", "deleted_topics"),
+        *("voters", "voter_ids", "move_goals", "archive", "deleted_topics", "server_plan"),
     }
 
     assert {field.name for field in fields(ClusterImage)} <= restored | of_the_source
