@@ -35,8 +35,8 @@ class Administrator:
     def type_in(self, *commands, **options):
         return self.site.type_in(self.script(*commands), **options).stdout
 
-    def refusal(self, command):
-        done = self.site.type_in(self.script(command), check=False)
+    def refusal(self, command, **variables):
+        done = self.site.type_in(self.script(command), check=False, **variables)
         assert done.returncode == 1, done.stdout
         assert "Traceback" not in done.stdout
         return done.stdout

@@ -23,13 +23,15 @@ HOME = "/var/admin"
 SYSTEM_PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 AS_ADMIN = f"setpriv --reuid=admin --regid=admin --init-groups env -C {HOME} HOME={HOME}".split()
 
-# A private /run keeps the packages' scripts away from the real systemd.
+# A private /run keeps the packages' scripts away from the real systemd. As on a plain Debian, Python
+# lacks venv until the manual's commands install it.
 PACKAGES = """
 cat /etc/resolv.conf > resolv.conf; cp --remove-destination resolv.conf /etc/resolv.conf
 mount -t tmpfs tmpfs /run
 printf '#!/bin/sh\\nexit 101' | install /dev/stdin /usr/sbin/policy-rc.d
-install="apt-get install -y -qq --no-install-recommends openssh-server sudo faketime python3-venv"
+install="apt-get install -y -qq --no-install-recommends openssh-server sudo faketime python3"
 $install || { apt-get update -qq; $install; }
+apt-get purge -y -qq '^python3.*-venv$'
 """
 LOGIN = f"""
 rm -rf /opt/ottla /etc/ottla /var/lib/ottla /usr/local/bin/ottla /etc/ssh/* /etc/sudoers.d/*

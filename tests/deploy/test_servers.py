@@ -16,6 +16,7 @@ from tests.deploy.bucket import KEYS
 from tests.deploy.bucket import UNIT as BACKUP_UNIT
 from tests.deploy.machines import wait_until
 from tests.deploy.scraper import scraping
+from tests.deploy.site import HOME
 
 pytestmark = [
     pytest.mark.deploy,
@@ -26,6 +27,9 @@ pytestmark = [
 
 A, B, C, D, E = (f"{letter}.example" for letter in "abcde")
 UNIT = "ottla-server"
+AS_SECOND = {"HOME": f"{HOME}/second"}
+"""The second administrator has the same SSH key, but a home with its own plan and profile."""
+COPY_PLAN = f"install -D -m 600 {PLAN}/plan.json ~/second/.config/ottla/prod/plan.json"
 
 
 def has_installed(name):
@@ -280,6 +284,14 @@ def test_ca_is_replaced_without_a_restart(admin):
     admin.refusal(listing)
 
 
+def test_second_administrator_needs_only_the_plan(admin):
+    admin.type_in(COPY_PLAN)
+
+    admin.type_in("ottla server plan prod", **AS_SECOND)
+
+    assert "orders" in admin.type_in("ottla --profile prod topic list", **AS_SECOND)
+
+
 def test_lost_profile_is_regained_with_a_new_password(admin):
     old = admin.profile()["password"]
     admin.type_in(f"rm {PLAN}.toml")
@@ -288,6 +300,34 @@ def test_lost_profile_is_regained_with_a_new_password(admin):
 
     assert admin.console(E, "/topics")[0] == 200
     assert admin.console(E, "/topics", old)[0] == 401
+
+
+def test_outdated_plan_of_the_second_administrator_changes_nothing(admin):
+    files = "cat /etc/ottla/*.{json,pem} | sha256sum"
+    before = [each.run(files).stdout for each in admin.site.servers.values()]
+    plan, _ = lines("Renew certificates")
+    admin.type_in(plan, **AS_SECOND)
+
+    for name in admin.site.servers:
+        install = f"ssh {name} sudo ottla server install < {PLAN}/{name}.join"
+        assert f"copy {PLAN}/plan.json from" in admin.refusal(install, **AS_SECOND)
+
+    assert [each.run(files).stdout for each in admin.site.servers.values()] == before
+    admin.refusal("ottla --profile prod topic list", **AS_SECOND)
+    assert admin.console(E, "/topics")[0] == 200
+
+
+def test_second_administrator_changes_the_cluster_with_the_latest_plan(admin):
+    old = certificates(admin)
+    admin.type_in(COPY_PLAN)
+
+    admin.type_in(*lines("Renew certificates"), **AS_SECOND)
+
+    assert set(certificates(admin)).isdisjoint(old)
+    assert "orders" in admin.type_in("ottla --profile prod topic list", **AS_SECOND)
+    assert admin.console(E, "/topics")[0] == 200
+    assert "is older than" in admin.refusal("on_all install")
+    admin.applications.check_progress()
 
 
 def test_lost_workstation_is_regained_from_a_server(admin):

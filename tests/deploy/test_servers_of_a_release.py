@@ -88,6 +88,7 @@ def test_upgrade_restarts_every_broker_cleanly(admin):
 
 def test_plan_of_the_release_leaves_backups_that_were_installed_by_hand(admin):
     server = admin.site.servers[B]
+    server.run("systemctl restart ottla-backup")
     before = server.property("ottla-backup", "MainPID")
 
     admin.type_in(*lines("Restart or upgrade", 1))

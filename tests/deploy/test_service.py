@@ -8,6 +8,7 @@ import re
 
 import pytest
 
+from tests.deploy import pages
 from tests.deploy.administrator import PLAN
 from tests.deploy.machines import ROOT, run, wait_until
 
@@ -173,6 +174,20 @@ def test_journal_has_warnings_under_the_name_ottla(server):
     assert "every broker keeps failing" in warnings
     assert everything.count(" WARNING ") == warnings.count(" WARNING ") > 0
     assert not re.search(r"<\d>", everything)
+
+
+def test_line_for_fstab_gives_the_mount_that_the_unit_waits_for(admin, server):
+    (line,) = pages.blocks("servers.md", "Mount the data disk", "text")
+
+    units = admin.site.workstation.run(
+        'printf %s "$LINE" > /etc/fstab; mkdir units;'
+        "/lib/systemd/system-generators/systemd-fstab-generator units units units; find units",
+        LINE=line,
+    )
+
+    # A server does not boot without a mount that this target requires.
+    assert "units/local-fs.target.wants/var-lib-ottla.mount" in units.stdout.split()
+    assert "After=var-lib-ottla.mount" in server.run(f"cat {UNIT_FILE}").stdout
 
 
 def test_service_starts_when_its_disk_appears_late(server):
