@@ -23,8 +23,8 @@ HOME = "/var/admin"
 SYSTEM_PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 AS_ADMIN = f"setpriv --reuid=admin --regid=admin --init-groups env -C {HOME} HOME={HOME}".split()
 
-# A private /run keeps the packages' scripts away from the real systemd. As on a plain Debian, Python
-# lacks venv until the manual's commands install it.
+# A private /run keeps the packages' scripts away from the real systemd. As on a plain Debian,
+# Python lacks venv until the manual's commands install it.
 PACKAGES = """
 cat /etc/resolv.conf > resolv.conf; cp --remove-destination resolv.conf /etc/resolv.conf
 mount -t tmpfs tmpfs /run

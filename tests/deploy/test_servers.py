@@ -152,8 +152,8 @@ def test_uninstalling_leaves_nothing_but_the_mount_point(admin):
     server = admin.site.servers.pop(D)
     left = server.run(
         "find /etc /opt /usr/bin /usr/local/bin /var/lib -path '*ottla*';"
-        "grep -h ottla /etc/passwd /etc/group || systemctl list-units --all | grep ottla",
-        check=False,
+        "grep -h ottla /etc/passwd /etc/group || true;"
+        "systemctl list-units --all --no-legend 'ottla*'"
     )
     server.kill()
     assert left.stdout.split() == ["/var/lib/ottla"]
