@@ -336,7 +336,12 @@ class _Installer:
         checks.check_service(self._machine, f"{installation.server_name} is not installed")
         was_running = self._machine.is_running()
         self._machine.start()
-        if was_running and not have_run:
+        if not was_running or have_run:
+            return
+        if self._mode is Mode.REPLACE:
+            # The cluster cannot be in sync before the lost brokers are back, so waiting is futile.
+            self._machine.restart()
+        else:
             restart(installation, self._machine)
 
     def _awaits_other_servers(self) -> bool:

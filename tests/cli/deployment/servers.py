@@ -51,6 +51,8 @@ class LocalServer(Machine):
         self.hosts, self.further_addresses = {}, set()
         self.before_start = None
         """Is called after all checks, like another program that changes this server's files."""
+        self.during_trial = None
+        """Is called while the unit is tried, which takes long enough for systemd to act."""
         self._prepare()
 
     def install(self, *flags, join=None):
@@ -100,13 +102,19 @@ class LocalServer(Machine):
         return Account(os.geteuid(), os.getegid())
 
     def why_cannot_start(self):
+        if self.during_trial is not None:
+            self.during_trial()
+        return self._why_checks_fail()
+
+    def why_cannot_run_program(self):
+        return self._why_checks_fail()
+
+    def _why_checks_fail(self):
         try:
             check_can_start(self.layout, self.now_ms())
         except CommandError as error:
             return error.message
         return None
-
-    why_cannot_run_program = why_cannot_start
 
     def last_lines(self):
         return "\n".join(self.log.splitlines()[-10:])
