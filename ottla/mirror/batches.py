@@ -28,12 +28,14 @@ class Continuation(Struct, frozen=True):
     end: int
     is_thinned: bool
     """Whether compaction has removed some of these offsets at the source."""
+    deleted_end: int
+    """The batches before this offset are empty, and stand for what the source has deleted."""
 
 
 def continuation(fetched: Fetched, *, copied_end: int, offset: int) -> Continuation | Stop:
     """Continue a copy with what was fetched at ``offset``.
 
-    That is the copy's end, except that an empty copy begins at the source's start.
+    That is the copy's end, or the source's start if that is later.
 
     Raises:
         CorruptMessageError: a batch is damaged.
@@ -65,7 +67,12 @@ def continuation(fetched: Fetched, *, copied_end: int, offset: int) -> Continuat
             kept.append(_checked_without_producer(batch))
     if end == offset < fetched.bounds.end:
         end = copied_end  # The source's start may lie within a batch that is yet to come.
-    return Continuation(list(contiguous(kept, range(copied_end, end))), end, is_thinned)
+    deleted_end = min(offset, kept[0].header.base_offset if kept else end)
+    batches = [
+        *contiguous((), range(copied_end, deleted_end)),
+        *contiguous(kept, range(deleted_end, end)),
+    ]
+    return Continuation(batches, end, is_thinned, deleted_end)
 
 
 def _whole_batches(view: memoryview) -> Iterator[RecordBatch | None]:

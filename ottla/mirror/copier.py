@@ -4,6 +4,10 @@ A *lane* fetches some partitions of one leader, and queues what it gets as reque
 again while those are being appended, until more than one response's worth of them waits. The lanes
 share :data:`FETCH_BYTES_TOTAL`, so memory depends on neither the backlog nor the partitions.
 
+If the source has deleted records beyond the copy's end, empty batches fill those offsets. The
+copy's start is then moved past them *before* any later record is appended, so that no consumer
+passes from the old records to the new ones without a report of what it has missed.
+
 The copier recovers from nothing. After any failure it drops the partition's :class:`Cursor` with
 all that is queued, and :mod:`ottla.mirror.following` starts a new one at the copy's end.
 """
@@ -13,7 +17,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections import defaultdict, deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 from uuid import UUID
 
@@ -23,9 +27,10 @@ from ottla.mirror.batches import continuation
 from ottla.mirror.origin import Stop
 from ottla.mirror.source import Bounds, Fetched, Place, Source
 from ottla.mirror.target import Append, Target, append_of
-from ottla.model.errors import OttlaError, Result
+from ottla.model.errors import OttlaError, PolicyViolationError, Result
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import KIB, MIB
+from ottla.record.batch import RecordBatch
 
 FETCH_BYTES_TOTAL: Final = 12 * MIB
 """Of one response per lane. With the queued requests, about five times this is in memory."""
@@ -55,6 +60,11 @@ class Cursor:
         self.copied_end = copied_end
         self.offset = max(copied_end, bounds.start)
         """Of the next fetch."""
+        self.was_empty: Final = copied_end == 0
+        self.is_overtaken = bounds.start >= max(1, copied_end)
+        """Whether the source has none of the copy's offsets, and the gap is yet to be queued."""
+        self.new_start = 0
+        """If not 0, nothing is appended from this offset on until the copy starts there."""
         self.complete_ms = 0
         """When the last fetch was sent that reached the source's stable end."""
         self.thinned_ms = 0
@@ -67,8 +77,15 @@ class Cursor:
 
     @property
     def lag(self) -> int:
-        """Offsets that could be copied, and are not yet."""
-        return max(0, self.bounds.stable_end - max(self.copied_end, self.bounds.start))
+        """Offsets that the source has and the copy lacks, also those behind an open transaction."""
+        return max(0, self.bounds.end - max(self.copied_end, self.bounds.start))
+
+    def add(self, batches: Sequence[RecordBatch]) -> None:
+        """Queue the requests that append some batches."""
+        for run in runs(batches):
+            append = append_of(self.place.partition, self.copy_id, run, source_end=self.bounds.end)
+            self.queue.append((append, run[-1].header.next_offset))
+            self.queued_bytes += len(append.body)
 
 
 class _Lane:
@@ -178,7 +195,7 @@ class Copier:
 
     def _queue(self, cursor: Cursor, fetched: Fetched) -> None:
         cursor.bounds = fetched.bounds
-        # If the two differ, the copy is empty, and may still have to advance to the source's start.
+        # If the two differ, the copy still has to advance to the source's start.
         if not fetched.content and cursor.queued_end == cursor.offset:
             return
         try:
@@ -189,16 +206,17 @@ class Copier:
         if isinstance(found, Stop):
             self._fail(cursor, found)
             return
-        # An empty copy has no old values that a removed tombstone should have deleted.
-        if found.is_thinned and cursor.queued_end:
+        # An empty or emptied copy has no old values that a removed tombstone should have deleted.
+        if found.is_thinned and cursor.queued_end and not cursor.is_overtaken:
             cursor.thinned_ms = self._wall_ms()
         cursor.queued_end, cursor.offset = found.end, max(found.end, cursor.offset)
-        for run in runs(found.batches):
-            append = append_of(
-                cursor.place.partition, cursor.copy_id, run, source_end=fetched.bounds.stable_end
-            )
-            cursor.queue.append((append, run[-1].header.next_offset))
-            cursor.queued_bytes += len(append.body)
+        batches = found.batches
+        if cursor.is_overtaken and batches:
+            cursor.is_overtaken, cursor.new_start = False, found.deleted_end
+            count = sum(each.header.base_offset < found.deleted_end for each in batches)
+            cursor.add(batches[:count])
+            batches = batches[count:]
+        cursor.add(batches)
         if cursor.queue and cursor.writer is None:
             cursor.writer = self._tasks.create_task(self._write(cursor))
 
@@ -206,7 +224,9 @@ class Copier:
 
     async def _write(self, cursor: Cursor) -> None:
         async def take() -> tuple[Append, int] | None:
-            return cursor.queue.popleft() if cursor.queue else None
+            if not cursor.queue or 0 < cursor.new_start < cursor.queue[0][1]:
+                return None
+            return cursor.queue.popleft()
 
         async def send(queued: tuple[Append, int]) -> None:
             append, end = queued
@@ -221,6 +241,16 @@ class Copier:
         try:
             while cursor.queue:
                 await send_in_order(take, send)
+                if 0 < cursor.new_start <= cursor.copied_end:
+                    await self._move_start(cursor)
         except OttlaError as error:
             self._fail(cursor, error)
         cursor.writer = None
+
+    async def _move_start(self, cursor: Cursor) -> None:
+        try:
+            await self._target.admin.delete_records({cursor.place.partition: cursor.new_start})
+        except PolicyViolationError:  # Brokers of 0.6.0 do not move the start of a compacted copy.
+            if not cursor.was_empty:
+                raise
+        cursor.new_start = 0

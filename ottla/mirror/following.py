@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import Final
 
 from ottla.mirror.copier import Copier, Cursor
@@ -19,8 +20,9 @@ from ottla.mirror.settings import CopySettings, settings_of_copy
 from ottla.mirror.source import Place, Source, SourceCluster, SourceTopic
 from ottla.mirror.status import MISSED_TOMBSTONES, MISSING_AT_SOURCE, why_not_written
 from ottla.mirror.target import UNKNOWN_OFFSET, Copy, Target, append_of
-from ottla.model.errors import OttlaError, TopicAlreadyExistsError
+from ottla.model.errors import OttlaError, PolicyViolationError, TopicAlreadyExistsError
 from ottla.model.ids import TopicPartition
+from ottla.model.limits import RESTORED_OFFSETS_PER_REQUEST_MAX
 from ottla.model.replacing import replace
 from ottla.model.wording import named
 from ottla.runtime.bounded_map import for_each
@@ -37,6 +39,12 @@ COMPLETE_SAVE_MIN_MS: Final = 60_000
 
 _SAVES_PER_TOMBSTONE: Final = 8
 
+DELETED_UNCOPIED: Final = (
+    "the source deleted records before they were copied, so the copy now starts where the source "
+    "does; that is normal for the repartition topics of Kafka Streams, and otherwise raise the "
+    "source's retention"
+)
+
 
 class Followed:
     """A copy of one of the source's topics."""
@@ -52,7 +60,7 @@ class Followed:
         self.starts: dict[int, int] = {}
         """By partition, the log start that this mirror has set."""
         self.source_ends: dict[int, int] = {}
-        """By partition, the last stable offset that was last seen."""
+        """By partition, the high watermark that was last seen."""
         self.problems: dict[int, str] = {}
         """By partition, why it has no cursor at the moment."""
 
@@ -71,7 +79,7 @@ class Followed:
         the cursor, more than ``delete.retention.ms`` after the copy was last complete.
         """
         number, origin = cursor.place.partition.partition, self.copy.origin
-        self.source_ends[number] = cursor.bounds.stable_end
+        self.source_ends[number] = cursor.bounds.end
         complete_ms = self.complete_ms.get(number, origin.complete_ms)
         lasts_ms = self._tombstone_ms
         if lasts_ms is not None and cursor.thinned_ms - complete_ms > lasts_ms:
@@ -265,6 +273,10 @@ class Follower:
             if topic.saved.epoch_of(number) == cursor.place.leader_epoch:
                 topic.problems.pop(number, None)
                 saved.append(cursor)
+                # A first copying that has filled only part of a large gap has missed nothing.
+                end = cursor.copied_end
+                if end < cursor.bounds.start and end % RESTORED_OFFSETS_PER_REQUEST_MAX:
+                    self._warn(f"{name}: {DELETED_UNCOPIED}")
         self.copier.start(saved)
 
     async def _checked_cursors(self, places: Sequence[Place]) -> list[Cursor]:
@@ -301,7 +313,7 @@ class Follower:
                 self._note_problem([place.partition], epoch_end)
             elif stop := stop_at(end, bounds, epoch_end):
                 stops[number] = stop
-                self.topics[name].source_ends[number] = bounds.stable_end
+                self.topics[name].source_ends[number] = bounds.end
             else:
                 new_epochs[number] = place.leader_epoch
                 cursors.append(Cursor(place, self.topics[name].copy.topic_id, end, bounds))
@@ -341,7 +353,7 @@ class Follower:
             partition,
             topic.copy.topic_id,
             (),
-            source_end=source_end if cursor is None else cursor.bounds.stable_end,
+            source_end=source_end if cursor is None else cursor.bounds.end,
             problem=topic.problem_of(partition.partition) if cursor is None else "",
         )
         copied_end = 0 if cursor is None else cursor.copied_end
@@ -359,11 +371,16 @@ class Follower:
 
     async def move_starts(self) -> None:
         """Delete the records that the source has deleted."""
+        await self._move_starts(deletes=True)
+        with suppress(PolicyViolationError):  # from brokers of 0.6.0
+            await self._move_starts(deletes=False)
+
+    async def _move_starts(self, *, deletes: bool) -> None:
         starts = {}
         for partition, cursor in self.copier.cursors.items():
             topic, start = self.topics[partition.topic], min(cursor.bounds.start, cursor.copied_end)
-            may_delete = topic.settings is not None and topic.settings.deletes
-            if may_delete and start > topic.starts.get(partition.partition, 0):
+            is_meant = topic.settings is not None and topic.settings.deletes is deletes
+            if is_meant and start > topic.starts.get(partition.partition, 0):
                 starts[partition] = topic, start
         if starts:
             await self._target.admin.delete_records({p: start for p, (_, start) in starts.items()})

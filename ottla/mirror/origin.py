@@ -28,7 +28,6 @@ class Stop(Enum):
 
     DIVERGED = "diverged"
     RECREATED = "recreated"
-    EXPIRED = "expired"
     OLD_FORMAT = "old_format"
 
     @property
@@ -40,9 +39,8 @@ class Stop(Enum):
                 "then delete the copy so that it is copied again, or copy the topic with "
                 "MirrorMaker (docs/migration.md)"
             )
-        first = "raise the source's retention and " if self is Stop.EXPIRED else ""
         return (
-            f"{_CAUSES[self]}; {first}delete the copy so that it is copied again, or keep what it "
+            f"{_CAUSES[self]}; delete the copy so that it is copied again, or keep what it "
             "has with a forced promotion"
         )
 
@@ -50,8 +48,10 @@ class Stop(Enum):
 _CAUSES: Final = {
     Stop.DIVERGED: "the source diverged: it has truncated records that were already copied",
     Stop.RECREATED: "the source's topic was deleted and recreated",
-    Stop.EXPIRED: "the source expired or deleted records before they were copied",
 }
+
+_FORMER_STOP: Final = "expired"
+"""Release 0.6.0 stored this if the source had deleted uncopied records. Such a copy continues."""
 
 
 class Options(Struct, frozen=True, omit_defaults=True):
@@ -88,7 +88,10 @@ class Origin(Struct, frozen=True, kw_only=True, omit_defaults=True):
     def parse(cls, text: str) -> Origin | None:
         """Return ``None`` for text that no mirror wrote."""
         try:
-            return msgspec.json.decode(text, type=cls)
+            fields = msgspec.json.decode(text, type=dict[str, object])
+            if isinstance(stops := fields.get("stops"), dict):
+                stops.pop(_FORMER_STOP, None)
+            return msgspec.convert(fields, cls)
         except msgspec.DecodeError:
             return None
 
@@ -136,9 +139,6 @@ def stop_at(copied_end: int, bounds: Bounds, epoch_end: int) -> Stop | None:
 
     ``epoch_end`` is where the stored epoch ends in the leader's log, or negative if it cannot tell.
     It takes precedence: a log that was truncated may have grown past the copy's end again.
+    A source that starts beyond the copy's end continues it; see :mod:`ottla.mirror.copier`.
     """
-    if copied_end == 0:
-        return None
-    if copied_end > (bounds.end if epoch_end < 0 else epoch_end):
-        return Stop.DIVERGED
-    return Stop.EXPIRED if copied_end < bounds.start else None
+    return Stop.DIVERGED if copied_end > (bounds.end if epoch_end < 0 else epoch_end) else None

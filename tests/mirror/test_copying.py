@@ -83,15 +83,9 @@ def recreate(old):
     old.create("web").write(b"x")
 
 
-def expire(old):
-    old.logs["web"][0].write(b"lost")
-    old.logs["web"][0].start = 3
-
-
 @pytest.mark.parametrize("is_running", [False, True])
 @pytest.mark.parametrize(
-    ("mishap", "stop"),
-    [(truncate, Stop.DIVERGED), (recreate, Stop.RECREATED), (expire, Stop.EXPIRED)],
+    ("mishap", "stop"), [(truncate, Stop.DIVERGED), (recreate, Stop.RECREATED)]
 )
 async def test_partition_is_stopped_durably_and_the_others_continue(move, mishap, stop, is_running):
     other, log = move.old.create("other"), move.old.create("web")

@@ -15,7 +15,7 @@ from ottla.mirror.source import Bounds, SourceSetting
     ("copied_end", "epoch_end", "expected"),
     [
         (0, 0, None),
-        (9, 30, Stop.EXPIRED),
+        (9, 30, None),
         (10, 30, None),
         (20, 20, None),
         (21, 20, Stop.DIVERGED),
@@ -24,21 +24,19 @@ from ottla.mirror.source import Bounds, SourceSetting
         (31, -1, Stop.DIVERGED),
     ],
 )
-def test_source_continues_a_copy_between_its_start_and_the_end_of_the_epoch(
-    copied_end, epoch_end, expected
-):
+def test_source_continues_a_copy_up_to_the_end_of_the_epoch(copied_end, epoch_end, expected):
     assert stop_at(copied_end, Bounds(10, 25, 30), epoch_end) is expected
 
 
 def test_merged_origins_keep_the_highest_epochs_and_all_stops():
     empty = Origin(cluster_id="old", topic_id=uuid4())
-    one = empty.with_findings({0: 3, 1: 1}, {1: Stop.EXPIRED})
+    one = empty.with_findings({0: 3, 1: 1}, {1: Stop.RECREATED})
     other = empty.with_findings({1: 2, 3: 0}, {1: Stop.DIVERGED, 2: Stop.DIVERGED})
 
     merged = Origin.parse(one.merged(other).text)
 
     assert [merged.epoch_of(number) for number in range(5)] == [3, 2, -1, 0, -1]
-    assert [merged.stop_of(number) for number in range(3)] == [None, Stop.EXPIRED, Stop.DIVERGED]
+    assert [merged.stop_of(number) for number in range(3)] == [None, Stop.RECREATED, Stop.DIVERGED]
 
 
 @pytest.mark.parametrize(
@@ -80,7 +78,7 @@ def test_own_settings_and_defaults_for_retention_are_copied():
     ]
 
 
-def test_copy_is_continued_exactly_if_it_is_a_prefix_of_the_source_that_reaches_its_start():
+def test_copy_is_continued_exactly_if_it_is_a_prefix_of_the_source():
     chance = random.Random(1)
     for _ in range(300):
         copied_end, written_end = sorted(chance.choices(range(6), k=2))
@@ -91,9 +89,4 @@ def test_copy_is_continued_exactly_if_it_is_a_prefix_of_the_source_that_reaches_
         stop = stop_at(copied_end, Bounds(start, end, end), epoch_end=kept_end)
 
         assert (stop is Stop.DIVERGED) == (copied_end > kept_end)
-        assert (stop is None) == (copied_end == 0 or start <= copied_end <= kept_end)
-
-
-@pytest.mark.parametrize("stop", Stop)
-def test_only_an_expired_source_is_told_to_raise_its_retention(stop):
-    assert ("retention" in stop.text) == (stop is Stop.EXPIRED)
+        assert (stop is None) == (copied_end <= kept_end)

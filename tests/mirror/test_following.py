@@ -56,7 +56,7 @@ def test_tombstones_may_be_missing_once_compaction_passes_a_partition_that_lags_
         assert 0 <= min(complete_ms) - topic.copy.origin.complete_ms <= COMPLETE_SAVE_MIN_MS
 
 
-async def test_copy_that_has_caught_up_is_complete_and_follows_the_start_unless_compacted(move):
+async def test_copy_that_has_caught_up_is_complete_and_follows_the_start(move):
     logs = [move.old.create("web"), move.old.create("table", cleanup_policy="compact")]
     for log in logs:
         log.write(b"a", b"b", key=b"k")
@@ -70,7 +70,7 @@ async def test_copy_that_has_caught_up_is_complete_and_follows_the_start_unless_
 
         assert all(each.complete_ms for each in cursors.values())
         bounds = await move.target.bounds(list(cursors))
-        assert {each.topic: its.start for each, its in bounds.items()} == {"web": 1, "table": 0}
+        assert {each.topic: its.start for each, its in bounds.items()} == {"web": 1, "table": 1}
 
 
 @pytest.mark.parametrize("is_deleted", [True, False], ids=["deleted", "another cluster"])

@@ -243,7 +243,8 @@ class BrokerOffsetsService:
             settings = partition.settings
             if settings.is_protected:
                 raise protection_error(topic_partition.topic, "it cannot be emptied")
-            if settings.is_compacted and not settings.deletes:
+            # A copy follows the start of its source, which may have had another policy.
+            if settings.is_compacted and not (settings.deletes or settings.mirror_source):
                 raise PolicyViolationError(
                     f"{topic_partition} is compacted, so records are removed only when newer ones "
                     "have the same key; add delete to its cleanup.policy to delete records"

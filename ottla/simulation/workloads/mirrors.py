@@ -7,7 +7,7 @@ Some seeds force the promotion during the faults; the others promote when the so
                         missing unless the source had deleted or compacted it; consumers agree
 ``CopyMeansTheSame``    a compacted copy has the source's values; stale keys only with a warning
 ``CopyHasOneWriter``    no producer writes before the promotion, and no mirror after a producer
-``StopsOnlyForCause``   a partition is stopped only if the source has deleted its next offset
+``StopsOnlyForCause``   no partition is stopped, because no source loses committed records
 ``MovedGroupStays``     a group's own commit is never replaced
 ``OffsetsAreCopied``    otherwise it has the source's offset at the promotion, within the copy
 ======================  ==========================================================================
@@ -197,10 +197,7 @@ class MirrorWorkload:
             raise Violation("NothingUnseen", f"the offsets {unseen} of {copy} were never read")
 
     def _check_stop(self, source: Ledger, stop: Stop | None, end: int) -> None:
-        if stop is None:
-            return
-        self._world.counts["stopped copies"] += 1
-        if stop is not Stop.EXPIRED or source.deleted_to <= end:
+        if stop is not None:
             raise Violation("StopsOnlyForCause", f"{source.topic_partition} at {end}: {stop}")
 
     def close(self) -> None:
