@@ -4,6 +4,7 @@ The coordinator rejects the commits of a mirror for a group that has moved, and 
 topic. What remains to be ensured here is that no offset lies beyond the copy's end, and that a
 running mirror does not replace the final offsets of a promotion with older ones. So it abandons
 whatever it has not committed within :data:`FRESH_S` of reading it, and a promotion waits longer.
+If a group has too many topics for that time, its offsets are read again for the remaining ones.
 """
 
 from __future__ import annotations
@@ -26,6 +27,9 @@ from ottla.runtime.bounded_map import for_each
 FRESH_S: Final = 2.5
 
 GROUPS_AT_ONCE: Final = 8
+
+TOPICS_AT_ONCE: Final = 8
+"""Of each group."""
 
 RECOMMIT_MS: Final = 10 * 60_000
 """Unchanged offsets are committed again at this interval, so that they do not expire here."""
@@ -89,17 +93,50 @@ class OffsetCopier:
 
         async def copy_group(group: str) -> None:
             try:
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(self._fresh_s):
-                        offsets = await self._source.offsets(group, is_stable=not groups[group])
-                        for name, its in by_copy(group, offsets, copies).items():
-                            await self._commit(group, copies[name], its, ends)
+                await self._copy_group(group, copies, ends, is_stable=not groups[group])
             except OttlaError as error:
                 errors.append(MirrorError(f"cannot copy the offsets of group {group}: {error}"))
 
         await for_each(selected(groups, copies), copy_group, at_once=GROUPS_AT_ONCE)
         if errors:
             raise errors[0]
+
+    async def _copy_group(
+        self,
+        group: str,
+        copies: Mapping[str, Copy],
+        ends: dict[TopicPartition, int],
+        *,
+        is_stable: bool,
+    ) -> None:
+        """Raise the first error after all other topics are done."""
+        outcomes: dict[str, OttlaError | None] = {}
+
+        async def copy_topic(item: tuple[str, Offsets]) -> None:
+            name, offsets = item
+            try:
+                await self._commit(group, copies[name], offsets, ends)
+                outcomes[name] = None
+            except OttlaError as error:
+                outcomes[name] = error
+
+        while True:
+            done_count = len(outcomes)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._fresh_s):
+                    offsets = await self._source.offsets(group, is_stable=is_stable)
+                    topics = by_copy(group, offsets, copies).items()
+                    left = [each for each in topics if each[0] not in outcomes]
+                    await for_each(left, copy_topic, at_once=TOPICS_AT_ONCE)
+                    break
+            if len(outcomes) == done_count:
+                self._warn(
+                    f"some offsets of group {group} could not be copied within {self._fresh_s} s, "
+                    "and are retried; if that continues, check the brokers of both clusters"
+                )
+                break
+        for error in filter(None, outcomes.values()):
+            raise error
 
     async def _commit(
         self, group: str, copy: Copy, offsets: Offsets, ends: dict[TopicPartition, int]

@@ -1,5 +1,6 @@
 """A mirror knows how complete its copies are, and moves or deletes nothing without cause."""
 
+import asyncio
 import random
 from uuid import uuid4
 
@@ -15,6 +16,7 @@ from ottla.mirror.status import MISSING_AT_SOURCE
 from ottla.mirror.target import Copy
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
 from tests.mirror.fake_source import FakeSource
 from tests.polling import until
 
@@ -104,3 +106,50 @@ async def test_group_whose_offsets_cannot_be_read_fails_the_pass_after_the_other
     with pytest.raises(OttlaError, match="group audit: denied"):
         await OffsetCopier(move.old, move.target, print, fresh_s=None).copy(await move.copies())
     assert await move.committed("billing") == {"web": 1}
+
+
+async def test_reported_lag_includes_what_an_open_transaction_holds_back(move):
+    (log := move.old.create("web")).write(b"a")
+    log.write(b"undecided", producer=1)
+    log.write(b"b", b"c")
+    async with move.mirror() as mirror:
+        await move.caught_up("web")
+        assert (await move.target.reports(["web"]))[WEB].lag_offsets == 3
+
+        await mirror.follower.report(WEB)
+        assert (await move.target.reports(["web"]))[WEB].lag_offsets == 3
+    move.old.is_down = True
+
+    assert any("reported lag was 3" in each for each in (await move.promote(force=True)).losses)
+
+
+class SlowCommits:
+    """A target whose commits take some time, except that it rejects those for one topic."""
+
+    def __init__(self):
+        self.connections, self.committed = self, set()
+
+    def now_ms(self):
+        return 0
+
+    async def bounds(self, partitions):
+        return dict.fromkeys(partitions, range(9))
+
+    async def commit(self, group, copy, offsets):
+        if copy.name == "topic-0":
+            raise OttlaError("denied")
+        await asyncio.sleep(0.01)
+        self.committed.add(copy.name)
+        return True
+
+
+async def test_one_pass_copies_all_topics_of_a_group_despite_its_time_limit_and_an_error():
+    source, target, copies = FakeSource(), SlowCommits(), {}
+    for name in (f"topic-{number}" for number in range(500)):
+        copies[name] = replace(compacted_copy(1).copy, name=name)
+        source.commit("billing", name, 1)
+
+    with pytest.raises(OttlaError, match="denied"):
+        await OffsetCopier(source, target, print, fresh_s=0.4).copy(copies)
+
+    assert copies.keys() - target.committed == {"topic-0"}
