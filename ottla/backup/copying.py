@@ -18,6 +18,8 @@ newest records.
 
 A copy is *of the cut* if it has the records that the cut counted, and one at each other offset that
 was fetched. A reused chunk is older than the cut, and so is what superseded its missing records.
+A mirror appends offsets that are empty from the beginning, so empty offsets are accepted if the
+leader of the cut says that it has not compacted them.
 
 Records that the leader cannot read come from the previous backup, unless the log is compacted or
 has had an unclean election since; the next backup compares them again. The rest become gaps.
@@ -98,7 +100,7 @@ class PartitionCopier:
         """The chunks of the previous backup that may replace unreadable records."""
         self._unconfirmed = ""
         self._old_records = 0
-        self._empty_offsets = 0
+        self._may_lack_new_records = False
 
     async def copy(self) -> Copied:
         """Copy; raises :exc:`OffsetOutOfRangeError` if the log no longer has all the offsets."""
@@ -107,7 +109,8 @@ class PartitionCopier:
         self._old_records = sum(chunk.records for chunk in self._chunks)
         for missing in list(_uncovered(offsets, self._chunks)):
             await self._copy_range(missing)
-        has_all = not self._empty_offsets and (not counted or counted.records == self._old_records)
+        has_old_records = not counted or counted.records == self._old_records
+        has_all = has_old_records and not self._may_lack_new_records
         return Copied(self._backup(offsets), has_all or bool(self._gaps), self._unconfirmed)
 
     async def extend(self) -> Copied:
@@ -118,7 +121,7 @@ class PartitionCopier:
         self._new_from = previous.end_offset
         await self._copy_range(range(previous.end_offset, stop))
         backup = self._backup(range(previous.start_offset, stop))
-        return Copied(backup, not self._empty_offsets, self._unconfirmed)
+        return Copied(backup, not self._may_lack_new_records, self._unconfirmed)
 
     async def carry_over(self, reason: str) -> PartitionBackup:
         """Return what the previous backup has of a partition that is unavailable."""
@@ -224,12 +227,19 @@ class PartitionCopier:
         self._chunks += writer.chunks
         self._old_records += writer.old_records
         new_offsets = range(max(self._new_from, offsets.start), offset)
-        self._empty_offsets += len(new_offsets) - writer.new_records
+        if len(new_offsets) > writer.new_records and not await self._is_untouched(new_offsets):
+            self._may_lack_new_records = True
         known = filter(None, (writer.last_batch, self._last_batch))
         self._last_batch = max(known, key=lambda each: each.last_offset, default=None)
         if offset == offsets.stop:
             return offset
         return await self._pass_unreadable(range(offset, offsets.stop), reason)
+
+    async def _is_untouched(self, offsets: range) -> bool:
+        try:
+            return await self._log.is_untouched(offsets, self._wanted.image.leader_epoch)
+        except UnreadableError:
+            return False
 
     async def _fetch_into(self, writer: ChunkWriter, offsets: range) -> tuple[int, str]:
         """Fetch the next response while the previous one is written; return how far, and why."""

@@ -103,6 +103,14 @@ class Leaders:
         found = (await self._list({partition: request}))[partition]
         return found.uncompacted_bytes if found.HasField("uncompacted_bytes") else None
 
+    async def is_untouched(self, partition: TopicPartition, offsets: range, epoch: int) -> bool:
+        """Whether a leader still has this epoch, and has not compacted any of ``offsets`` in it."""
+        request = _count_request(partition, offsets[-1:])
+        request.measure_bytes = True
+        found = (await self._list({partition: request}))[partition]
+        is_known = found.HasField("rewritten_end") and found.leader_epoch == epoch
+        return is_known and found.rewritten_end <= offsets.start
+
     async def explain_unknown(self, topic: str) -> None:
         """To a user without rights, a topic looks missing; raise the error that names the right."""
         await self._admin.describe_topics([topic])

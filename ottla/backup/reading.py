@@ -69,6 +69,12 @@ class LogReader:
             offsets, lambda _: self._leaders.uncompacted_bytes(self.partition, offsets)
         )
 
+    async def is_untouched(self, offsets: range, epoch: int) -> bool:
+        """Whether compaction is known to have left ``offsets`` alone since this epoch began."""
+        return await self._look_up(
+            offsets[-1:], lambda _: self._leaders.is_untouched(self.partition, offsets, epoch)
+        )
+
     async def fetch(self, offset: int, *, max_bytes: int) -> tuple[memoryview, int]:
         """Return at least one batch, from a committed offset, and the offset after the batches."""
         partition = self.partition

@@ -126,6 +126,8 @@ class LogServicer(log_pb2_grpc.LogServicer):
                         answer.is_upper_bound = result.is_upper_bound
                     if result.uncompacted_bytes is not None:
                         answer.uncompacted_bytes = result.uncompacted_bytes
+                    if result.rewritten_end is not None:
+                        answer.rewritten_end = result.rewritten_end
                     if requested.HasField("last_leader_epoch"):
                         self._add_epoch_end(requested, answer)
             return response

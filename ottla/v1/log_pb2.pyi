@@ -201,7 +201,7 @@ class ListOffsetsRequest(_message.Message):
 class ListOffsetsResponse(_message.Message):
     __slots__ = ("partitions",)
     class Partition(_message.Message):
-        __slots__ = ("topic", "partition", "error", "offset", "timestamp_ms", "leader_epoch", "records", "is_upper_bound", "uncompacted_bytes", "epoch_end_offset")
+        __slots__ = ("topic", "partition", "error", "offset", "timestamp_ms", "leader_epoch", "records", "is_upper_bound", "uncompacted_bytes", "epoch_end_offset", "rewritten_end")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         ERROR_FIELD_NUMBER: _ClassVar[int]
@@ -212,6 +212,7 @@ class ListOffsetsResponse(_message.Message):
         IS_UPPER_BOUND_FIELD_NUMBER: _ClassVar[int]
         UNCOMPACTED_BYTES_FIELD_NUMBER: _ClassVar[int]
         EPOCH_END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+        REWRITTEN_END_FIELD_NUMBER: _ClassVar[int]
         topic: str
         partition: int
         error: _types_pb2.Error
@@ -222,7 +223,8 @@ class ListOffsetsResponse(_message.Message):
         is_upper_bound: bool
         uncompacted_bytes: int
         epoch_end_offset: int
-        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., offset: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., records: _Optional[int] = ..., is_upper_bound: _Optional[bool] = ..., uncompacted_bytes: _Optional[int] = ..., epoch_end_offset: _Optional[int] = ...) -> None: ...
+        rewritten_end: int
+        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., offset: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., records: _Optional[int] = ..., is_upper_bound: _Optional[bool] = ..., uncompacted_bytes: _Optional[int] = ..., epoch_end_offset: _Optional[int] = ..., rewritten_end: _Optional[int] = ...) -> None: ...
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     partitions: _containers.RepeatedCompositeFieldContainer[ListOffsetsResponse.Partition]
     def __init__(self, partitions: _Optional[_Iterable[_Union[ListOffsetsResponse.Partition, _Mapping]]] = ...) -> None: ...

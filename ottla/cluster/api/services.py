@@ -401,6 +401,8 @@ class OffsetFound(Struct, frozen=True):
     is_upper_bound: bool = False
     uncompacted_bytes: int | None = None
     """The size that :class:`FirstFrom` requested, unless the log is or was compacted."""
+    rewritten_end: int | None = None
+    """With that request: under this leader, compaction has changed nothing from this offset on."""
 
 
 class EpochToFind(Struct, frozen=True):

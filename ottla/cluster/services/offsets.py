@@ -186,7 +186,9 @@ class BrokerOffsetsService:
         if isinstance(position, FirstFrom) and position.count_until is not None:
             lookups = Lookups(partition, min(position.count_until, end_offset), self._readers)
             if position.measures_bytes:
-                return replace(nothing, uncompacted_bytes=await lookups.size_bytes(position.offset))
+                size_bytes = await lookups.size_bytes(position.offset)
+                rewritten_end = partition.log.rewritten_end
+                return replace(nothing, uncompacted_bytes=size_bytes, rewritten_end=rewritten_end)
             records, found, is_exact = await lookups.count(
                 position.offset,
                 with_aborted=position.with_aborted,

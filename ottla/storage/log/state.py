@@ -77,6 +77,8 @@ class LogState:
     """The last one that was written down, unless the log was cut since."""
     swap: Swap | None = None
     """What compaction is about to replace."""
+    rewritten_end: int = 0
+    """Compaction has changed nothing from this offset on since the log was opened."""
     splitting: Segment | None = None
     """The segment that is being split; see :mod:`ottla.storage.log.splitting`."""
     splits: int = 0

@@ -1,0 +1,44 @@
+"""The offsets that a mirror leaves empty are no loss to a backup."""
+
+import pytest
+
+from ottla.backup.attempt import Attempt
+from ottla.backup.capture import Capture
+from ottla.backup.cut import Cutter
+from ottla.backup.leaders import Leaders
+from ottla.model.ids import TopicPartition
+from ottla.simulation.machines.disk import SimulatedDisk
+from tests.backup.world import store_on, unreported
+
+
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+async def test_backup_needs_one_round_although_transactions_are_copied_during_its_cut(move, policy):
+    log, cuts = move.old.create("web", cleanup_policy=policy), []
+
+    class Interrupted(Cutter):
+        async def _ends_between_commits(self, metadata, partitions):
+            for is_aborted in (True, False):
+                log.write(b"order", key=b"k", producer=1)
+                log.end_transaction(1, aborted=is_aborted)
+            cuts.append(log.end)
+            await move.caught_up("web")
+            return await super()._ends_between_commits(metadata, partitions)
+
+    class Backup(Capture):
+        cutter_type = Interrupted
+
+    async with move.mirror():
+        await move.caught_up("web")
+        attempt = Attempt(store_on(SimulatedDisk(seed=1)))
+        created = await Backup(move.new.admin, attempt, unreported).run(full=False)
+
+    (partition,) = created.manifest.topic("web").partitions
+    assert (cuts, partition.end_offset, sum(c.records for c in partition.chunks)) == ([4], 4, 1)
+
+
+async def test_leader_vouches_only_for_its_own_epoch(move):
+    move.old.create("web").write(b"a")
+    await move.copy("web")
+    leaders, web = Leaders(move.new.admin), TopicPartition("web", 0)
+
+    assert [await leaders.is_untouched(web, range(1), epoch) for epoch in (0, 1)] == [True, False]
