@@ -27,7 +27,7 @@ from ottla.simulation.workloads.job_operators import (
 from ottla.simulation.workloads.key_workload import KeyWorkload
 from ottla.simulation.workloads.lifetime_workload import LifetimeWorkload
 from ottla.simulation.workloads.lost_objects import LossWorkload
-from ottla.simulation.workloads.mirrors import MirrorWorkload
+from ottla.simulation.workloads.mirrors import CaptureOfCopies, MirrorWorkload
 from ottla.simulation.workloads.moves import MoveWorkload
 from ottla.simulation.workloads.pair_workload import PairWorkload
 from ottla.simulation.workloads.publishers import PublishWorkload
@@ -303,7 +303,7 @@ DEGRADED: Final = replace(
 PAIRS: Final = replace(DEGRADED, five_brokers=1 / 6, services=((1.0, PairWorkload),))
 """One machine is degraded for good, and then a broker crashes, restarts or gets a wrong clock."""
 
-MIRRORS: Final = replace(
+MIRRORS_ALONE: Final = replace(
     QUEUES,
     # Wrong clocks would let the source remove tombstones before the mirror expects that.
     weights={**WEIGHTS, "clock jump": 0, "wrong clock": 0, "deleted records": 6},
@@ -316,6 +316,18 @@ MIRRORS: Final = replace(
     services=((1.0, MirrorWorkload),),
 )
 """Mirrors copy transactional, compacted and trimmed topics, and the copies are promoted."""
+
+MIRRORS: Final = replace(
+    MIRRORS_ALONE,
+    has_archive=True,
+    retention=1 / 2,
+    services=(
+        (1 / 2, partial(BackupWorkload, capture=CaptureOfCopies)),
+        (1 / 3, ArchiveWorkload),
+        *MIRRORS_ALONE.services,
+    ),
+)
+"""The same beside backups, the archive and short retention, on both the sources and the copies."""
 
 PROFILES: Final = {
     "usual": USUAL,

@@ -47,6 +47,7 @@ from ottla.simulation.machines.node import DATA, BrokerMachine
 from ottla.simulation.workloads import schedules
 from ottla.simulation.workloads.changers import LEDGER, RELAY_GROUP, RESULTS, Changes
 from ottla.simulation.workloads.clients.applications import Coordinator, CoroutineClient
+from ottla.simulation.workloads.clients.mirror_source import COPY_PREFIX
 from ottla.simulation.workloads.clients.share_workers import ShareWorker
 from ottla.simulation.workloads.queue_workload import DEAD_LETTERS, QueueWorkload, dead_letters_in
 from ottla.simulation.workloads.schedules import ScheduleWorkload
@@ -374,6 +375,7 @@ def _all(logs: Mapping[TopicPartition, Mapping[Offset, bytes]]) -> set[bytes]:
     return {
         value
         for partition, values in logs.items()
-        if partition.topic != DEAD_LETTERS and not partition.topic.startswith(RESTORED_PREFIX)
+        if partition.topic != DEAD_LETTERS
+        if not partition.topic.startswith((RESTORED_PREFIX, COPY_PREFIX))
         for value in values.values()
     }

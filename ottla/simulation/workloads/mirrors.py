@@ -1,15 +1,18 @@
 """Mirrors copy the other workloads' topics, until a promotion. They are killed, hang and overlap.
 
 Some seeds force the promotion during the faults; the others promote when the source stands still.
+If the cluster has an archive, an operator enables it for some copies.
 
 ======================  ==========================================================================
 ``CopyIsTheSource``     each copied batch has the offsets and bytes of a committed one, and none is
                         missing unless the source had deleted or compacted it; consumers agree
+``NoSilentHole``        a copy starts after the records that it lacks, if it has later ones
 ``CopyMeansTheSame``    a compacted copy has the source's values; stale keys only with a warning
 ``CopyHasOneWriter``    no producer writes before the promotion, and no mirror after a producer
 ``StopsOnlyForCause``   no partition is stopped, because no source loses committed records
 ``MovedGroupStays``     a group's own commit is never replaced
 ``OffsetsAreCopied``    otherwise it has the source's offset at the promotion, within the copy
+``BackupBlamesNoGap``   a backup takes no empty offsets of an uncompacted copy for lost records
 ======================  ==========================================================================
 """
 
@@ -20,16 +23,21 @@ from functools import partial
 from itertools import takewhile
 from typing import Final
 
+from ottla.backup.capture import Capture
+from ottla.backup.chunks import BackupFiles
+from ottla.backup.cut import ClusterCut, Metadata
 from ottla.config.topic_settings import MIRROR_SOURCE_ID
-from ottla.controller.requests import NewTopic, Request
+from ottla.controller.requests import AlterTopicConfigs, NewTopic, Request
 from ottla.mirror.origin import Origin, Stop
 from ottla.model.ids import Offset, TopicPartition
 from ottla.record.batch import RecordBatch
 from ottla.record.records import iterate_records
+from ottla.simulation.checks.archives import ENABLE_KEY
 from ottla.simulation.checks.checker import committed_values
 from ottla.simulation.checks.history import History
 from ottla.simulation.checks.ledger import Ledger
 from ottla.simulation.checks.table import Table
+from ottla.simulation.workloads.archive_workload import archive_settings
 from ottla.simulation.workloads.clients.applications import Application
 from ottla.simulation.workloads.clients.mirror_clients import (
     LOCAL,
@@ -39,16 +47,31 @@ from ottla.simulation.workloads.clients.mirror_clients import (
     MovingGroup,
     Promoter,
 )
-from ottla.simulation.workloads.clients.mirror_source import copy_of
+from ottla.simulation.workloads.clients.mirror_source import COPY_PREFIX, copy_of
 from ottla.simulation.workloads.clients.producers_consumers import Client, SimulatedConsumer
-from ottla.simulation.workloads.service_workload import Plan, partitions_of
+from ottla.simulation.workloads.service_workload import Plan, config_changes, partitions_of
 from ottla.simulation.workloads.workload import Site
 from ottla.simulation.world import Violation
 
 FORCED_AFTER_MS: Final = (500, 5_000)
 PROMOTION_MAX_MS: Final = 60_000
+ARCHIVING_RETRY_MS: Final = 700
 
 _PRODUCTION: Final = MirrorParts()
+
+
+class CaptureOfCopies(Capture):
+    """A backup that checks ``BackupBlamesNoGap`` after each round."""
+
+    async def _round(self, cut: ClusterCut, files: BackupFiles) -> Metadata:
+        after = await super()._round(cut, files)
+        was, now = cut.metadata.leader_epochs(), after.leader_epochs()
+        for partition in sorted(self._thinned - cut.counts.keys()):
+            log = cut.metadata.log_of(partition)
+            is_copy = partition.topic.startswith(COPY_PREFIX)
+            if is_copy and partition.topic not in after.compacted and was[log] == now.get(log):
+                raise Violation("BackupBlamesNoGap", f"{partition} needs another round")
+        return after
 
 
 class MirrorWorkload:
@@ -101,9 +124,23 @@ class MirrorWorkload:
             client.start()
         self._mirrors.start()
         self._clients.append(self._promoter)
+        for topic in plan.topics:
+            if ENABLE_KEY in topic.configs and world.chance(2 / 3):
+                self._archive(COPY_PREFIX + topic.name, archive_settings(world))
         if self._is_forced:
             self._promoter.forced.update(names)
             world.after(world.between(*FORCED_AFTER_MS), "promotion", self._promoter.start)
+
+    def _archive(self, name: str, settings: Mapping[str, str]) -> None:
+        """Enable the archive once the copy exists, unless the faults are over by then."""
+        world, topic = self._world, self._plan.invariants.image.topics.get(name)
+        if topic is not None and ENABLE_KEY in topic.configs:
+            world.counts["archived copies"] += 1
+        elif self._group.is_committing:
+            process = world.random.choice(self._plan.machines).process
+            if topic is not None and process is not None and process.is_serving:
+                process.submit(AlterTopicConfigs(topics=config_changes(name, settings)))
+            world.after(ARCHIVING_RETRY_MS, "operator", partial(self._archive, name, settings))
 
     def end(self) -> None:
         assert self._mirrors is not None
@@ -184,10 +221,9 @@ class MirrorWorkload:
                 raise Violation("CopyIsTheSource", f"{copy} has {records}, not {original}")
             offsets.update(each.offset for each in records)
         self._world.counts["mirrored records"] += len(offsets)
-        start = min(source.deleted_to, min(offsets, default=end))
-        lost = [each for each in committed if start <= each < end and each not in offsets]
-        if lost and not source.is_compacted:
-            raise Violation("CopyIsTheSource", f"{copy} lacks the offsets {lost}")
+        if not source.is_compacted:
+            lacking = [each for each in committed if each < end and each not in offsets]
+            self._check_lacking(source, copy, lacking, max(offsets, default=0))
         read = self._history.of(copy)
         for offset, value in read.seen.items():
             if value != (committed.get(offset) if offset < end else LOCAL):
@@ -195,6 +231,16 @@ class MirrorWorkload:
         unseen = [each for each in offsets if each >= read.skipped_to and each not in read.seen]
         if unseen and not source.is_compacted:
             raise Violation("NothingUnseen", f"the offsets {unseen} of {copy} were never read")
+
+    def _check_lacking(
+        self, source: Ledger, copy: TopicPartition, lacking: Sequence[int], last_offset: int
+    ) -> None:
+        self._world.counts["records deleted before their copying"] += len(lacking)
+        if lost := [each for each in lacking if each >= source.deleted_to]:
+            raise Violation("CopyIsTheSource", f"{copy} lacks the offsets {lost}")
+        start = self._plan.invariants.ledger(copy).low_watermark
+        if hidden := [each for each in lacking if start <= each < last_offset]:
+            raise Violation("NoSilentHole", f"{copy} starts at {start}, and lacks {hidden}")
 
     def _check_stop(self, source: Ledger, stop: Stop | None, end: int) -> None:
         if stop is not None:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any, Final
 
+from ottla.backup.copying import PartitionCopier
 from ottla.client.group_offsets import OffsetAndMetadata
 from ottla.cluster.partitions.settings import PartitionSettings
 from ottla.mirror.source import Fetched, Place
@@ -16,11 +17,12 @@ from ottla.model.replacing import replace
 from ottla.simulation.faults.planted.fault import PlantedFault
 from ottla.simulation.machines.machine import Machinery
 from ottla.simulation.machines.watched import WatchedPartition
-from ottla.simulation.profiles import MIRRORS
+from ottla.simulation.profiles import MIRRORS_ALONE
 from ottla.simulation.scenario import Profile
+from ottla.simulation.workloads.backups import BackupWorkload
 from ottla.simulation.workloads.clients.mirror_clients import MirrorParts
 from ottla.simulation.workloads.clients.mirror_source import SimulatedSource
-from ottla.simulation.workloads.mirrors import MirrorWorkload
+from ottla.simulation.workloads.mirrors import CaptureOfCopies, MirrorWorkload
 
 
 class _AcceptsProducers(WatchedPartition):
@@ -51,21 +53,41 @@ class _CommitsLikeAnyClient(Target):
         return True
 
 
+class _SuspectsEveryGap(PartitionCopier):
+    async def _is_untouched(self, offsets: range) -> bool:
+        del offsets
+        return False
+
+
+class _BlamesGaps(CaptureOfCopies):
+    copier_type = _SuspectsEveryGap
+
+
 def _with(parts: MirrorParts) -> Profile:
     workload = partial(MirrorWorkload, parts=parts, forces=0.0)
-    return replace(MIRRORS, transactions=1.0, compaction=0.0, services=((1.0, workload),))
+    return replace(MIRRORS_ALONE, transactions=1.0, compaction=0.0, services=((1.0, workload),))
 
 
 MIRROR_FAULTS: Final = {
     "writable-copy": PlantedFault(
         what="a copy accepts producers before its promotion",
-        profile=replace(MIRRORS, machinery=Machinery(partition=_AcceptsProducers)),
+        profile=replace(MIRRORS_ALONE, machinery=Machinery(partition=_AcceptsProducers)),
         found_by=frozenset({"CopyHasOneWriter"}),
     ),
     "copied-abort": PlantedFault(
         what="a mirror copies the records of aborted transactions",
         profile=_with(MirrorParts(source=_IgnoresAborts)),
         found_by=frozenset({"CopyIsTheSource"}),
+    ),
+    "blamed-gap": PlantedFault(
+        what="a backup takes the empty offsets of a copy for compaction",
+        profile=replace(
+            MIRRORS_ALONE,
+            transactions=1.0,
+            compaction=0.0,
+            services=((1.0, partial(BackupWorkload, capture=_BlamesGaps)), *MIRRORS_ALONE.services),
+        ),
+        found_by=frozenset({"BackupBlamesNoGap"}),
     ),
     "overwritten-offset": PlantedFault(
         what="a mirror commits for a group that has moved",
