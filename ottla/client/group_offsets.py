@@ -145,6 +145,18 @@ async def offsets_and_losses(
     }
 
 
+async def offsets_and_moves(
+    coordinator: GroupCoordinator,
+) -> dict[TopicPartition, tuple[int, int | None]]:
+    """Return all committed offsets. The group's own in a copy come with the mirror's last one."""
+    request = groups_pb2.FetchOffsetsRequest(group_id=coordinator.group_id)
+    return {
+        partition: (each.offset, each.moved_at if each.HasField("moved_at") else None)
+        for partition, each in (await _answers(coordinator, request)).items()
+        if each.offset != NO_OFFSET
+    }
+
+
 async def stable_offsets(
     coordinator: GroupCoordinator,
     partitions: Iterable[TopicPartition] | None,

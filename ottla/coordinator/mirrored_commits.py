@@ -3,6 +3,10 @@
 A group has *moved* to a topic once a member subscribes to it, or once it has a commit for it that
 is not a mirror's. The check and the commit are one step of the coordinator, so a mirror never
 overwrites a consumer's offset. The rule is per topic, because applications move topic by topic.
+
+The group's own commits keep the mirror's last offset. If the source later has another one, the
+group has also read there, and a promotion is blocked. Deleting the group's offsets in the topic
+undoes the move.
 """
 
 from __future__ import annotations

@@ -15,6 +15,7 @@ import msgspec
 
 from ottla.coordinator.effects import GroupRecord
 from ottla.model.ids import LeaderEpoch, Offset, TopicId, TopicPartition
+from ottla.model.mirroring import UNKNOWN_MOVE
 from ottla.wire.group_records import (
     GroupMetadataKey,
     GroupMetadataValue,
@@ -77,6 +78,8 @@ class StoredOffset(NamedTuple):
     """For a commit without ``leader_epoch``: the partition's leader epoch at that time."""
     is_mirrored: bool = False
     """Whether a mirror committed it for the group."""
+    moved_at: int = UNKNOWN_MOVE
+    """For the group's own commit in a copy: the mirror's last offset, or -1 if it had none."""
 
 
 class StoredMember(msgspec.Struct, frozen=True, kw_only=True):
@@ -112,7 +115,7 @@ def offset_record(
     """Return the record of a commit."""
     key = offset_key(group_id, topic_partition)
     is_plain = not (stored.metadata or stored.is_mirrored) and stored.expire_timestamp_ms is None
-    if stored.topic_id is not None and is_plain:
+    if stored.topic_id is not None and is_plain and stored.moved_at == UNKNOWN_MOVE:
         content = _USUAL.pack(
             OffsetCommitValue.VERSION_WRITTEN,
             stored.offset,
@@ -133,6 +136,7 @@ def offset_record(
         topic_id=NO_UUID if stored.topic_id is None else stored.topic_id,
         log_epoch=stored.log_epoch if stored.expire_timestamp_ms is None else _NO_LEADER_EPOCH,
         is_mirrored=stored.is_mirrored,
+        moved_at=stored.moved_at if stored.expire_timestamp_ms is None else UNKNOWN_MOVE,
     )
     version = None
     if stored.expire_timestamp_ms is not None:
@@ -195,6 +199,7 @@ def read_offset(content: bytes) -> StoredOffset:
         topic_id=None if value.topic_id == NO_UUID else TopicId(value.topic_id),
         log_epoch=LeaderEpoch(value.log_epoch),
         is_mirrored=value.is_mirrored,
+        moved_at=value.moved_at,
     )
 
 

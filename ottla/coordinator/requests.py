@@ -319,6 +319,8 @@ class CommittedOffset(Struct, frozen=True, kw_only=True):
     """Instead of that, without ``resume.at.log.start``: the consumer's policy decides."""
     loss: Loss = Loss()
     """In a list of all offsets: what the coordinator remembers."""
+    moved_at: int | None = None
+    """In a list of all offsets, for the group's own commit in a copy: see ``StoredOffset``."""
 
 
 class FetchOffsets(GroupRequest["Sequence[CommittedOffset]"], frozen=True, kw_only=True):

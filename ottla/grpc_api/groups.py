@@ -153,6 +153,7 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
                     out_of_range=one.is_out_of_range,
                     missed_records=one.loss.records,
                     accounted_offsets=one.loss.first_unaccounted(one.offset) - one.offset,
+                    moved_at=one.moved_at,
                 )
                 if one.leader_epoch != NO_LEADER_EPOCH:
                     answer.leader_epoch = one.leader_epoch

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
+from ottla.client.group_offsets import OffsetAndMetadata
 from ottla.model.errors import OttlaError
+from ottla.model.ids import TopicPartition
 
 
 class MirrorError(OttlaError):
@@ -13,3 +17,14 @@ class SourceUnavailableError(MirrorError):
     """A broker of the source cannot be reached, or does not respond."""
 
     retriable = True
+
+
+class PartialOffsetsError(SourceUnavailableError):
+    """A group's offsets in some ``topics`` cannot be read; ``offsets`` has those of the others."""
+
+    def __init__(
+        self, message: str, topics: set[str], offsets: Mapping[TopicPartition, OffsetAndMetadata]
+    ) -> None:
+        super().__init__(message)
+        self.topics = topics
+        self.offsets = offsets

@@ -151,7 +151,8 @@ class OffsetCopier:
                     f"group {group} has moved to this cluster, so it keeps its own offsets in "
                     f"{copy.name}"
                 )
-            self._committed[group, copy.topic_id] = wanted
+            else:  # A rejected commit is repeated, because the group's move can be undone.
+                self._committed[group, copy.topic_id] = wanted
         if missing := [
             p for p in offsets.keys() - ends.keys() if p.partition < copy.partition_count
         ]:

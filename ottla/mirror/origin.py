@@ -61,6 +61,8 @@ class Options(Struct, frozen=True, omit_defaults=True):
     """The URL of the source's schema registry."""
     groups: tuple[str, ...] = ()
     """Expressions for whole names; none for all groups."""
+    topics: tuple[str, ...] | None = None
+    """The same for topics; ``None`` if they were not recorded, as in release 0.6.0."""
 
     def has_group(self, name: str) -> bool:
         """Whether a group's offsets are copied."""

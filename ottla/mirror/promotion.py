@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -18,7 +18,8 @@ from msgspec import Struct
 
 from ottla.mirror.errors import MirrorError
 from ottla.mirror.following import Follower
-from ottla.mirror.groups import FRESH_S, OffsetCopier
+from ottla.mirror.group_status import GroupState, GroupStatus
+from ottla.mirror.groups import FRESH_S, GROUPS_AT_ONCE, clamped
 from ottla.mirror.running import Mirror
 from ottla.mirror.settings import Selection
 from ottla.mirror.source import Source
@@ -27,6 +28,7 @@ from ottla.mirror.survey import Survey, survey
 from ottla.mirror.target import Copy, Target
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
+from ottla.runtime.bounded_map import for_each
 
 STANDSTILL_S: Final = FRESH_S + 0.5
 
@@ -42,8 +44,8 @@ class Promotion(Struct, frozen=True, kw_only=True):
     promoted: Sequence[TopicStatus] = ()
     blockers: Sequence[str] = ()
     losses: Sequence[str] = ()
-    uncopied: Sequence[str] = ()
-    """See :attr:`ottla.mirror.survey.Survey.uncopied`."""
+    notes: Sequence[str] = ()
+    """See :attr:`ottla.mirror.survey.Survey.notes`."""
 
 
 async def promote(
@@ -52,19 +54,19 @@ async def promote(
     copies: Sequence[Copy],
     *,
     warn: Callable[[str], None],
+    others: Sequence[str] | None = (),
     force: bool = False,
     standstill_s: float = STANDSTILL_S,
     copy_schemas: Callable[[], Awaitable[None]] | None = None,
     advance: Callable[[int, int], None] = lambda _records, _size_bytes: None,
 ) -> Promotion:
-    """Promote copies of one source together."""
-    found = await survey(target, source, copies)
+    """Promote copies of one source together. For ``others``, see :func:`survey`."""
+    earlier = found = await survey(target, source, copies, others=others)
     # Only topics that the source still has are followed, so none is created or taken over.
     names = [t.copy.name for t in found.topics if any(p.source for p in t.partitions)]
     selection = Selection([re.compile(re.escape(name)) for name in names])
     mirror = Mirror(target, source, selection, options=None, warn=warn, advance=advance)
     failures: list[str] = []
-    earlier: Mapping[str, TopicStatus] = {}
     if names:
         async with asyncio.TaskGroup() as tasks:
             copying = tasks.create_task(mirror.run())
@@ -72,17 +74,14 @@ async def promote(
             await asyncio.sleep(standstill_s)
             copying.cancel()
         # The source has stood still if a second survey finds the ends of the first.
-        earlier = {each.copy.name: each for each in found.topics}
-        found = await survey(target, source, copies)
+        found = await survey(target, source, copies, others=others)
     topics = found.topics
-    blockers = [text for each in topics for text in each.blockers(earlier.get(each.copy.name))]
+    blockers = found.blockers(earlier)
     if blockers and not force:
-        return Promotion(blockers=blockers)
+        return Promotion(blockers=blockers, notes=found.notes)
 
     async def copy_offsets() -> None:
-        current = {each.copy.name: each.copy for each in topics if each.copy.name in names}
-        # These are the final offsets, so they have no time limit; see ``groups.py``.
-        await OffsetCopier(source, target, warn, fresh_s=None).copy(current)
+        await _copy_offsets(target, topics)
 
     last_steps = (copy_schemas, copy_offsets, mirror.follower.move_starts) if names else ()
     for step in filter(None, last_steps):
@@ -99,7 +98,43 @@ async def promote(
     losses = [f"{each.copy.name}: {text}" for each in topics for text in each.losses()]
     late = await _late_writes(source, topics) if names else []
     losses += [*failures, *late]
-    return Promotion(promoted=topics, blockers=blockers, losses=losses, uncopied=found.uncopied)
+    return Promotion(promoted=topics, blockers=blockers, losses=losses, notes=found.notes)
+
+
+async def _copy_offsets(target: Target, topics: Sequence[TopicStatus]) -> None:
+    """Commit the offsets that were judged. Raises the first error after all groups are done."""
+    errors: list[str] = []
+
+    async def commit(item: tuple[TopicStatus, str, GroupStatus]) -> None:
+        topic, name, group = item
+        # In a stopped partition, the source's offsets may mean other records.
+        ends = {
+            each.partition: each.copied_end
+            for each in topic.partitions
+            if each.copied_end is not None and each.stop is None
+        }
+        wanted = clamped(group.offsets, ends)
+        try:
+            is_rejected = bool(wanted) and not await target.commit(name, topic.copy, wanted)
+        except OttlaError as error:
+            errors.append(f"cannot copy the offsets of group {name}: {error}")
+            return
+        # Brokers of 0.6.0 do not tell that a group has moved, so one that is ahead is rejected.
+        if is_rejected and any(group.here.get(p, -1) < its.offset for p, its in wanted.items()):
+            errors.append(
+                f"group {name} began to read {topic.copy.name} in this cluster before its last "
+                "offsets were copied; follow the advice of `ottla mirror status`"
+            )
+
+    items = [
+        (topic, name, group)
+        for topic in topics
+        for name, group in topic.groups.items()
+        if group.is_selected and group.state is not GroupState.MOVED
+    ]
+    await for_each(items, commit, at_once=GROUPS_AT_ONCE)
+    if errors:
+        raise MirrorError(errors[0])
 
 
 async def _drain(follower: Follower, found: Survey) -> None:

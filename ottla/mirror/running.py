@@ -19,6 +19,7 @@ from ottla.mirror.source import Source
 from ottla.mirror.target import Target
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
 from ottla.model.wording import named
 from ottla.runtime.bounded_map import for_each
 
@@ -65,7 +66,7 @@ class Mirror:
             target,
             self._tasks,
             is_selected=selection.has_topic,
-            options=options,
+            options=options and replace(options, topics=selection.recorded),
             warn=self.warn_once,
             advance=advance,
         )

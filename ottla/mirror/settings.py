@@ -10,9 +10,16 @@ from msgspec import Struct
 
 from ottla.config.archive_settings import ARCHIVE_KEYS
 from ottla.config.topic_setting import split_list
-from ottla.config.topic_settings import DELETION_PROTECTION, canonical_value, foreign_setting
+from ottla.config.topic_settings import (
+    DELETION_PROTECTION,
+    INT64_MAX,
+    canonical_value,
+    foreign_setting,
+    topic_setting,
+)
 from ottla.mirror.source import SourceSetting
 from ottla.model.errors import InvalidConfigError
+from ottla.model.topic_names import INTERNAL_TOPICS
 
 _OF_THE_SOURCE: Final = re.compile(
     r"__.*|_schemas|_confluent.*|_redpanda.*|mm2-.*\.internal|.*\.checkpoints\.internal"
@@ -22,7 +29,9 @@ _OF_THE_SOURCE: Final = re.compile(
 _KEPT_DEFAULTS: Final = frozenset(
     {
         "cleanup.policy",
+        "compression.type",
         "delete.retention.ms",
+        "max.compaction.lag.ms",
         "max.message.bytes",
         "message.timestamp.type",
         "min.compaction.lag.ms",
@@ -30,7 +39,23 @@ _KEPT_DEFAULTS: Final = frozenset(
         "retention.ms",
     }
 )
-"""Copied even if they are the source's defaults, because they decide what a topic keeps."""
+"""Copied even if they are the source's defaults, since they decide what is accepted and kept."""
+
+_TIMESTAMP_LIMITS: Final = ("message.timestamp.after.max.ms", "message.timestamp.before.max.ms")
+"""Always copied: Kafka before 4.0 accepts any timestamp by default, and Ottla does not."""
+
+_BOTH_TIMESTAMP_LIMITS: Final = "message.timestamp.difference.max.ms"
+"""Before Kafka 4.0, this applies in place of each of the two limits that is absent or unlimited."""
+
+_TIERED: Final = frozenset(
+    {"confluent.tier.enable", "redpanda.remote.write", "remote.storage.enable"}
+)
+
+_ORDINARY_NAMES: Final = ("anytopic", "any-other.topic_1")
+"""An expression that matches one of these is a catch-all."""
+
+_RECORDED_CHARACTERS_MAX: Final = 4_000
+"""Of the expressions that each copy stores in the metadata log."""
 
 _OF_THE_CLUSTER: Final = ARCHIVE_KEYS | {
     "follower.replication.throttled.replicas",
@@ -46,10 +71,31 @@ class Selection(Struct, frozen=True):
     topics: Sequence[re.Pattern[str]] = ()
 
     def has_topic(self, name: str) -> bool:
-        """Whether a topic is copied. One of the source's services must be named exactly."""
-        if _OF_THE_SOURCE.fullmatch(name):
-            return any(each.pattern in {name, re.escape(name)} for each in self.topics)
-        return not self.topics or any(each.fullmatch(name) for each in self.topics)
+        """Whether a topic is copied. No catch-all selects one of the source's services."""
+        matching = [each for each in self.topics if each.fullmatch(name)]
+        if not _OF_THE_SOURCE.fullmatch(name):
+            return bool(matching) or not self.topics
+        is_explicit = any(not any(map(each.fullmatch, _ORDINARY_NAMES)) for each in matching)
+        return is_explicit and name not in INTERNAL_TOPICS
+
+    @property
+    def recorded(self) -> tuple[str, ...] | None:
+        """The expressions as a copy stores them; ``None`` if they are too long for that."""
+        texts = tuple(each.pattern for each in self.topics)
+        return texts if sum(len(each) + 3 for each in texts) <= _RECORDED_CHARACTERS_MAX else None
+
+
+def why_omitted(names: Iterable[str]) -> list[str]:
+    """Return the messages that name all of these topics, which are not selected."""
+    by_reason: dict[str, list[str]] = {}
+    for name in sorted(names):
+        reason = (
+            "look internal, and are copied only if a --topic expression selects them explicitly"
+            if _OF_THE_SOURCE.fullmatch(name)
+            else "are not selected, and have no copy"
+        )
+        by_reason.setdefault(reason, []).append(name)
+    return [f"these topics of the source {why}: {', '.join(its)}" for why, its in by_reason.items()]
 
 
 class CopySettings(Struct, frozen=True):
@@ -60,6 +106,8 @@ class CopySettings(Struct, frozen=True):
     """These would keep the mirror from moving the log's start."""
     left_out: Mapping[str, str]
     """``key=value``, and the reason."""
+    is_tiered: bool = False
+    """Whether the source may have records that are not on its brokers' disks."""
 
     @property
     def deletes(self) -> bool:
@@ -79,21 +127,31 @@ class CopySettings(Struct, frozen=True):
 
 def settings_of_copy(settings: Iterable[SourceSetting]) -> CopySettings:
     """Sort the settings of a source's topic."""
-    copied, left_out = {}, {}
-    for each in settings:
-        if each.key.startswith(("mirror.", "restore.")):
-            continue
-        if each.is_default and each.key not in _KEPT_DEFAULTS:
-            continue
-        shown = f"{each.key}={each.value}"
-        if each.key in _OF_THE_CLUSTER:
+    listed, copied, left_out = list(settings), {}, {}
+    values = {each.key: each.value for each in listed}
+    wanted = {
+        each.key: each.value
+        for each in listed
+        if (not each.is_default or each.key in _KEPT_DEFAULTS)
+        and not each.key.startswith(("mirror.", "restore.", _BOTH_TIMESTAMP_LIMITS))
+    }
+    unlimited = str(INT64_MAX)
+    for key in _TIMESTAMP_LIMITS:
+        is_limited = values.get(key, unlimited) != unlimited
+        wanted[key] = values.get(key if is_limited else _BOTH_TIMESTAMP_LIMITS, unlimited)
+    for key, value in wanted.items():
+        shown = f"{key}={value}"
+        if key in _OF_THE_CLUSTER:
             left_out[shown] = "it depends on the cluster"
-        elif foreign_setting(each.key) is not None:
+        elif foreign_setting(key) is not None:
             left_out[shown] = "it has no effect in Ottla"
         else:
             try:
-                copied[each.key] = canonical_value(each.key, each.value)
+                copied[key] = canonical_value(key, value)
             except InvalidConfigError as error:
                 left_out[shown] = str(error).partition(";")[0]
+                continue
+            if (most := topic_setting(key).kept_maximum) is not None and int(value) > most:
+                left_out[shown] = f"Ottla allows at most {most}, which the copy gets"
     late = {key: copied.pop(key) for key in copied.keys() & {DELETION_PROTECTION.key}}
-    return CopySettings(copied, late, left_out)
+    return CopySettings(copied, late, left_out, any(values.get(key) == "true" for key in _TIERED))

@@ -37,6 +37,8 @@ class SourceCluster(Struct, frozen=True):
 
     cluster_id: str
     topics: Mapping[str, SourceTopic]
+    scheduled: Sequence[Place] = ()
+    """The partitions in which another Ottla keeps its scheduled records."""
 
 
 class SourceSetting(Struct, frozen=True):
@@ -103,10 +105,17 @@ class Source(Protocol):
     async def groups(self) -> Mapping[str, bool]:
         """Return all consumer groups, and whether each has members."""
 
+    async def topics_read_by(self, group: str) -> set[str] | None:
+        """Return the topics of a listed group's members; ``None`` if the source cannot tell."""
+
+    async def share_groups(self) -> Mapping[str, set[str] | None]:
+        """Return the share groups that :meth:`groups` saw, with their topics if those are known."""
+
     async def offsets(
         self, group: str, *, is_stable: bool
     ) -> Mapping[TopicPartition, OffsetAndMetadata]:
         """Return a group's commits, without leader epochs.
 
-        With ``is_stable``, fail while a transaction is about to change one.
+        With ``is_stable``, fail while a transaction is about to change one. A failure that
+        concerns only some topics is a :exc:`~ottla.mirror.errors.PartialOffsetsError`.
         """

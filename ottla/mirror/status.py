@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from enum import Enum
 from typing import Final
 
 from msgspec import Struct
 
+from ottla.mirror.group_status import GroupState, GroupStatus, undoing
 from ottla.mirror.origin import Stop
 from ottla.mirror.source import Bounds
 from ottla.mirror.target import Copy
@@ -27,11 +27,16 @@ MISSED_TOMBSTONES: Final = (
     "copied again"
 )
 
+_INEXACT: Final = frozenset({GroupState.UNKNOWN, GroupState.DIVERGED, GroupState.OMITTED})
+
 
 def why_not_written(name: str, existing: Copy | None) -> str:
     """Return the message for a topic here that is not a copy of the source's topic of that name."""
     if existing is None:
-        return f"{name} is not copied, because it was promoted or already existed in this cluster"
+        return (
+            f"{name} is not copied, because it was promoted or already existed in this cluster; "
+            f"`ottla mirror status {name}` tells which"
+        )
     return (
         f"{name} is not copied, because it is a copy of another cluster ({existing.address}, id "
         f"{existing.origin.cluster_id}); delete or promote it"
@@ -71,42 +76,6 @@ class PartitionStatus(Struct, frozen=True, kw_only=True):
         )
 
 
-class GroupState(Enum):
-    """Where a group is in its move, from the least to the most advanced."""
-
-    ACTIVE = "active"
-    """It has members at the source."""
-    BEHIND = "behind"
-    """It has stopped, and its last offsets are not yet copied."""
-    READY = "ready"
-    MOVED = "moved"
-
-
-def group_state(
-    at_source: Mapping[TopicPartition, int],
-    here: Mapping[TopicPartition, int],
-    *,
-    is_active_at_source: bool,
-    is_active_here: bool,
-) -> GroupState:
-    """Compare a group's offsets in one topic."""
-    if is_active_here:
-        return GroupState.MOVED
-    if is_active_at_source:
-        return GroupState.ACTIVE
-    if any(here.get(partition, 0) > offset for partition, offset in at_source.items()):
-        return GroupState.MOVED  # Only a guess, which decides nothing; the coordinator knows.
-    return GroupState.READY if at_source.items() <= here.items() else GroupState.BEHIND
-
-
-class GroupStatus(Struct, frozen=True):
-    """A group in one topic."""
-
-    state: GroupState
-    offsets: Mapping[TopicPartition, int]
-    """At the source."""
-
-
 class TopicStatus(Struct, frozen=True, kw_only=True):
     """One copy."""
 
@@ -135,7 +104,13 @@ class TopicStatus(Struct, frozen=True, kw_only=True):
     @property
     def warnings(self) -> list[str]:
         """What users should know, though it blocks nothing."""
-        return [MISSED_TOMBSTONES] if self.copy.origin.may_lack_tombstones else []
+        found = [MISSED_TOMBSTONES] if self.copy.origin.may_lack_tombstones else []
+        return found + [
+            f"group {name} continues at its own offsets in this cluster, not at the source's; if "
+            f"it only tried the copy, {undoing(name, self.copy.name)}"
+            for name, group in self.groups.items()
+            if group.state is GroupState.MOVED and not group.is_equal
+        ]
 
     def blockers(self, earlier: TopicStatus | None = None) -> list[str]:
         """Return why a promotion would lose something. An ``earlier`` status shows what moves."""
@@ -150,9 +125,11 @@ class TopicStatus(Struct, frozen=True, kw_only=True):
             return [*found, f"the groups' offsets cannot be compared: {problem}"]
         for name, group in self.groups.items():
             was = earlier.groups.get(name)
-            if group.state is GroupState.ACTIVE:
-                found.append(f"group {name} has members at the source; stop them")
-            elif was is None or was.offsets != group.offsets:  # Flink's consumers are no members.
+            # Flink's consumers are no members.
+            is_committing = was is None or was.offsets != group.offsets
+            if blocker := group.blocker(name, self.copy.name):
+                found.append(blocker)
+            elif is_committing:
                 found.append(f"group {name} is committing at the source; stop its consumers")
         return found
 
@@ -170,6 +147,10 @@ class TopicStatus(Struct, frozen=True, kw_only=True):
             lost.append("transactions may be complete in some partitions and missing in others")
         if self.groups_problem or any(g.state is GroupState.ACTIVE for g in self.groups.values()):
             lost.append("commits since the offsets were last copied, so groups may repeat records")
+        if inexact := [name for name, group in self.groups.items() if group.state in _INEXACT]:
+            lost.append(
+                f"the source's offsets of {named(inexact)}, which may skip or repeat records"
+            )
         return lost
 
 

@@ -2,42 +2,59 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from itertools import chain
 
 from msgspec import Struct
 
-from ottla.mirror.groups import GROUPS_AT_ONCE, by_copy, selected
+from ottla.mirror.group_status import GroupStatus
+from ottla.mirror.group_survey import survey_groups
+from ottla.mirror.leftovers import leftovers
+from ottla.mirror.namesakes import compare_namesakes
 from ottla.mirror.origin import Stop, stop_at
-from ottla.mirror.settings import Selection
+from ottla.mirror.settings import Selection, why_omitted
 from ottla.mirror.source import Bounds, Place, Source, SourceCluster
 from ottla.mirror.status import (
     MISSING_AT_SOURCE,
-    GroupStatus,
     PartitionStatus,
     TopicStatus,
-    group_state,
 )
 from ottla.mirror.target import UNKNOWN_OFFSET, Copy, Target
-from ottla.model.errors import GroupIdNotFoundError, OttlaError, Result
+from ottla.model.errors import OttlaError, Result
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
-from ottla.runtime.bounded_map import for_each
 
 
 class Survey(Struct, frozen=True):
-    """The copies of one source."""
+    """The copies of one source, and the selected topics that have none."""
 
     topics: Sequence[TopicStatus]
     source_error: str = ""
-    uncopied: Sequence[str] = ()
-    """The source's topics that this cluster lacks."""
+    uncopied: Mapping[str, str] = {}
+    """By selected topic, why it has no copy, and the remedy."""
+    notes: Sequence[str] = ()
+    """What else is not copied. It blocks nothing."""
+
+    def blockers(self, earlier: Survey | None = None) -> list[str]:
+        """Return why some topic or group would not continue exactly; nothing if all would.
+
+        This is the one verdict of ``status`` and of a promotion. An ``earlier`` survey shows what
+        still moves at the source.
+        """
+        before = {each.copy.name: each for each in earlier.topics} if earlier else {}
+        found = [text for each in self.topics for text in each.blockers(before.get(each.copy.name))]
+        return list(dict.fromkeys([*found, *self.uncopied.values()]))
 
 
-async def survey(target: Target, source: Source, copies: Sequence[Copy]) -> Survey:
-    """Compare copies with their source, or else return what this cluster knows."""
-    found = await _compare(target, source, copies)
+async def survey(
+    target: Target, source: Source, copies: Sequence[Copy], *, others: Sequence[str] | None = ()
+) -> Survey:
+    """Compare copies with their source, or else return what this cluster knows.
+
+    ``others`` are the topics to judge that are no copies; ``None`` for all of the source's.
+    """
+    found = await _compare(target, source, copies, others)
     reports = await target.reports([each.name for each in copies])
     topics = [
         replace(
@@ -49,7 +66,9 @@ async def survey(target: Target, source: Source, copies: Sequence[Copy]) -> Surv
     return replace(found, topics=topics)
 
 
-async def _compare(target: Target, source: Source, copies: Sequence[Copy]) -> Survey:
+async def _compare(
+    target: Target, source: Source, copies: Sequence[Copy], others: Sequence[str] | None
+) -> Survey:
     partitions = list(chain.from_iterable(each.partitions for each in copies))
     ends = {each: offsets.stop for each, offsets in (await target.bounds(partitions)).items()}
     # After the ends: a mirror may have reached them under a later epoch.
@@ -76,10 +95,13 @@ async def _compare(target: Target, source: Source, copies: Sequence[Copy]) -> Su
         return Survey(topics, str(error))
     groups: Mapping[str, Mapping[str, GroupStatus]] = {}
     try:
-        groups, groups_problem = await _groups(target, source, copies), ""
+        source_ends = {p.partition: b.end for p, b in bounds.items() if isinstance(b, Bounds)}
+        groups, notes = await survey_groups(target, source, copies, source_ends)
+        groups_problem = ""
     except OttlaError as error:
-        groups_problem = str(error)
-    names_here = await target.admin.list_topics()
+        groups_problem, notes = str(error), []
+    uncopied, omitted = await _without_copies(target, source, cluster, copies, others)
+    notes += [*omitted, *await leftovers(source, cluster, [each.name for each in copies])]
     return Survey(
         [
             TopicStatus(
@@ -96,8 +118,41 @@ async def _compare(target: Target, source: Source, copies: Sequence[Copy]) -> Su
             )
             for copy in copies
         ],
-        uncopied=sorted(filter(Selection().has_topic, cluster.topics.keys() - set(names_here))),
+        uncopied=uncopied,
+        notes=notes,
     )
+
+
+async def _without_copies(
+    target: Target,
+    source: Source,
+    cluster: SourceCluster,
+    copies: Sequence[Copy],
+    others: Sequence[str] | None,
+) -> tuple[dict[str, str], list[str]]:
+    """Return the blockers by topic, and the notes, for the source's topics without a copy."""
+    names = cluster.topics.keys() - {each.name for each in copies}
+    if others is not None:
+        names &= set(others)
+    if not names or any(each.origin.cluster_id != cluster.cluster_id for each in copies):
+        return {}, []
+    here = await target.topics(names.__contains__)
+    recorded = {each.origin.options.topics for each in copies} or {None}
+    selections = [Selection([re.compile(e) for e in its]) for its in recorded if its is not None]
+    selected = {name for name in names if any(each.has_topic(name) for each in selections)}
+    if others is not None:
+        selected = names
+    elif None in recorded:  # Any topic that exists in both clusters may have been selected.
+        selected |= set(filter(Selection().has_topic, here))
+    found = await compare_namesakes(
+        target, source, cluster, {name: here[name] for name in sorted(here)}
+    )
+    blockers = {name: text for name, text in found.blockers.items() if name in selected} | {
+        name: f"{name} is selected, but has no copy yet; run `ottla mirror run` until it has one"
+        for name in sorted(selected - here.keys())
+    }
+    omitted = ((names - here.keys()) | found.blockers.keys()) - selected
+    return blockers, [*found.notes, *why_omitted(omitted)]
 
 
 def _places_of(copy: Copy, cluster: SourceCluster) -> Sequence[Place]:
@@ -146,31 +201,3 @@ def _without_source(
             stop=copy.origin.stop_of(partition.partition) or stop,
             problem=problem,
         )
-
-
-async def _groups(
-    target: Target, source: Source, copies: Sequence[Copy]
-) -> dict[str, dict[str, GroupStatus]]:
-    """Return the states by topic and group."""
-    groups, by_name = await source.groups(), {each.name: each for each in copies}
-    states: dict[str, dict[str, GroupStatus]] = {}
-
-    async def compare(group: str) -> None:
-        committed_there = await source.offsets(group, is_stable=not groups[group])
-        offsets = by_copy(group, committed_there, by_name)
-        if not offsets:
-            return
-        here: dict[TopicPartition, int] = {}
-        with suppress(GroupIdNotFoundError):
-            committed = await target.admin.group_offsets(group)
-            here = {each: its.offset for each, its in committed.items() if its is not None}
-        read_here = await target.topics_read_by(group)
-        for name, its in offsets.items():
-            at_source = {each: committed.offset for each, committed in its.items()}
-            state = group_state(
-                at_source, here, is_active_at_source=groups[group], is_active_here=name in read_here
-            )
-            states.setdefault(name, {})[group] = GroupStatus(state, at_source)
-
-    await for_each(selected(groups, by_name), compare, at_once=GROUPS_AT_ONCE)
-    return states

@@ -13,6 +13,9 @@ MIRROR_SILENT_MS: Final = 60_000
 MIRROR_BEHIND_MS: Final = 60_000
 """A copy that lacks older records than this has fallen behind."""
 
+UNKNOWN_MOVE: Final = -2
+"""Stands for the offset at which a group moved to a copy, if that was not recorded."""
+
 PROBLEM_CHARACTERS_MAX: Final = 1_000
 """A leader truncates the problem in a report to this length."""
 

@@ -180,7 +180,7 @@ class FetchOffsetsRequest(_message.Message):
 class FetchOffsetsResponse(_message.Message):
     __slots__ = ("partitions",)
     class Partition(_message.Message):
-        __slots__ = ("topic", "partition", "offset", "leader_epoch", "metadata", "error", "commit_timestamp_ms", "out_of_range", "missed_records", "accounted_offsets")
+        __slots__ = ("topic", "partition", "offset", "leader_epoch", "metadata", "error", "commit_timestamp_ms", "out_of_range", "missed_records", "accounted_offsets", "moved_at")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -191,6 +191,7 @@ class FetchOffsetsResponse(_message.Message):
         OUT_OF_RANGE_FIELD_NUMBER: _ClassVar[int]
         MISSED_RECORDS_FIELD_NUMBER: _ClassVar[int]
         ACCOUNTED_OFFSETS_FIELD_NUMBER: _ClassVar[int]
+        MOVED_AT_FIELD_NUMBER: _ClassVar[int]
         topic: str
         partition: int
         offset: int
@@ -201,7 +202,8 @@ class FetchOffsetsResponse(_message.Message):
         out_of_range: bool
         missed_records: int
         accounted_offsets: int
-        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., metadata: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., commit_timestamp_ms: _Optional[int] = ..., out_of_range: _Optional[bool] = ..., missed_records: _Optional[int] = ..., accounted_offsets: _Optional[int] = ...) -> None: ...
+        moved_at: int
+        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., metadata: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., commit_timestamp_ms: _Optional[int] = ..., out_of_range: _Optional[bool] = ..., missed_records: _Optional[int] = ..., accounted_offsets: _Optional[int] = ..., moved_at: _Optional[int] = ...) -> None: ...
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     partitions: _containers.RepeatedCompositeFieldContainer[FetchOffsetsResponse.Partition]
     def __init__(self, partitions: _Optional[_Iterable[_Union[FetchOffsetsResponse.Partition, _Mapping]]] = ...) -> None: ...

@@ -95,6 +95,7 @@ class OffsetCommitValue(RecordValue):
         Field("topic_id", "uuid", "4+", tag=0, tagged="4+"),
         Field("log_epoch", "int32", "4+", tag=100, tagged="4+"),
         Field("is_mirrored", "bool", "4+", tag=101, tagged="4+"),
+        Field("moved_at", "int64", "4+", tag=102, tagged="4+"),
     )
     offset: int = 0
     leader_epoch: int = -1
@@ -106,6 +107,8 @@ class OffsetCommitValue(RecordValue):
     """Ottla's own, with a tag far above Kafka's; Kafka's tools skip it."""
     is_mirrored: bool = False
     """Also Ottla's own."""
+    moved_at: int = -2
+    """Also Ottla's own; see :data:`ottla.model.mirroring.UNKNOWN_MOVE`."""
 
 
 # --- Classic groups -------------------------------------------------------------------

@@ -4,11 +4,13 @@ import random
 
 import pytest
 
+from ottla.coordinator.requests import FetchOffsets
 from ottla.model.errors import (
     NonEmptyGroupError,
     PolicyViolationError,
     UnknownTopicOrPartitionError,
 )
+from ottla.model.metadata_levels import MOVED_GROUPS
 from ottla.model.replacing import replace
 from tests.coordinator.shell import NOBODY_LEADS, Member, Shell, commit_of, image_of, stable
 
@@ -24,7 +26,7 @@ def with_copies(*names, shell=None, partitions=2):
         )
         for name, topic in shell.image.topics.items()
     }
-    shell.image = replace(shell.image, topics=topics)
+    shell.image = replace(shell.image, topics=topics, metadata_level=MOVED_GROUPS)
     shell.perform(shell.shard.image_changed(shell.image, shell.now_ms))
     return shell
 
@@ -51,6 +53,20 @@ def test_mirror_commits_until_the_first_own_commit_for_the_topic_also_after_a_re
         if draw.random() < 0.3:
             shell.reload()
         assert shell.committed("g") == expected
+
+
+@pytest.mark.parametrize(("mirrored", "expected"), [([3, 7], 7), ([], -1)])
+def test_own_commits_keep_the_mirrors_last_offset_also_after_a_reload(mirrored, expected):
+    shell = with_copies("t")
+    for offset in mirrored:
+        shell.commit("g", "t", offset, is_mirrored=True)
+        assert [each.moved_at for each in shell.answered(FetchOffsets(group_id="g"))] == [None]
+
+    for offset in (8, 9):
+        shell.commit("g", "t", offset)
+        shell.reload()
+
+    assert [each.moved_at for each in shell.answered(FetchOffsets(group_id="g"))] == [expected]
 
 
 def test_first_offset_of_a_new_partition_does_not_count_as_a_move():

@@ -122,8 +122,7 @@ def test_group_that_has_moved_keeps_its_offset(copy):
     copy.new.commit("moved", copy.topic, 8)
     copy.stop()
 
-    for group in ("moved", "staying"):
-        copy.old.commit(group, copy.topic, 15)
+    copy.old.commit("staying", copy.topic, 15)
     copy.start()
     eventually(lambda: copy.new.committed("staying") == {place: 15})
     copy.terminal.run(f"ottla mirror promote {copy.topic}")

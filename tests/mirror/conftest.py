@@ -5,6 +5,7 @@ from contextlib import asynccontextmanager, suppress
 
 import pytest
 
+from ottla.cli.main import run
 from ottla.mirror.promotion import promote
 from ottla.mirror.running import Mirror
 from ottla.mirror.settings import Selection
@@ -66,6 +67,10 @@ class Move:
         copies = list((await self.copies()).values())
         options = {"warn": self.warnings.append, "standstill_s": 0, **options}
         return await promote(self.target, self.old, copies, **options)
+
+    async def ottla(self, *words, status=0):
+        words = [*words, "--bootstrap", self.new.address]
+        assert await asyncio.to_thread(run, words) == status
 
     async def committed(self, group):
         offsets = await self.new.admin.group_offsets(group)

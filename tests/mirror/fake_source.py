@@ -96,6 +96,7 @@ class FakeSource:
         self.cluster_id = "old"
         self.logs, self.ids, self.configs = {}, {}, {}
         self.commits, self.active = {}, set()
+        self.subscriptions, self.shares, self.broken_groups = {}, {}, {}
         self.is_down = False
         self.fetched_bytes = 0
 
@@ -169,8 +170,16 @@ class FakeSource:
 
     async def groups(self):
         self._check()
-        return {group: group in self.active for group in self.commits}
+        return {group: group in self.active for group in (*self.commits, *self.active)}
+
+    async def topics_read_by(self, group):
+        return self.subscriptions.get(group)
+
+    async def share_groups(self):
+        return self.shares
 
     async def offsets(self, group, *, is_stable):
         self._check()
-        return dict(self.commits[group])
+        if group in self.broken_groups:
+            raise self.broken_groups[group]
+        return dict(self.commits.get(group, {}))

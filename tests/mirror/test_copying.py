@@ -6,11 +6,10 @@ import re
 import pytest
 
 from ottla.mirror.copier import FETCH_BYTES_MAX
+from ottla.mirror.group_status import GroupState
 from ottla.mirror.groups import OffsetCopier
-from ottla.mirror.origin import Options, Stop
-from ottla.mirror.preflight import preflight
+from ottla.mirror.origin import Stop
 from ottla.mirror.settings import Selection
-from ottla.mirror.status import GroupState
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
@@ -197,8 +196,9 @@ async def test_offset_is_copied_up_to_the_end_of_the_copy(move):
 async def test_group_that_has_moved_keeps_its_offset(move):
     move.old.create("web").write(b"a", b"b", b"c")
     await move.copy("web")
-    await move.new.admin.alter_group_offsets("billing", {WEB: 2})
     move.old.commit("billing", "web", 1)
+    await copy_offsets(move)
+    await move.new.admin.alter_group_offsets("billing", {WEB: 2})
 
     await copy_offsets(move)
 
@@ -283,20 +283,6 @@ async def test_promotion_names_every_blocker_and_promotes_nothing(move):
     assert len(await move.copies()) == 3
 
 
-async def test_promotion_ignores_the_groups_that_the_last_mirror_left_out(move):
-    (log := move.old.create("web")).write(b"a")
-    await move.copy("web")
-    log.write(b"b")
-    async with move.mirror(options=Options(groups=("bill.*",))):
-        await move.caught_up("web")
-    for group in ("billing", "monitoring"):
-        move.old.commit(group, "web", 1)
-    move.old.active.add("monitoring")
-
-    assert (await move.promote()).promoted
-    assert [each.group_id for each in await move.new.admin.list_groups()] == ["billing"]
-
-
 async def test_partition_that_was_not_seen_to_stand_still_blocks_the_promotion(move):
     move.old.create("web")
     await move.copy("web")
@@ -332,16 +318,3 @@ async def test_records_that_arrive_during_the_last_step_are_reported(move):
     (loss,) = (await move.promote(copy_schemas=copy_schemas)).losses
 
     assert "more records during the promotion, from offset 0" in loss
-
-
-async def test_preflight_says_what_is_left_out_and_that_the_data_does_not_fit(move):
-    move.old.create("web", min_insync_replicas="3")
-    move.old.size_by_partition = {WEB: 2**60}
-
-    found = await preflight(move.target, move.old, Selection())
-
-    assert found.warnings == [
-        "web: min.insync.replicas=3 is not copied, because it depends on the cluster"
-    ]
-    assert "does not fit" in found.errors[0]
-    assert await move.new.admin.list_topics() == []

@@ -10,6 +10,11 @@ from ottla.mirror.origin import Origin, Stop, stop_at
 from ottla.mirror.settings import Selection, settings_of_copy
 from ottla.mirror.source import Bounds, SourceSetting
 
+AFTER, BEFORE, DIFFERENCE = (
+    f"message.timestamp.{each}.max.ms" for each in ("after", "before", "difference")
+)
+NO_LIMIT = str(2**63 - 1)
+
 
 @pytest.mark.parametrize(
     ("copied_end", "epoch_end", "expected"),
@@ -46,13 +51,40 @@ def test_merged_origins_keep_the_highest_epochs_and_all_stops():
         ([".*"], ["orders", "orders.eu"]),
         (["orders"], ["orders"]),
         (["_schemas"], ["_schemas"]),
+        ([".+", "[a-z_]*", "(?!x).*"], ["orders", "orders.eu"]),
+        (["mm2-.*|orders"], ["orders", "mm2-status.a.internal"]),
+        (["_.*"], ["_schemas", "__cluster_metadata"]),
     ],
 )
-def test_topics_of_the_sources_services_are_copied_only_by_name(patterns, expected):
+def test_topics_of_the_sources_services_are_copied_only_on_request(patterns, expected):
     selection = Selection([re.compile(each) for each in patterns])
     names = ["orders", "orders.eu", "_schemas", "__cluster_metadata", "mm2-status.a.internal"]
 
-    assert list(filter(selection.has_topic, names)) == expected
+    assert list(filter(selection.has_topic, [*names, "__consumer_offsets"])) == expected
+
+
+@pytest.mark.parametrize("is_default", [True, False])
+@pytest.mark.parametrize(
+    ("values", "expected"),
+    [
+        pytest.param({DIFFERENCE: NO_LIMIT}, (NO_LIMIT, NO_LIMIT), id="2.8"),
+        pytest.param({DIFFERENCE: "5"}, ("5", "5"), id="2.8 with a limit"),
+        pytest.param({DIFFERENCE: "5", AFTER: "7", BEFORE: NO_LIMIT}, ("7", "5"), id="3.6"),
+        pytest.param({AFTER: "3600000", BEFORE: NO_LIMIT}, ("3600000", NO_LIMIT), id="4.0"),
+    ],
+)
+def test_copy_has_the_timestamp_limits_of_every_version(values, expected, is_default):
+    settings = settings_of_copy(SourceSetting(*each, is_default) for each in values.items())
+
+    assert (settings.copied[AFTER], settings.copied[BEFORE]) == expected
+    assert settings.left_out == {}
+
+
+def test_batch_size_that_ottla_cannot_accept_is_named():
+    settings = settings_of_copy([SourceSetting("max.message.bytes", "2147483647", is_default=True)])
+
+    (reason,) = settings.left_out.values()
+    assert settings.copied["max.message.bytes"] in reason
 
 
 def test_own_settings_and_defaults_for_retention_are_copied():
@@ -69,7 +101,12 @@ def test_own_settings_and_defaults_for_retention_are_copied():
         ]
     )
 
-    assert settings.copied == {"retention.ms": "1000", "segment.bytes": "2000000"}
+    assert settings.copied == {
+        "retention.ms": "1000",
+        "segment.bytes": "2000000",
+        AFTER: NO_LIMIT,
+        BEFORE: NO_LIMIT,
+    }
     assert settings.at_promotion == {"deletion.protection": "true"}
     assert list(settings.left_out) == [
         "min.insync.replicas=3",

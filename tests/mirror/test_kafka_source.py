@@ -8,10 +8,12 @@ from contextlib import closing
 import pytest
 
 from ottla.cli.main import run
+from ottla.client import Consumer
 from ottla.config.addresses import Address
 from ottla.mirror.errors import SourceUnavailableError
 from ottla.mirror.kafka.properties import Access, Login
 from ottla.mirror.kafka.source import KafkaSource
+from ottla.mirror.leftovers import leftovers
 from ottla.mirror.source import Bounds, SourceSetting
 from ottla.model.errors import AuthenticationError
 from ottla.model.ids import TopicPartition
@@ -64,6 +66,40 @@ async def test_source_describes_the_cluster(move, old):
     assert (await source.offsets("billing", is_stable=True))[WEB].offset == 4
 
 
+async def test_source_names_the_topics_that_members_read(move, old):
+    async with Consumer("web", bootstrap_servers=old.address, group_id="audit"):
+        await move.old.describe()
+
+        async def is_reading():
+            await move.old.groups()
+            return await move.old.topics_read_by("audit") == {"web"}
+
+        await until(is_reading, interval_s=0.02)
+
+
+async def test_waiting_scheduled_records_are_named(move, old):
+    producer = await old.producer()
+    await producer.send("web", b"reminder", delay=3_600)
+    await producer.flush()
+    cluster = await move.old.describe()
+
+    (text,) = await leftovers(move.old, cluster, ["web"])
+
+    assert "web has 1 record waiting" in text
+    assert await leftovers(move.old, cluster, ["other"]) == []
+
+
+async def test_status_of_a_topic_that_only_has_the_sources_name_fails_its_check(move, old, capfd):
+    await move.new.create("web")
+    words = ("mirror", "status", "web", "--from", move.old.address)
+
+    await move.ottla(*words, "--check", status=1)
+    capfd.readouterr()
+    await move.ottla(*words, "--json")
+
+    assert json.loads(capfd.readouterr().out)["topics_without_copy"] == ["web"]
+
+
 @pytest.mark.parametrize("leaders", [[(0, 1), (0, 3)], [(1, 0), (0, 1)], [(-1, 1), (-1, 1)]])
 async def test_groups_are_not_listed_while_their_coordinator_changes(old, leaders):
     seen = iter(leaders)
@@ -109,6 +145,7 @@ async def test_commands_show_the_blockers_and_what_force_loses(move, old, capfd)
     (topic,) = json.loads(await ottla("status", "web", "--json"))["topics"]
     assert [each["lag"] for each in topic["partitions"]] == [1, 1]
     assert "web-0, web-1: a transaction is open" in await ottla("status")
+    assert "a promotion is blocked" in await ottla("status", "--check", status=1)
     assert await move.records("web") == [(4, b"plain")]
 
     lost = ("--from", "kafka://" + move.new.address)  # a port that does not speak Kafka's protocol

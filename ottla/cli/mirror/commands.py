@@ -66,7 +66,8 @@ def mirror() -> None:
     metavar="REGEX",
     multiple=True,
     callback=_patterns,
-    help="Copy the topics whose whole name matches; repeatable.  [default: all but internal ones]",
+    help="Copy the topics whose whole name matches; repeatable. A catch-all such as .* "
+    "omits internal topics.  [default: all but internal ones]",
 )
 @click.option(
     "--group",
@@ -110,6 +111,7 @@ def run(
 
 @mirror.command
 @_topics_argument
+@click.option("--check", is_flag=True, help="Exit with 1 unless a promotion would succeed.")
 @_source_options("as the mirror last ran")
 @_json_option
 @connection_options
@@ -117,6 +119,7 @@ def status(
     connection: Connection,
     *,
     topics: tuple[str, ...],
+    check: bool,
     address: str | None,
     config: Path | None,
     as_json: bool,
@@ -124,11 +127,13 @@ def status(
     """Show the lag of copies, their groups, and what blocks a promotion.
 
     It asks both clusters, so the mirror need not run. A group is active (it has members at the
-    source), behind (its last offsets are not yet copied), ready to start here, or moved.
+    source), behind (its last offsets are not yet copied), ready to start here, or moved. It blocks
+    a promotion if it is active, diverged (it has read in both clusters), omitted by --group, or
+    unknown (its offsets cannot be read).
     """
     from ottla.cli.mirror import copies  # noqa: PLC0415 -- brings gRPC along
 
-    copies.status(connection, topics, address, config, as_json=as_json)
+    copies.status(connection, topics, address, config, check=check, as_json=as_json)
 
 
 @mirror.command
@@ -152,8 +157,9 @@ def promote(
 ) -> None:
     """Copy the rest, and make copies writable. This cannot be undone.
 
-    First stop the topics' producers and consumers at the source. If anything would be lost, nothing
-    is promoted, and the blockers are named. The command can be interrupted and repeated.
+    First stop the topics' producers and consumers at the source. Unless every selected topic, and
+    every group that reads one, continues exactly, nothing is promoted, and the blockers are named.
+    The command can be interrupted and repeated.
     """
     if is_all == bool(topics):
         raise click.UsageError("specify either topics or --all")

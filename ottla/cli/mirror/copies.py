@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
+from typing import NamedTuple
 
 from ottla.cli.admin_call import with_admin
 from ottla.cli.connection import Connection
@@ -15,28 +16,48 @@ from ottla.cli.mirror.sources import Schemas, open_source
 from ottla.cli.output import print_json, print_table, printable, say
 from ottla.cli.status_line import Progress
 from ottla.client.admin.admin import Admin
+from ottla.mirror.group_status import GroupState
 from ottla.mirror.promotion import Promotion, promote
-from ottla.mirror.status import GroupState, TopicStatus
+from ottla.mirror.status import TopicStatus
 from ottla.mirror.survey import Survey, survey
 from ottla.mirror.target import Copy, Target
 from ottla.model.errors import UnknownTopicOrPartitionError
 from ottla.model.wording import duration, named
 
 
-async def _copies_by_source(target: Target, names: Sequence[str]) -> list[list[Copy]]:
-    """Return the copies with these names, or all of them."""
+class _Scope(NamedTuple):
+    """What a command covers of one source."""
+
+    address: str
+    """As the copies store it; empty if there are none."""
+    copies: Sequence[Copy]
+    others: Sequence[str] | None
+    """See :func:`~ottla.mirror.survey.survey`."""
+
+
+async def _scopes(target: Target, names: Sequence[str], address: str | None) -> list[_Scope]:
+    """Return the topics with these names, or all of them, by source."""
     topics = await target.topics(lambda name: not names or name in names)
     if missing := sorted(set(names) - set(topics)):
         raise UnknownTopicOrPartitionError(
             f"this cluster has no topic {named(missing)}; specify a copy's name, not an expression"
         )
+    others = sorted(name for name in topics if topics[name] is None) if names else None
+    for name in others or ():
+        say(f"{name} is writable: it has been promoted, or never was a copy")
+    # Only the source can tell which, and any copy knows where that is.
+    known = await target.topics(bool) if others and not address else topics
     by_source: dict[str, list[Copy]] = defaultdict(list)
-    for name, copy in sorted(topics.items()):
+    for _, copy in sorted(known.items()):
         if copy is not None:
             by_source[copy.origin.cluster_id].append(copy)
-        elif names:
-            say(f"{name} is writable: it has been promoted, or never was a copy")
-    return list(by_source.values())
+    scopes = [
+        _Scope(its[0].address, [each for each in its if each.name in topics], others)
+        for its in by_source.values()
+    ]
+    if not scopes and not names:
+        say("this cluster has no copies")
+    return scopes or ([_Scope("", (), others)] if address else [])
 
 
 def status(
@@ -45,40 +66,51 @@ def status(
     address: str | None,
     config: Path | None,
     *,
+    check: bool,
     as_json: bool,
 ) -> None:
-    """Print the state of copies."""
+    """Print the state of copies. With ``check``, fail unless they could be promoted."""
 
     async def call(admin: Admin) -> list[Survey]:
         target, found = Target(admin), []
-        for copies in await _copies_by_source(target, names):
-            with closing(open_source(address, config, copies[0].address)) as source:
-                found.append(await survey(target, source, copies))
+        for scope in await _scopes(target, names, address):
+            with closing(open_source(address, config, scope.address)) as source:
+                found.append(await survey(target, source, scope.copies, others=scope.others))
         return found
 
     surveys = with_admin(connection, call)
     topics = [topic for each in surveys for topic in each.topics]
     errors = [each.source_error for each in surveys if each.source_error]
+    blockers = [text for each in surveys for text in each.blockers()]
+    uncopied = [name for each in surveys for name in each.uncopied]
     groups = _group_states(topics)
+    is_ready = not blockers and bool(topics or names)
     if as_json:
         print_json(
             {
                 "topics": [_as_json(each) for each in topics],
                 "groups": [{"group": name, "state": state} for name, state in groups.items()],
                 "source_error": errors[0] if errors else None,
+                "ready": is_ready,
+                "blockers": blockers,
+                "topics_without_copy": uncopied,
+                "not_copied": _notes(surveys),
             }
         )
-    elif topics:
-        _print_status(topics, groups)
-    if not names:
-        _print_uncopied(surveys)
+    elif topics or uncopied:
+        _print_status(topics, uncopied, groups, blockers)
+    for text in _notes(surveys):
+        say(printable(text))
+    if check and not is_ready:
+        raise CommandError(
+            "a promotion is blocked; follow the advice for each blocker, and check again"
+            if blockers
+            else "there is nothing to promote; start `ottla mirror run` to create copies"
+        )
 
 
-def _print_uncopied(sources: Sequence[Survey | Promotion]) -> None:
-    if not sources:
-        say("this cluster has no copies")
-    if names := [name for each in sources for name in each.uncopied]:
-        say(f"these topics of the source have no copy: {named(names)}")
+def _notes(sources: Sequence[Survey | Promotion]) -> list[str]:
+    return [text for each in sources for text in each.notes]
 
 
 def _group_states(topics: Sequence[TopicStatus]) -> dict[str, str]:
@@ -91,8 +123,13 @@ def _group_states(topics: Sequence[TopicStatus]) -> dict[str, str]:
     return {group: min(states[group], key=order.index).value for group in sorted(states)}
 
 
-def _print_status(topics: Sequence[TopicStatus], groups: dict[str, str]) -> None:
-    rows = [
+def _print_status(
+    topics: Sequence[TopicStatus],
+    uncopied: Sequence[str],
+    groups: dict[str, str],
+    blockers: Sequence[str],
+) -> None:
+    rows: list[tuple[str | int, ...]] = [
         (
             each.copy.name,
             each.copy.address,
@@ -104,13 +141,14 @@ def _print_status(topics: Sequence[TopicStatus], groups: dict[str, str]) -> None
         )
         for each in topics
     ]
+    rows += [(name, "not copied", 0, 0, "unknown", "none", "blocked") for name in uncopied]
     print_table(
         ("topic", "source", "partitions", "stopped", "lag", "last report", "promotion"), rows
     )
     if groups:
         print()
         print_table(("group", "state"), [(printable(g), state) for g, state in groups.items()])
-    if blockers := dict.fromkeys(text for each in topics for text in each.blockers()):
+    if blockers:
         print("\nblocks a promotion:", *map(printable, blockers), sep="\n  ")
     _print_warnings(topics)
 
@@ -154,19 +192,22 @@ def promote_copies(
 ) -> None:
     """Promote copies, source by source."""
 
-    async def promote_together(target: Target, copies: Sequence[Copy]) -> Promotion:
+    async def promote_together(target: Target, scope: _Scope) -> Promotion:
+        copies = scope.copies
+
         async def copy_schemas() -> None:
             for url in sorted({each.origin.options.registry for each in copies} - {""}):
                 await Schemas(connection, url, warn).copy()
 
         with (
-            closing(open_source(address, config, copies[0].address)) as source,
+            closing(open_source(address, config, scope.address)) as source,
             Progress("copied") as progress,
         ):
             return await promote(
                 target,
                 source,
                 copies,
+                others=scope.others,
                 warn=warn,
                 force=force,
                 copy_schemas=copy_schemas,
@@ -176,12 +217,10 @@ def promote_copies(
     async def call(admin: Admin) -> list[Promotion]:
         target = Target(admin)
         return [
-            await promote_together(target, its) for its in await _copies_by_source(target, names)
+            await promote_together(target, its) for its in await _scopes(target, names, address)
         ]
 
     outcomes = with_admin(connection, call)
-    if not names:
-        _print_uncopied(outcomes)
     _report_promotions(outcomes, force=force, as_json=as_json)
 
 
@@ -191,12 +230,21 @@ def _report_promotions(outcomes: Sequence[Promotion], *, force: bool, as_json: b
     losses = [text for each in outcomes for text in each.losses]
     if as_json:
         topics = [each.copy.name for each in promoted]
-        print_json({"promoted": topics, "blockers": blockers, "lost": losses})
+        print_json(
+            {
+                "promoted": topics,
+                "blockers": blockers,
+                "lost": losses,
+                "not_copied": _notes(outcomes),
+            }
+        )
     else:
         for each in promoted:
             print(f"promoted {each.copy.name}")
         for text in losses:
             print(f"lost: {printable(text)}")
+    for text in _notes(outcomes):
+        say(printable(text))
     _print_warnings(promoted)
     if force:
         for text in blockers:

@@ -13,9 +13,10 @@ from typing import Final, TypeVar
 
 from ottla.client.group_offsets import OffsetAndMetadata
 from ottla.config.addresses import Address
-from ottla.mirror.errors import MirrorError, SourceUnavailableError
+from ottla.mirror.errors import MirrorError, PartialOffsetsError, SourceUnavailableError
 from ottla.mirror.kafka.connection import Connections
 from ottla.mirror.kafka.properties import SCHEME, Access
+from ottla.mirror.kafka.readers import topics_of_members, topics_of_share_group
 from ottla.mirror.source import (
     Aborted,
     Bounds,
@@ -29,10 +30,10 @@ from ottla.model.administration import ConfigResourceType, ConfigSource
 from ottla.model.errors import GroupIdNotFoundError, OttlaError, Result, error_for
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import KIB
-from ottla.model.topic_names import CONSUMER_OFFSETS
+from ottla.model.topic_names import CONSUMER_OFFSETS, SCHEDULED_RECORDS
 from ottla.wire.messages import describe_configs, fetch, list_offsets, offset_for_leader_epoch
 from ottla.wire.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
-from ottla.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
+from ottla.wire.messages.list_groups import ListedGroup, ListGroupsRequest, ListGroupsResponse
 from ottla.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 from ottla.wire.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 from ottla.wire.schema import NO_UUID, GeneratedMessage
@@ -66,6 +67,7 @@ class KafkaSource:
         self._responder: Address | None = None
         """The broker that last returned metadata."""
         self._coordinators: Mapping[str, Address] = {}
+        self._listed: Mapping[str, ListedGroup] = {}
 
     def close(self) -> None:
         """Disconnect."""
@@ -80,7 +82,7 @@ class KafkaSource:
         topics = {}
         for topic in response.topics:
             name = topic.name or ""
-            if topic.partitions and not topic.is_internal:
+            if topic.partitions and (name == SCHEDULED_RECORDS or not topic.is_internal):
                 places = sorted(
                     Place(
                         TopicPartition(name, each.partition_index),
@@ -91,7 +93,10 @@ class KafkaSource:
                     for each in topic.partitions
                 )
                 topics[name] = SourceTopic(name, topic.topic_id, places)
-        return SourceCluster(response.cluster_id or "", topics)
+        scheduled = topics.pop(SCHEDULED_RECORDS, None)
+        return SourceCluster(
+            response.cluster_id or "", topics, scheduled.places if scheduled else ()
+        )
 
     async def settings(self, topics: Sequence[str]) -> dict[str, Result[list[SourceSetting]]]:
         found: dict[str, Result[list[SourceSetting]]] = {}
@@ -298,7 +303,7 @@ class KafkaSource:
     async def groups(self) -> dict[str, bool]:
         # Kafka omits, without an error, the groups of a partition that moves or has no leader. So
         # a partition counts only if a broker has led it before and after its list.
-        groups, coordinators = {}, {}
+        listed, coordinators = {}, {}
         is_listed: dict[int, bool] = defaultdict(bool)
         for broker_id, address in self._brokers.items():
             before = await self._group_leaders(address)
@@ -308,9 +313,7 @@ class KafkaSource:
             if error := _error(response.error_code, "describe on the groups"):
                 raise error
             for each in response.groups:
-                if each.protocol_type not in {"share", "connect"}:
-                    groups[each.group_id] = each.group_state.lower() not in _WITHOUT_MEMBERS
-                    coordinators[each.group_id] = address
+                listed[each.group_id], coordinators[each.group_id] = each, address
             for number, leader in (await self._group_leaders(address)).items():
                 is_listed[number] |= leader == before.get(number) and leader[0] == broker_id
         if missing := [number for number in is_listed if not is_listed[number]]:
@@ -318,8 +321,26 @@ class KafkaSource:
                 f"partition {min(missing)} of {CONSUMER_OFFSETS} has no leader at the source, or "
                 "is moving; start its brokers, or retry"
             )
-        self._coordinators = coordinators
-        return groups
+        self._listed, self._coordinators = listed, coordinators
+        return {
+            name: each.group_state.lower() not in _WITHOUT_MEMBERS
+            for name, each in listed.items()
+            if each.protocol_type not in {"share", "connect"}
+        }
+
+    async def topics_read_by(self, group: str) -> set[str] | None:
+        if group not in self._listed:  # deleted since it was listed
+            return set()
+        address, listed = self._coordinators[group], self._listed[group]
+        return await topics_of_members(self._connections, address, listed)
+
+    async def share_groups(self) -> dict[str, set[str] | None]:
+        coordinators = self._coordinators
+        return {
+            name: await topics_of_share_group(self._connections, coordinators[name], name)
+            for name, each in self._listed.items()
+            if each.protocol_type == "share"
+        }
 
     async def _group_leaders(self, address: Address) -> dict[int, tuple[int, int]]:
         """Return each leader with its epoch, as one broker knows it; none without the right."""
@@ -342,16 +363,24 @@ class KafkaSource:
             self._coordinators[group], request, OffsetFetchResponse, range(7, 8)
         )
         listed = [(topic.name, each) for topic in response.topics for each in topic.partitions]
-        for code in (response.error_code, *(each.error_code for _, each in listed)):
-            if code != GroupIdNotFoundError.code and (error := _error(code, "describe")):
-                raise error
-        return {
+        code = response.error_code
+        if code != GroupIdNotFoundError.code and (error := _error(code, "describe")):
+            raise error
+        errors = {
+            name: _error(each.error_code, "describe")
+            for name, each in listed
+            if each.error_code not in {0, GroupIdNotFoundError.code}
+        }
+        offsets = {
             TopicPartition(name, each.partition_index): OffsetAndMetadata(
                 each.committed_offset, metadata=each.metadata or ""
             )
             for name, each in listed
-            if each.committed_offset >= 0
+            if each.committed_offset >= 0 and name not in errors
         }
+        if errors:
+            raise PartialOffsetsError(str(errors[min(errors)]), set(errors), offsets)
+        return offsets
 
 
 def _by_topic(places: Iterable[Place]) -> list[list[Place]]:

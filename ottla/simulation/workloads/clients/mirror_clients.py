@@ -17,7 +17,7 @@ from ottla.mirror.settings import Selection
 from ottla.mirror.source import Source
 from ottla.mirror.status import TopicStatus
 from ottla.mirror.target import Target
-from ottla.model.errors import OttlaError, PolicyViolationError
+from ottla.model.errors import GroupIdNotFoundError, OttlaError, PolicyViolationError
 from ottla.model.ids import TopicPartition
 from ottla.record.builder import BatchBuilder
 from ottla.replication.leader import ACKS_ALL
@@ -145,7 +145,7 @@ class MovingGroup(_AdminClient):
         super().__init__(site, plan)
         self._partition = partition
         self._moves_at = self.world.between(1, 10) if moves else None
-        self._has_moved = False
+        self._has_moved = self._may_have_moved = False
         self.is_committing = True
         self.offsets: tuple[int | None, int | None] = None, None
         """At the last look, in the copy and at the source, unless the group has moved."""
@@ -158,6 +158,9 @@ class MovingGroup(_AdminClient):
             with suppress(OttlaError):
                 if self.is_committing:
                     await self._commit(step)
+                elif self._may_have_moved:  # It has read in both clusters, and stays in this one.
+                    with suppress(GroupIdNotFoundError):
+                        await self._admin.delete_group_offsets(SOURCE_GROUP, [self._partition])
                 await self._look(is_last=is_last)
                 if is_last:
                     return
@@ -167,6 +170,7 @@ class MovingGroup(_AdminClient):
         await self._admin.alter_group_offsets(SOURCE_GROUP, {self._partition: end})
         if self._moves_at is not None and step >= self._moves_at and not self._has_moved:
             await self._admin.describe_topics([copy_of(self._partition).topic])
+            self._may_have_moved = True
             await self._admin.alter_group_offsets(COPIED_GROUP, {copy_of(self._partition): _OWN})
             self._has_moved = True
             self.world.counts["moved groups"] += 1
@@ -179,6 +183,6 @@ class MovingGroup(_AdminClient):
             raise Violation("MovedGroupStays", f"its commit for {copy} was replaced with {here}")
         if here is not None and here.offset > self._plan.invariants.ledger(copy).committed_end:
             raise Violation("OffsetsAreCopied", f"{here} is beyond the end of {copy}")
-        if is_last and not is_own:
+        if is_last and not self._may_have_moved:
             (there,) = (await self._admin.group_offsets(SOURCE_GROUP, [self._partition])).values()
             self.offsets = here and here.offset, there and there.offset

@@ -115,6 +115,13 @@ class SimulatedSource:
     async def groups(self) -> Mapping[str, bool]:
         return {COPIED_GROUP: False}
 
+    async def topics_read_by(self, group: str) -> set[str] | None:
+        del group  # It has no members.
+        return set()
+
+    async def share_groups(self) -> Mapping[str, set[str] | None]:
+        return {}
+
     async def offsets(
         self, group: str, *, is_stable: bool
     ) -> Mapping[TopicPartition, OffsetAndMetadata]:
