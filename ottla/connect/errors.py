@@ -11,5 +11,9 @@ class WorkerUnavailableError(ConnectError):
     """No worker answers at the address."""
 
 
+class ClusterUnavailableError(ConnectError):
+    """The worker got no response from a cluster in time, as happens during an election."""
+
+
 class UnknownConnectorError(ConnectError):
     """The workers have no connector of that name."""

@@ -1,7 +1,8 @@
 """Makes the settings of MirrorMaker 2 for another cluster from its address.
 
 One connector copies records, and another the offsets of consumer groups. Topics and groups keep
-their names. The other cluster is only read: MirrorMaker's own state is stored in this one.
+their names. The other cluster is only read: MirrorMaker's own state is stored in this one, which
+is the worker's. On the way back from a migration, the worker's cluster is Apache Kafka.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from typing import Final
 
 from ottla.connect.errors import ConnectError
 from ottla.connect.plugin import PACKAGE
+from ottla.connect.positions import SharedEnd
 from ottla.connect.secrets import redact
 from ottla.connect.worker import KAFKA_VARIABLE
 
@@ -67,6 +69,12 @@ _GROUPS: Final[Mapping[str, str]] = {
     "refresh.groups.interval.seconds": "30",
 }
 
+SINCE_PROMOTION: Final[Mapping[str, str]] = {
+    # The topics still have their settings, and Apache Kafka rejects those that only Ottla has.
+    "sync.topic.configs.enabled": "false",
+}
+"""Further settings of a connector that returns promoted topics to their former source."""
+
 
 def is_kafka(address: str) -> bool:
     """Whether an address is one of a cluster."""
@@ -90,6 +98,20 @@ def translation_delay_s(config: Mapping[str, str]) -> float:
     """Return how long such a connector takes to bring a commit here: two periodic steps."""
     steps = ("emit.checkpoints.interval.seconds", "sync.group.offsets.interval.seconds")
     return sum(float(config.get(step, _INTERVAL_DEFAULT_S)) for step in steps)
+
+
+def offsets_at(ends: Sequence[SharedEnd], config: Mapping[str, str]) -> list[dict[str, object]]:
+    """Return what a connector would have stored if it had copied everything before these ends."""
+    alias = config["source.cluster.alias"]
+    return [
+        {
+            # Kafka Connect compares these as text, so they must be in MirrorMaker's order.
+            "partition": {"cluster": alias, "partition": each.partition, "topic": each.topic},
+            "offset": {"offset": each.end - 1},
+        }
+        for each in sorted(ends)
+        if each.end > 0
+    ]
 
 
 def connector_config(

@@ -28,6 +28,14 @@ class SourcePartition(msgspec.Struct, frozen=True, order=True):
     end: int
 
 
+class SharedEnd(msgspec.Struct, frozen=True, order=True):
+    """The offset before which a promoted partition and its former source have the same records."""
+
+    topic: str
+    partition: int
+    end: int
+
+
 class Commit(msgspec.Struct, frozen=True, order=True):
     """An offset that a group has committed in the other cluster."""
 

@@ -5,15 +5,20 @@ from __future__ import annotations
 import http.client
 import json
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 from urllib.parse import quote, urlsplit
 
 import msgspec
 
-from ottla.connect.errors import ConnectError, UnknownConnectorError, WorkerUnavailableError
-from ottla.connect.positions import Commit, SourcePartition
+from ottla.connect.errors import (
+    ClusterUnavailableError,
+    ConnectError,
+    UnknownConnectorError,
+    WorkerUnavailableError,
+)
+from ottla.connect.positions import Commit, SharedEnd, SourcePartition
 from ottla.connect.secrets import redact
 from ottla.connect.tasks import ConnectorStatus, TaskId, read_status
 from ottla.model.limits import MIB
@@ -127,14 +132,26 @@ class WorkerClient:
         """Return the offsets of another cluster's groups, with their translations."""
         return msgspec.convert(self._positions("GET", f"{_path(name)}/commits", None), list[Commit])
 
-    def _positions(self, method: str, path: str, document: object) -> object:
+    def prepare_return(self, name: str, config: Mapping[str, str]) -> list[SharedEnd]:
+        """Return where promoted topics continue those of the worker's cluster.
+
+        The worker checks that, and gives groups their offsets up to there (``SharedHistory.java``).
+        """
+        path = f"{_path(name)}/shared-history"
+        found = self._positions("PUT", path, dict(config), failure=f"{name} was not added")
+        return msgspec.convert(found, list[SharedEnd])
+
+    def _positions(
+        self, method: str, path: str, document: object, failure: str = "cannot read the offsets"
+    ) -> object:
         answer = self._ask_plugin(method, path, document)
         if answer is None:
             raise ConnectError(
                 f"the worker at {redact(self.url)} lacks this version's plugin; restart it"
             )
         if "error" in answer:
-            raise ConnectError(f"cannot read the offsets: {_in_one_line(answer['error'])}")
+            kind = ClusterUnavailableError if answer.get("retriable") else ConnectError
+            raise kind(f"{failure}: {_in_one_line(answer['error'])}")
         return answer["positions"]
 
     def _findings(self, method: str, path: str, document: object = None) -> list[str] | None:
@@ -147,13 +164,21 @@ class WorkerClient:
         if status == http.client.NOT_FOUND:
             return None
         if status >= http.client.BAD_REQUEST:
-            message = _in_one_line(str(answer.get("message", "")))
-            raise ConnectError(message or f"Kafka Connect responded with status {status}")
+            raise _failure(status, str(answer.get("message", "")))
         return dict(answer)
 
     def create(self, name: str, config: Mapping[str, str]) -> None:
         """Make a connector; the worker checks its settings first."""
         self._ask("POST", "/connectors", {"name": name, "config": dict(config)})
+
+    def create_stopped(self, name: str, config: Mapping[str, str]) -> None:
+        """Make a connector that does nothing until it is resumed."""
+        document = {"name": name, "config": dict(config), "initial_state": "STOPPED"}
+        self._ask("POST", "/connectors", document)
+
+    def set_offsets(self, name: str, offsets: Sequence[Mapping[str, object]]) -> None:
+        """Store offsets for a stopped connector, in the form that :meth:`offsets` returns."""
+        self._ask("PATCH", f"{_path(name)}/offsets", {"offsets": list(offsets)})
 
     def configure(self, name: str, config: Mapping[str, str]) -> None:
         """Give a connector other settings, or make it; it goes on where it was."""
@@ -207,9 +232,7 @@ class WorkerClient:
                 continue
             if status == http.client.NOT_FOUND and message:
                 raise UnknownConnectorError(f"{message}; 'ottla connect list' names them all")
-            raise ConnectError(
-                _in_one_line(message) or f"Kafka Connect responded with status {status}"
-            )
+            raise _failure(status, message)
 
     def _send(self, method: str, path: str, document: object) -> tuple[int, Any]:
         try:
@@ -247,6 +270,13 @@ class WorkerClient:
 
 def _path(name: str) -> str:
     return f"/connectors/{quote(name, safe='')}"
+
+
+def _failure(status: int, message: str) -> ConnectError:
+    """Return the error for a response; a worker that waits in vain for its cluster sends 500."""
+    is_late = status >= http.client.INTERNAL_SERVER_ERROR
+    kind = ClusterUnavailableError if is_late else ConnectError
+    return kind(_in_one_line(message) or f"Kafka Connect responded with status {status}")
 
 
 def _in_one_line(message: str) -> str:

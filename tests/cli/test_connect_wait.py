@@ -74,6 +74,36 @@ def test_wait_fails_with_what_blocks_the_move(worker, name, positions, reason):
         seconds_waited(worker, name)
 
 
+@pytest.mark.parametrize(
+    ("name", "positions", "quiet_s"), [("copy", [partition()], 1), ("groups", [commit()], 10)]
+)
+def test_wait_outlasts_an_election_and_then_looks_anew(worker, name, positions, quiet_s):
+    worker.positions = [positions, TimeoutError("no leader"), positions]
+
+    assert seconds_waited(worker, name) == 2 + quiet_s
+
+
+@pytest.mark.parametrize("request_", ["GET config", "GET offsets", "PUT partitions"])
+def test_wait_outlasts_an_election_in_the_cluster_of_the_worker(worker, request_):
+    worker.positions, worker.late[request_] = [[partition()]], 3
+
+    assert seconds_waited(worker, "copy") == 3 + 1
+
+
+def test_cluster_that_never_responds_ends_the_wait_at_its_timeout(worker):
+    worker.positions = [TimeoutError("no leader")]
+
+    with pytest.raises(CommandError, match=r"not ready after 12 s: .* no leader"):
+        seconds_waited(worker, "copy")
+
+
+def test_lasting_error_ends_the_wait_at_once(worker):
+    worker.positions = ["Authentication failed", [partition()]]
+
+    with pytest.raises(CommandError, match="Authentication failed"):
+        seconds_waited(worker, "copy")
+
+
 def test_groups_are_not_ready_while_their_connector_is_paused(worker):
     worker.positions, worker.states["groups"] = [[commit()]], "PAUSED"
 

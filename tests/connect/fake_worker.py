@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import threading
+from collections import Counter
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 
@@ -21,7 +22,12 @@ class FakeWorker:
         self.findings = {}
         """What Ottla's plugin responds, by the last part of the path."""
         self.positions = [[]]
-        """What the plugin reads in another cluster, request by request; the last one remains."""
+        """What the plugin reads in another cluster, request by request; the last one remains.
+
+        Text is an error, and a :exc:`TimeoutError` is a cluster that does not respond.
+        """
+        self.late = Counter()
+        """So many requests time out in the worker's own cluster, by method and end of the path."""
         self.copied = None
         self.publications_dropped = []
         self.offsets = []
@@ -60,6 +66,9 @@ class FakeWorker:
             if self.busy and method != "GET":
                 self.busy -= 1
                 return 409, {"message": "Cannot complete request momentarily due to rebalance"}
+            if self.late[request := f"{method} {path.rpartition('/')[2]}"]:
+                self.late[request] -= 1
+                return 500, {"message": "Request timed out"}
             return self._answer(method, path, document)
 
     def _answer(self, method, path, document):  # noqa: C901, PLR0911, PLR0912 -- a table
@@ -68,6 +77,8 @@ class FakeWorker:
         if path == "/connectors?expand=status":
             return 200, {name: {"status": self._status(name)} for name in self.configs}
         if (method, path) == ("POST", "/connectors"):
+            if "initial_state" in document:
+                self.states[document["name"]] = document["initial_state"]
             return self._put(document["name"], document["config"], 201)
         if path.startswith("/connector-plugins/"):
             return 200, [{"name": "pin", "type": "PASSWORD"}, {"name": "user", "type": "STRING"}]
@@ -76,9 +87,11 @@ class FakeWorker:
             if method == "DELETE":
                 assert self.states[name] == "STOPPED"
                 self.publications_dropped.append(name)
-            if route in {"partitions", "commits"}:
+            if route in {"partitions", "commits", "shared-history"}:
                 self.copied = document
                 found = self.positions.pop(0) if self.positions[1:] else self.positions[0]
+                if isinstance(found, TimeoutError):
+                    return 200, {"error": str(found), "retriable": True}
                 return 200, {"error" if isinstance(found, str) else "positions": found}
             if route == "slot":
                 return 200, self.slot
@@ -104,6 +117,9 @@ class FakeWorker:
                 return 204, None
             case "GET", "offsets":
                 return 200, {"offsets": self.offsets}
+            case "PATCH", "offsets" if self.states[name] == "STOPPED":
+                self.offsets = document["offsets"]
+                return 200, {"message": "altered"}
             case "DELETE", "offsets":
                 self.offsets_forgotten.append(name)
                 return 200, {"message": "reset"}
@@ -152,7 +168,7 @@ class _Handler(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(content)
 
-    do_GET = do_PUT = do_POST = do_DELETE = _serve  # noqa: N815 -- the library's names
+    do_GET = do_PUT = do_POST = do_PATCH = do_DELETE = _serve  # noqa: N815 -- the library's names
 
     def log_message(self, *_):
         """Say nothing."""

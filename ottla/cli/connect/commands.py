@@ -18,7 +18,7 @@ from ottla.cli.metrics_port import parse_listen_address
 from ottla.cli.options import json_option
 from ottla.config.addresses import PORT_MAX, Address
 from ottla.config.quantities import size_bytes_of
-from ottla.connect import postgres
+from ottla.connect import mirror, postgres
 from ottla.connect.worker import HEAP_DEFAULT, for_all_clients
 from ottla.connect.worker_client import PORT_DEFAULT, URL_DEFAULT
 from ottla.model.limits import KIB, MIB
@@ -204,12 +204,18 @@ def up(
     help="Consumer groups whose offsets to copy from the other cluster; can be repeated.",
 )
 @click.option(
+    "--since-promotion",
+    is_flag=True,
+    help="Return topics to the cluster that 'ottla mirror' copied them from, which must be the "
+    "worker's: copy only what was written since their promotion.",
+)
+@click.option(
     "--config",
     "config_file",
     metavar="FILE",
     type=click.File(),
-    help="File with the settings of any connector, as JSON or KEY=VALUE lines; - is standard "
-    "input.",
+    help="File with the settings of any connector, or with further ones for --from kafka://, such "
+    "as logins. It has JSON or KEY=VALUE lines; - is standard input.",
 )
 @click.option(
     "--set",
@@ -234,6 +240,7 @@ def add(
     key_index: bool,
     topics: Sequence[str],
     groups: Sequence[str],
+    since_promotion: bool,
     config_file: TextIO | None,
     settings: Sequence[str],
     replace: bool,
@@ -246,31 +253,27 @@ def add(
     The database's password comes from PGPASSWORD and is kept in a file that only you can read.
     Topics and groups of a cluster keep their names.
     """
-    if source is None and config_file is None:
-        raise click.UsageError(
-            "specify the source: --from postgres://USER@HOST/DATABASE, --from kafka://HOST:PORT "
-            "or --config"
-        )
-    if source is not None and config_file is not None:
-        raise click.UsageError("--from and --config cannot be combined")
+    _check_source(source, has_file=config_file is not None)
+    _check_return(topics, since_promotion=since_promotion, replace=replace)
     if (tables or topics or groups) and source is None:
         raise click.UsageError("--table, --topic and --group need --from")
     if excluded_tables and source is None:
         raise click.UsageError("--exclude-table needs --from")
     from ottla.cli.connect import run as work  # noqa: PLC0415 -- only what the command needs
 
-    config = (
-        work.read_config(config_file.read())
-        if config_file is not None
-        else work.config_of(
+    config: dict[str, str] = {}
+    if source is not None:
+        config |= work.config_of(
             name,
-            source or "",
+            source,
             tables=tables,
             topics=topics,
             groups=groups,
             excluded_tables=excluded_tables,
         )
-    )
+    config |= mirror.SINCE_PROMOTION if since_promotion else {}
+    if config_file is not None:
+        config |= work.read_config(config_file.read())
     if key_index:
         if not postgres.reads_postgres(config):
             raise click.UsageError("--key-index needs --from postgres://USER@HOST/DATABASE")
@@ -278,11 +281,31 @@ def add(
     config |= parse_configs(settings)
     if wait and config.get("connector.class") != postgres.CLASS:
         raise click.UsageError("--wait needs --from postgres://USER@HOST/DATABASE")
-    work.add(worker, name, config, replace=replace)
+    work.add(worker, name, config, replace=replace, since_promotion=since_promotion)
     if wait:
         from ottla.cli.connect.snapshot import await_end  # noqa: PLC0415 -- as above
 
         await_end(worker, name)
+
+
+def _check_source(source: str | None, *, has_file: bool) -> None:
+    if source is None and not has_file:
+        raise click.UsageError(
+            "specify the source: --from postgres://USER@HOST/DATABASE, --from kafka://HOST:PORT "
+            "or --config"
+        )
+    if source is not None and has_file and not mirror.is_kafka(source):
+        raise click.UsageError("--from and --config cannot be combined for a database")
+
+
+def _check_return(topics: Sequence[str], *, since_promotion: bool, replace: bool) -> None:
+    if since_promotion and not topics:
+        raise click.UsageError("--since-promotion needs --from kafka://HOST:PORT and --topic")
+    if since_promotion and replace:
+        raise click.UsageError(
+            "--since-promotion and --replace cannot be combined; add a second connector for "
+            "further topics"
+        )
 
 
 @connect.command
@@ -332,7 +355,7 @@ def wait(
 
     For a connector of topics, it waits until every committed record is copied; stop the producers
     first. For a connector of groups, it waits until they have stopped and their offsets are
-    translated.
+    translated. If a cluster does not respond, it keeps trying until the timeout.
     """
     from ottla.cli.connect.wait import await_copy  # noqa: PLC0415 -- only what the command needs
 

@@ -39,8 +39,12 @@ def explained(known: Sequence[str] = ()) -> Iterator[None]:
     try:
         yield
     except ConnectError as error:
-        stored = secrets.stored_values(secrets_directory(os.environ))
-        raise CommandError(secrets.redact(str(error), [*known, *stored])) from error
+        raise CommandError(without_secrets(str(error), known)) from error
+
+
+def without_secrets(text: str, known: Sequence[str] = ()) -> str:
+    """Return a worker's message without the stored secrets and the ``known`` ones."""
+    return secrets.redact(text, [*known, *secrets.stored_values(secrets_directory(os.environ))])
 
 
 def config_of(
@@ -96,7 +100,9 @@ def read_config(text: str) -> dict[str, str]:
     return {key.strip(): value.strip() for key, _, value in pairs if key.strip() != "name"}
 
 
-def add(url: str, name: str, config: Mapping[str, str], *, replace: bool) -> None:
+def add(
+    url: str, name: str, config: Mapping[str, str], *, replace: bool, since_promotion: bool = False
+) -> None:
     """Make a connector, and say whether it runs."""
     if not _NAME.fullmatch(name):
         raise CommandError(
@@ -123,7 +129,7 @@ def add(url: str, name: str, config: Mapping[str, str], *, replace: bool) -> Non
         put_away = secrets.put_away(name, config, folder, declared)
         try:
             _check_database(client, name, put_away)
-            _submit(client, name, put_away, before)
+            _submit(client, name, put_away, before, since_promotion=since_promotion)
         except WorkerUnavailableError:
             raise  # the worker may have taken the new settings, so both sets of secrets stay
         except ConnectError:
@@ -155,10 +161,18 @@ def _check_database(client: WorkerClient, name: str, config: Mapping[str, str]) 
 
 
 def _submit(
-    client: WorkerClient, name: str, config: Mapping[str, str], before: ConnectorStatus | None
+    client: WorkerClient,
+    name: str,
+    config: Mapping[str, str],
+    before: ConnectorStatus | None,
+    *,
+    since_promotion: bool,
 ) -> None:
     """Create or change a connector; afterwards its status is that of the new settings."""
     try:
+        if since_promotion:
+            _create_since_promotion(client, name, config)
+            return
         if before is None:
             client.create(name, config)
             return
@@ -180,6 +194,20 @@ def _submit(
             f"the worker at {client.url} lacks Ottla's plugin, which checks the source; start the "
             "worker with this version's 'ottla connect up'"
         ) from error
+
+
+def _create_since_promotion(client: WorkerClient, name: str, config: Mapping[str, str]) -> None:
+    """Create a connector that starts where the topics of the worker's cluster end."""
+    offsets = mirror.offsets_at(client.prepare_return(name, config), config)
+    client.create_stopped(name, config)
+    try:
+        _wait(client, name, lambda status: status.state == "STOPPED")
+        if offsets:
+            client.set_offsets(name, offsets)
+    except BaseException:
+        client.delete(name)  # If somebody resumed it, it would copy the whole history.
+        raise
+    client.resume(name)
 
 
 def _resting(status: ConnectorStatus | None) -> str | None:

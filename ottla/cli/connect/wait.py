@@ -2,19 +2,21 @@
 
 Nothing may block the move, and the positions must have stopped changing. For topics, that shows
 that the producers have stopped. For groups, it shows that their last commits are translated:
-MirrorMaker does not record that, but takes a known time for it.
+MirrorMaker does not record that, but takes a known time for it. A cluster that does not
+respond, as during an election, blocks the move like anything else, until the timeout.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-from ottla.cli.connect.run import explained
+from ottla.cli.connect.run import explained, without_secrets
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
 from ottla.connect import mirror
+from ottla.connect.errors import ClusterUnavailableError
 from ottla.connect.positions import blockers_of_groups, blockers_of_producers
 from ottla.connect.tasks import RUNNING
 from ottla.connect.worker_client import WorkerClient
@@ -38,23 +40,22 @@ def await_copy(
 ) -> None:
     """Return when the connector's topics or groups, or those named, can move."""
     client = WorkerClient(url)
+    deadline_s = now_s() + timeout_s
+    config: Mapping[str, str] = {}
+    before: _Look = (None, [])
     with explained():
-        config = client.config(name)
-        of_groups = mirror.copies_groups(config)
-        if not of_groups and (groups or not mirror.copies_records(config)):
-            raise CommandError(
-                f"connector {name} does not copy the {'groups' if groups else 'topics'} of another "
-                "cluster; specify one that does"
-            )
-        quiet_s = mirror.translation_delay_s(config) if of_groups else _LOOK_EVERY_S
-        deadline_s = now_s() + timeout_s
-        before: _Look = (None, [])
         while True:
-            look = (
-                _groups(client, name, topics, groups)
-                if of_groups
-                else _topics(client, name, topics)
-            )
+            try:
+                config = config or _config(client, name, groups)
+                look = (
+                    _groups(client, name, topics, groups)
+                    if mirror.copies_groups(config)
+                    else _topics(client, name, topics)
+                )
+            except ClusterUnavailableError as error:
+                look = None, [without_secrets(str(error))]
+            of_groups = mirror.copies_groups(config)
+            quiet_s = mirror.translation_delay_s(config) if of_groups else _LOOK_EVERY_S
             if look != before:
                 changed_s = now_s()
             if not (blockers := look[1]) and now_s() - changed_s >= quiet_s:
@@ -68,6 +69,16 @@ def await_copy(
             pause(_LOOK_EVERY_S)
     what = "offsets are translated; start the consumers" if of_groups else "copy is complete"
     print(f"{name}: the {what}")
+
+
+def _config(client: WorkerClient, name: str, groups: Sequence[str]) -> Mapping[str, str]:
+    config = client.config(name)
+    if not mirror.copies_groups(config) and (groups or not mirror.copies_records(config)):
+        raise CommandError(
+            f"connector {name} does not copy the {'groups' if groups else 'topics'} of another "
+            "cluster; specify one that does"
+        )
+    return config
 
 
 def _topics(client: WorkerClient, name: str, topics: Sequence[str]) -> _Look:

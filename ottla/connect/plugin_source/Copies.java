@@ -160,7 +160,8 @@ final class Copies implements AutoCloseable {
         for (ConfigEntry entry : original.config().entries()) {
             ConfigEntry present = copy.config().get(entry.name());
             // Throttles name brokers of the source, and last only while replicas move.
-            if (entry.value() == null || entry.name().endsWith(".throttled.replicas")
+            // A promoted topic remembers its mirror in settings, which say nothing about its records.
+            if (entry.value() == null || entry.name().endsWith(".throttled.replicas") || entry.name().startsWith("mirror.")
                     || (present == null ? !isOwn(entry) : isSame(entry, present))) {
                 continue;
             }

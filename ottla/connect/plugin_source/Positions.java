@@ -35,22 +35,11 @@ final class Positions {
     static List<Map<String, Object>> ofPartitions(Map<String, String> config, Map<String, Long> copied)
             throws ExecutionException, InterruptedException {
         AbstractConfig settings = new MirrorSourceConfig(config);
-        TopicFilter filter = settings.getConfiguredInstance("topic.filter.class", TopicFilter.class);
-        ReplicationPolicy policy = settings.getConfiguredInstance("replication.policy.class", ReplicationPolicy.class);
-        Map<TopicPartition, Long> ends = new HashMap<>();
+        Map<TopicPartition, Long> ends;
         try (Admin source = admin(settings, "source")) {
-            Set<String> names = new HashSet<>(source.listTopics().names().get());
-            names.removeIf(name -> !filter.shouldReplicateTopic(name) || policy.isInternalTopic(name));
-            Map<TopicPartition, OffsetSpec> wanted = new HashMap<>();
-            source.describeTopics(names).allTopicNames().get().forEach((name, topic) -> topic.partitions()
-                .forEach(each -> wanted.put(new TopicPartition(name, each.partition()), OffsetSpec.latest())));
-            source.listOffsets(wanted).all().get().forEach((partition, end) -> ends.put(partition, end.offset()));
+            ends = ends(source, selectedTopics(settings, source));
         }
-        Map<String, Object> properties = Copies.clientSettings(settings, "source", "consumer", TIMEOUT_MS);
-        properties.putAll(Map.of("isolation.level", "read_committed", "auto.offset.reset", "earliest",
-            "enable.auto.commit", false, "allow.auto.create.topics", false));
-        ByteArrayDeserializer bytes = new ByteArrayDeserializer();
-        try (KafkaConsumer<byte[], byte[]> consumer = new KafkaConsumer<>(properties, bytes, bytes)) {
+        try (var consumer = consumer(settings, "source", TIMEOUT_MS)) {
             Map<TopicPartition, Long> stable = consumer.endOffsets(ends.keySet());
             Map<TopicPartition, Long> next = new HashMap<>(consumer.beginningOffsets(ends.keySet()));
             next.replaceAll((partition, start) -> Math.max(start, copied.getOrDefault(partition.toString(), -1L) + 1));
@@ -59,6 +48,35 @@ final class Positions {
                 "partition", each.partition(), "next", next.get(each), "stable", stable.get(each), "end", ends.get(each)))
                 .toList();
         }
+    }
+
+    /** Returns the names of the source's topics that a connector copies. */
+    static Set<String> selectedTopics(AbstractConfig settings, Admin source)
+            throws ExecutionException, InterruptedException {
+        TopicFilter filter = settings.getConfiguredInstance("topic.filter.class", TopicFilter.class);
+        ReplicationPolicy policy = settings.getConfiguredInstance("replication.policy.class", ReplicationPolicy.class);
+        Set<String> names = new HashSet<>(source.listTopics().names().get());
+        names.removeIf(name -> !filter.shouldReplicateTopic(name) || policy.isInternalTopic(name));
+        return names;
+    }
+
+    /** Returns the high watermarks of all partitions of these topics. */
+    static Map<TopicPartition, Long> ends(Admin admin, Set<String> names)
+            throws ExecutionException, InterruptedException {
+        Map<TopicPartition, OffsetSpec> wanted = new HashMap<>();
+        admin.describeTopics(names).allTopicNames().get().forEach((name, topic) -> topic.partitions()
+            .forEach(each -> wanted.put(new TopicPartition(name, each.partition()), OffsetSpec.latest())));
+        Map<TopicPartition, Long> ends = new HashMap<>();
+        admin.listOffsets(wanted).all().get().forEach((partition, end) -> ends.put(partition, end.offset()));
+        return ends;
+    }
+
+    /** Returns a consumer of committed records that belongs to no group. */
+    static KafkaConsumer<byte[], byte[]> consumer(AbstractConfig settings, String side, int timeoutMs) {
+        Map<String, Object> properties = Copies.clientSettings(settings, side, "consumer", timeoutMs);
+        properties.putAll(Map.of("isolation.level", "read_committed", "auto.offset.reset", "earliest",
+            "enable.auto.commit", false, "allow.auto.create.topics", false, "fetch.max.wait.ms", 10));
+        return new KafkaConsumer<>(properties, new ByteArrayDeserializer(), new ByteArrayDeserializer());
     }
 
     /** Advances each offset over markers and aborted records, which MirrorMaker never reports as copied. */
@@ -91,8 +109,7 @@ final class Positions {
         ReplicationPolicy policy = settings.getConfiguredInstance("replication.policy.class", ReplicationPolicy.class);
         List<Map<String, Object>> commits = new ArrayList<>();
         try (Admin source = admin(settings, "source"); Admin target = admin(settings, "target")) {
-            List<GroupListing> listed = source.listGroups(new ListGroupsOptions()).all().get().stream()
-                .filter(group -> Set.of("", "consumer").contains(group.protocol()))
+            List<GroupListing> listed = consumerGroups(source).stream()
                 .filter(group -> groups.shouldReplicateGroup(group.groupId())).toList();
             var originals = offsets(source, listed);
             var translations = offsets(target, listed);
@@ -114,7 +131,12 @@ final class Positions {
         return commits;
     }
 
-    private static Map<String, Map<TopicPartition, OffsetAndMetadata>> offsets(Admin admin, List<GroupListing> groups)
+    static List<GroupListing> consumerGroups(Admin admin) throws ExecutionException, InterruptedException {
+        return admin.listGroups(new ListGroupsOptions()).all().get().stream()
+            .filter(group -> Set.of("", "consumer").contains(group.protocol())).toList();
+    }
+
+    static Map<String, Map<TopicPartition, OffsetAndMetadata>> offsets(Admin admin, List<GroupListing> groups)
             throws ExecutionException, InterruptedException {
         return groups.isEmpty() ? Map.of() : admin.listConsumerGroupOffsets(groups.stream()
             .collect(Collectors.toMap(GroupListing::groupId, group -> new ListConsumerGroupOffsetsSpec()))).all().get();

@@ -18,6 +18,7 @@ import java.util.concurrent.Callable;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigDef;
+import org.apache.kafka.common.errors.RetriableException;
 import org.apache.kafka.connect.health.ConnectClusterState;
 import org.apache.kafka.connect.rest.ConnectRestExtension;
 import org.apache.kafka.connect.rest.ConnectRestExtensionContext;
@@ -134,12 +135,23 @@ public final class Routes implements ConnectRestExtension {
             return positions(() -> Positions.ofGroups(resolved(name, cluster.connectorConfig(name))));
         }
 
+        /** Prepares a connector with these settings to copy only what was written since a promotion. */
+        @PUT
+        @Path("shared-history")
+        public Map<String, Object> sharedHistory(@PathParam("name") String name, Map<String, String> config) {
+            return positions(() -> {
+                try (SharedHistory history = new SharedHistory(resolved(name, config))) {
+                    return history.prepare();
+                }
+            });
+        }
+
         private static Map<String, Object> positions(Callable<Object> read) {
             try {
                 return Map.of("positions", read.call());
             } catch (Exception error) {
                 Throwable cause = error.getCause() == null ? error : error.getCause();
-                return Map.of("error", String.valueOf(cause.getMessage()));
+                return Map.of("error", String.valueOf(cause.getMessage()), "retriable", cause instanceof RetriableException);
             }
         }
 
