@@ -2,11 +2,14 @@
 
 Kafka has TLS and SCRAM, and applications run throughout. The check kills the mirror and a broker on
 each side, then compares every record, and what each group has read. The directory of a run keeps a
-``transcript``.
+``transcript``. With Kafka 4.3, it also moves a Kafka Streams application, and takes the way back.
 """
+
+import os
 
 import pytest
 
+from compat.connect_jars import ensure_connect
 from compat.installation import ensure
 from compat.verdict import NotAvailableError
 
@@ -23,3 +26,12 @@ def installed():
         return component
 
     return install
+
+
+@pytest.fixture(scope="session")
+def connect():
+    """Install Kafka Connect, or skip the test."""
+    try:
+        ensure_connect(os.environ, print)
+    except NotAvailableError as error:
+        pytest.skip(str(error))

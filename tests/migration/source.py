@@ -24,7 +24,7 @@ from tests.migration.applications import Cluster, results
 PASSWORD = "source-secret-7Qx"
 STORE_PASSWORD = "store-secret-4Zk"
 
-_JAVA = ("java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
+JAVA = ("java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
 _PERMISSIONS = (
     (ResourceType.TOPIC, "*", AclOperation.READ),
     (ResourceType.TOPIC, "*", AclOperation.DESCRIBE_CONFIGS),
@@ -47,6 +47,8 @@ class Source:
     nodes: list[KafkaProcess]
     """The first is also the controller."""
     cluster: Cluster
+    plaintext: str
+    """The address of a listener without TLS and logins."""
 
     def denied_requests(self):
         """Return the mirror's requests that needed more than reading."""
@@ -60,6 +62,7 @@ def apache_kafka(directory, component="java-clients", *, brokers=1, truststore_t
     script = ["sh", "-ec", _CERTIFICATES, "sh", truststore_type]
     subprocess.run(script, cwd=directory, check=True, capture_output=True)
     controller, ports = free_port(), [free_port() for _ in range(brokers)]
+    plain = [free_port() for _ in ports]
     users = [
         f"--add-scram=SCRAM-SHA-512=[name={name},password={PASSWORD}]" for name in ("app", "mirror")
     ]
@@ -69,10 +72,12 @@ def apache_kafka(directory, component="java-clients", *, brokers=1, truststore_t
                 KafkaProcess(
                     directory=directory / f"kafka-{number}",
                     log=directory / f"kafka-{number}.log",
-                    properties=_properties(directory, number, port, controller, brokers),
+                    properties=_properties(
+                        directory, number, (port, plain[number]), controller, brokers
+                    ),
                     address=("127.0.0.1", port),
                     component=component,
-                    java=_JAVA,
+                    java=JAVA,
                     formatted_with=() if number else users,
                 )
             )
@@ -89,11 +94,11 @@ def apache_kafka(directory, component="java-clients", *, brokers=1, truststore_t
             for kind, name, operation in _PERMISSIONS
         ]
         results(cluster.admin.create_acls(rules))
-        yield Source(nodes, cluster)
+        yield Source(nodes, cluster, f"127.0.0.1:{plain[0]}")
 
 
-def _properties(directory, number, port, controller, brokers):
-    listeners = f"SASL_SSL://127.0.0.1:{port},PLAINTEXT://127.0.0.1:{free_port()}"
+def _properties(directory, number, ports, controller, brokers):
+    listeners = f"SASL_SSL://127.0.0.1:{ports[0]},PLAINTEXT://127.0.0.1:{ports[1]}"
     own = "" if number else f",CONTROLLER://127.0.0.1:{controller}"
     return f"""
         node.id={number}

@@ -1,14 +1,11 @@
 """By the page's steps for MirrorMaker, no group skips a record and no old value wins."""
 
-import os
 from contextlib import ExitStack, closing
 
 import pytest
 
 from compat import targets
-from compat.connect_jars import ensure_connect
-from compat.verdict import NotAvailableError
-from ottla.testing.broker_process import BrokerProcess, free_port
+from ottla.testing.broker_process import BrokerProcess
 from tests.migration.applications import PATIENCE_S, Cluster, Reader, eventually
 from tests.migration.terminal import Terminal, on_page
 
@@ -16,31 +13,23 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 
 
 @pytest.fixture
-def clusters(tmp_path, installed):
-    """Return Apache Kafka, Ottla, and a terminal with a worker."""
+def clusters(tmp_path, installed, connect):
+    """Return Apache Kafka, Ottla, a terminal with a worker, and Ottla's broker."""
     installed("java-clients")
-    try:
-        ensure_connect(os.environ, print)
-    except NotAvailableError as error:
-        pytest.skip(str(error))
     with ExitStack() as stack:
         old = Cluster(stack.enter_context(targets.kafka(targets.Shape(), tmp_path)).bootstrap)
         broker = stack.enter_context(BrokerProcess(start_timeout_s=PATIENCE_S))
-        port = free_port()
         environment = {
             "OTTLA_BOOTSTRAP": broker.grpc_address,
             "OTTLA_KAFKA_BOOTSTRAP": broker.kafka_address,
-            "OTTLA_CONNECT_WORKER": f"http://127.0.0.1:{port}",
-            "XDG_DATA_HOME": str(tmp_path),
         }
         terminal = stack.enter_context(closing(Terminal(tmp_path, old, environment)))
-        terminal.start(f"{on_page('connect up')} --port {port}")
-        eventually(lambda: "is ready" in terminal.transcript.read_text(), "the worker")
-        yield old, Cluster(broker.kafka_address), terminal
+        terminal.start_worker(on_page("connect up"))
+        yield old, Cluster(broker.kafka_address), terminal, broker
 
 
 def test_wait_holds_back_a_group_and_a_producer_until_they_can_move(clusters):
-    old, new, terminal = clusters
+    old, new, terminal, broker = clusters
     old.create("orders")
     old.write("orders", range(60))
     old.commit("billing", "orders", 10)
@@ -58,7 +47,13 @@ def test_wait_holds_back_a_group_and_a_producer_until_they_can_move(clusters):
     assert "group billing" in terminal.run("ottla connect list")
     blocked = terminal.run(f"{on_page('wait copy-groups')} --timeout 0", status=1)
     terminal.run(f"""{blocked.split("'")[1]} --yes""")
-    terminal.run(on_page("wait copy-groups"))
+    broker.pause()  # To a client, a long election looks the same.
+    try:
+        waiting = terminal.start(on_page("wait copy-groups"))
+        terminal.wait_for_output(waiting, "waiting: cannot read the offsets")
+    finally:
+        broker.resume()
+    assert waiting.wait(2 * PATIENCE_S) == 0, terminal.transcript.read_text()
     billing = Reader(new, "billing", "orders")
 
     assert "open transaction" in terminal.run(f"{on_page('wait copy ')} --timeout 0", status=1)

@@ -1,4 +1,4 @@
-"""When Apache Kafka loses or replaces records, the mirror stops that partition and says so.
+"""When Apache Kafka truncates or replaces records, the mirror stops that partition and says so.
 
 A group that has moved keeps its offset, and a forced promotion works without the source.
 """
@@ -91,12 +91,16 @@ def test_recreated_topic_is_stopped(copy):
     assert "recreated" in copy.reason_of_stop()
 
 
-def test_partition_whose_uncopied_records_expired_is_stopped(copy):
+def test_partition_whose_uncopied_records_expired_continues_at_the_new_start(copy):
     copy.stop()
     copy.old.write(copy.topic, range(20))
     copy.old.trim(copy.topic, 30)
 
-    assert "expired" in copy.reason_of_stop()
+    copy.start()
+
+    copy.terminal.wait_for_output(copy.mirror, "deleted records before they were copied")
+    eventually(lambda: copy.new.ranges(copy.topic) == [(30, 40)], "the new start")
+    assert copy.new.records(copy.topic) == copy.old.records(copy.topic)
 
 
 def test_partition_that_was_truncated_and_has_grown_again_is_stopped(copy, kafka):

@@ -1,7 +1,7 @@
 // Counts words with Kafka Streams, exactly once: one record for each word of each line, with how
 // often the word was there until then.
 //
-//     java -cp 'jars/*:classes' WordCount BOOTSTRAP APPLICATION LINES COUNTS STATE_DIRECTORY
+//     java -cp 'jars/*:classes' WordCount BOOTSTRAP APPLICATION LINES COUNTS STATE_DIRECTORY [KEY=VALUE...]
 
 import java.time.Duration;
 import java.util.Arrays;
@@ -29,6 +29,10 @@ public final class WordCount {
     // The partitions of a member that was killed go to others soon.
     settings.put(StreamsConfig.consumerPrefix("session.timeout.ms"), 6_000);
     settings.put(StreamsConfig.consumerPrefix("heartbeat.interval.ms"), 500);
+    for (String setting : Arrays.copyOfRange(arguments, 5, arguments.length)) {
+      String[] parts = setting.split("=", 2);
+      settings.put(parts[0], parts[1]);
+    }
 
     var text = Serdes.String();
     StreamsBuilder builder = new StreamsBuilder();
