@@ -27,7 +27,7 @@ from ottla.mirror.batches import continuation
 from ottla.mirror.origin import Stop
 from ottla.mirror.source import Bounds, Fetched, Place, Source
 from ottla.mirror.target import Append, Target, append_of
-from ottla.model.errors import OttlaError, PolicyViolationError, Result
+from ottla.model.errors import OttlaError, Result
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import KIB, MIB
 from ottla.record.batch import RecordBatch
@@ -250,7 +250,9 @@ class Copier:
     async def _move_start(self, cursor: Cursor) -> None:
         try:
             await self._target.admin.delete_records({cursor.place.partition: cursor.new_start})
-        except PolicyViolationError:  # Brokers of 0.6.0 do not move the start of a compacted copy.
-            if not cursor.was_empty:
+        except OttlaError as error:
+            # A new copy hides no hole, so a refusal need not stop it. The mirror's user may lack
+            # the right, and brokers of 0.6.0 do not move the start of a compacted copy.
+            if error.retriable or not cursor.was_empty:
                 raise
         cursor.new_start = 0

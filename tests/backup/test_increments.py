@@ -5,6 +5,7 @@ import os
 
 import pytest
 
+from ottla.backup.leaders import Leaders
 from ottla.backup.maintenance import prune
 from ottla.backup.selection import Selection
 from ottla.client import ConfigChange, ConfigResource
@@ -286,6 +287,18 @@ async def test_compacted_topic_keeps_its_gaps_and_tombstones(world, compacting):
     assert await compacting.contents("copy") == await compacting.contents("table")
     first, second, *_ = await compacting.records("copy")
     assert [(each.offset, each.value) for each in (first, second)] == [(2, b"new"), (3, None)]
+
+
+async def test_leader_vouches_only_for_offsets_that_it_has_not_compacted(compacting):
+    for value in (b"old", b"new"):
+        await compacting.write("table", value, key=b"key")
+    await compact_until(compacting, lambda records: records[0].value == b"new")
+    leaders, table = Leaders(compacting.admin), TopicPartition("table", 0)
+    end = (await compacting.bounds("table")).stop
+    await compacting.write("table", b"newest", key=b"key")
+
+    assert not await leaders.is_untouched(table, range(end + 1), 0)
+    assert await leaders.is_untouched(table, range(end, end + 1), 0)
 
 
 async def test_point_in_time_warns_of_compacted_keys(world, compacting):

@@ -6,6 +6,7 @@ from ottla.backup.attempt import Attempt
 from ottla.backup.capture import Capture
 from ottla.backup.cut import Cutter
 from ottla.backup.leaders import Leaders
+from ottla.client.admin.lags import lag_of_group
 from ottla.model.ids import TopicPartition
 from ottla.simulation.machines.disk import SimulatedDisk
 from tests.backup.world import store_on, unreported
@@ -42,3 +43,22 @@ async def test_leader_vouches_only_for_its_own_epoch(move):
     leaders, web = Leaders(move.new.admin), TopicPartition("web", 0)
 
     assert [await leaders.is_untouched(web, range(1), epoch) for epoch in (0, 1)] == [True, False]
+
+
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+async def test_copy_with_a_large_first_offset_and_gaps_is_counted_and_restored(move, policy):
+    log = move.old.create("web", cleanup_policy=policy)
+    log.start = log.end = 2**32 + 5
+    for is_aborted in (True, False, True):
+        log.write(b"order", key=b"k", producer=1)
+        log.end_transaction(1, aborted=is_aborted)
+    move.old.commit("billing", "web", log.start)
+    await move.copy("web")
+    await move.world.back_up(move.new)
+    await move.promote()
+
+    restored = await move.world.restored()
+
+    assert (await lag_of_group(move.new.admin, "billing")).records == 1
+    assert await restored.bounds("web") == range(log.start, log.end)
+    assert [(each.offset, each.value) for each in await restored.records("web")] == log.committed()

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from ottla.client.admin.lags import lag_of_group
 from ottla.mirror.following import DELETED_UNCOPIED
 from ottla.mirror.target import Target
 from ottla.model.administration import ConfigChange, ConfigResource
@@ -37,6 +38,17 @@ async def test_promoted_copy_has_the_records_that_the_source_has(move, policy, s
     assert await move.target.bounds([WEB]) == {WEB: range(start, 7)}
     assert await move.records("web") == log.committed()
     assert f"web: {DELETED_UNCOPIED}" in move.warnings
+
+
+async def test_only_a_group_that_needed_the_deleted_records_has_missed_them(move):
+    await overtaken(move)
+    await move.new.admin.alter_group_offsets("moved", {WEB: 2})
+    move.old.commit("streams", "web", 4)
+
+    await move.promote()
+
+    assert (await lag_of_group(move.new.admin, "moved")).missed == {WEB: 2}
+    assert (await lag_of_group(move.new.admin, "streams")).missed == {}
 
 
 async def test_running_mirror_continues_after_a_deletion(move):

@@ -135,7 +135,7 @@ def test_copies_equal_their_sources_at_the_promotion():
     outcomes = [run_seed(seed, PROFILES["mirrors"]) for seed in range(1, 4)]
 
     assert [outcome.violation for outcome in outcomes] == [None] * 3
-    for counted in ("mirrored records", "writes rejected by copies", "promotions"):
+    for counted in ("mirrored records", "writes rejected by copies", "promotions", "backups"):
         assert any(outcome.counts[counted] for outcome in outcomes), counted
 
 
