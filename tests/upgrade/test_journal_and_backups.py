@@ -87,9 +87,10 @@ def test_scheduled_record_is_delivered_and_the_waiting_job_runs(release, tmp_pat
 
 
 def backed_up(state):
-    """Leave out the cluster's id, internal topics, and open transactions, which are aborted."""
+    """Leave out the cluster's id and servers, internal topics, and open transactions."""
+    of_the_source = {"cluster", "removed servers", "transactions"}
     return {
-        **{part: state[part] for part in state.keys() - {"cluster", "transactions"}},
+        **{part: state[part] for part in state.keys() - of_the_source},
         "settings": {name: each for name, each in state["settings"].items() if "__" not in name},
         "topics": {name: each for name, each in state["topics"].items() if name[:2] != "__"},
         "groups": {
