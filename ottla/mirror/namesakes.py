@@ -1,7 +1,8 @@
 """Tells a promoted copy from another topic that only has the name of one at the source.
 
 A promotion leaves no mark, so the records decide: a promoted copy has the source's records at the
-source's offsets. If no offset has a record in both clusters, it must reach the source's ends.
+source's offsets. If no offset has a record in both clusters, it must reach the source's ends, and
+have settings of its own, as every copy has and no automatically created topic.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from msgspec import Struct
 
 from ottla.backup.leaders import Leaders
 from ottla.client.addresses import Address
+from ottla.client.admin.queue_creation import own_configs
 from ottla.client.rpc import error_from_message
 from ottla.mirror.errors import MirrorError
 from ottla.mirror.groups import GROUPS_AT_ONCE
@@ -20,6 +22,7 @@ from ottla.mirror.leftovers import committed_records
 from ottla.mirror.source import Bounds, Place, Source, SourceCluster
 from ottla.mirror.status import why_not_written
 from ottla.mirror.target import Copy, Target
+from ottla.model.administration import ConfigResource
 from ottla.model.errors import OttlaError, Result
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import KIB
@@ -58,6 +61,9 @@ async def compare_namesakes(
         try:
             bounds = {each: _available(there[each]) for each in cluster.topics[name].places}
             is_same = await _has_same_records(target, source, bounds, here)
+            has_settings = is_same is not None or bool(
+                await own_configs(target.admin, ConfigResource.topic(name))
+            )
         except OttlaError as error:
             found.blockers[name] = f"cannot tell whether {name} here is a promoted copy: {error}"
             return
@@ -65,7 +71,7 @@ async def compare_namesakes(
             each.partition in here and here[each.partition].stop >= its.end
             for each, its in bounds.items()
         )
-        if not (is_complete if is_same is None else is_same):
+        if not (is_complete and has_settings if is_same is None else is_same):
             found.blockers[name] = (
                 f"{name} is not copied, because this cluster has another topic of that name; stop "
                 f"the applications that use it here, and run `ottla topic delete {name}` so that "

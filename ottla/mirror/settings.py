@@ -92,7 +92,7 @@ def why_omitted(names: Iterable[str]) -> list[str]:
         reason = (
             "look internal, and are copied only if a --topic expression selects them explicitly"
             if _OF_THE_SOURCE.fullmatch(name)
-            else "are not selected, and have no copy"
+            else "are not copied"
         )
         by_reason.setdefault(reason, []).append(name)
     return [f"these topics of the source {why}: {', '.join(its)}" for why, its in by_reason.items()]

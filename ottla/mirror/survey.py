@@ -35,6 +35,8 @@ class Survey(Struct, frozen=True):
     """By selected topic, why it has no copy, and the remedy."""
     notes: Sequence[str] = ()
     """What else is not copied. It blocks nothing."""
+    problem: str = ""
+    """Why nothing can be judged, if there is no copy whose blockers would say so."""
 
     def blockers(self, earlier: Survey | None = None) -> list[str]:
         """Return why some topic or group would not continue exactly; nothing if all would.
@@ -44,7 +46,7 @@ class Survey(Struct, frozen=True):
         """
         before = {each.copy.name: each for each in earlier.topics} if earlier else {}
         found = [text for each in self.topics for text in each.blockers(before.get(each.copy.name))]
-        return list(dict.fromkeys([*found, *self.uncopied.values()]))
+        return list(filter(None, dict.fromkeys([*found, *self.uncopied.values(), self.problem])))
 
 
 async def survey(
@@ -92,7 +94,8 @@ async def _compare(
             )
             for copy in copies
         ]
-        return Survey(topics, str(error))
+        problem = f"the source's topics are unknown: {error}"
+        return Survey(topics, str(error), problem=problem if others is None and not copies else "")
     groups: Mapping[str, Mapping[str, GroupStatus]] = {}
     try:
         source_ends = {p.partition: b.end for p, b in bounds.items() if isinstance(b, Bounds)}
@@ -140,16 +143,23 @@ async def _without_copies(
     recorded = {each.origin.options.topics for each in copies} or {None}
     selections = [Selection([re.compile(e) for e in its]) for its in recorded if its is not None]
     selected = {name for name in names if any(each.has_topic(name) for each in selections)}
-    if others is not None:
-        selected = names
-    elif None in recorded:  # Any topic that exists in both clusters may have been selected.
-        selected |= set(filter(Selection().has_topic, here))
     found = await compare_namesakes(
         target, source, cluster, {name: here[name] for name in sorted(here)}
     )
+    if others is not None:
+        selected = names
+    elif not copies and here.keys() <= found.blockers.keys():  # Nothing has been copied yet.
+        selected = set(filter(Selection().has_topic, names))
+    elif None in recorded:  # Any topic that exists in both clusters may have been selected.
+        selected |= set(filter(Selection().has_topic, here))
     blockers = {name: text for name, text in found.blockers.items() if name in selected} | {
         name: f"{name} is selected, but has no copy yet; run `ottla mirror run` until it has one"
         for name in sorted(selected - here.keys())
+    }
+    blockers |= {
+        name: f"the copy of {name} was created a moment ago; repeat the command"
+        for name, copy in here.items()
+        if copy is not None and copy.origin.cluster_id == cluster.cluster_id
     }
     omitted = ((names - here.keys()) | found.blockers.keys()) - selected
     return blockers, [*found.notes, *why_omitted(omitted)]

@@ -27,6 +27,7 @@ from ottla.simulation.workloads.job_operators import (
 from ottla.simulation.workloads.key_workload import KeyWorkload
 from ottla.simulation.workloads.lifetime_workload import LifetimeWorkload
 from ottla.simulation.workloads.lost_objects import LossWorkload
+from ottla.simulation.workloads.mirror_mistakes import MirrorMistakesWorkload
 from ottla.simulation.workloads.mirrors import CaptureOfCopies, MirrorWorkload
 from ottla.simulation.workloads.moves import MoveWorkload
 from ottla.simulation.workloads.pair_workload import PairWorkload
@@ -329,6 +330,11 @@ MIRRORS: Final = replace(
 )
 """The same beside backups, the archive and short retention, on both the sources and the copies."""
 
+MIRROR_MISTAKES: Final = replace(
+    MIRRORS_ALONE, duration_ms=(5_000, 9_000), services=((1.0, MirrorMistakesWorkload),)
+)
+"""Applications start early, run in both clusters or go back, and the blockers' advice is taken."""
+
 PROFILES: Final = {
     "usual": USUAL,
     "transactions": TRANSACTIONS,
@@ -351,5 +357,6 @@ PROFILES: Final = {
     "degraded": DEGRADED,
     "pairs": PAIRS,
     "mirrors": MIRRORS,
+    "mirror-mistakes": MIRROR_MISTAKES,
 }
 """By their names in ``ottla simulate --profile``."""

@@ -81,6 +81,43 @@ async def test_topic_of_the_same_name_blocks_until_it_is_deleted(move, web, writ
     assert await move.records("other") == [(0, b"a"), (1, b"b")]
 
 
+async def test_topic_of_the_same_name_blocks_even_if_both_are_empty(move, web):
+    move.old.create("other", cleanup_policy="compact")
+    await move.new.create("other")
+
+    assert "another topic of that name" in await blocker(move)
+
+
+async def test_promotion_is_blocked_while_nothing_has_been_copied(move):
+    move.old.create("web")
+
+    assert "web is selected, but has no copy yet" in await blocker(move)
+
+
+async def test_promotion_without_copies_is_blocked_by_an_unavailable_source(move):
+    move.old.is_down = True
+
+    assert "the source is down" in await blocker(move)
+
+
+async def test_copy_that_is_created_during_a_promotion_of_all_blocks_it(move, web):
+    copies = list((await move.copies()).values())
+    move.old.create("other").write(b"a")
+    await move.copy("other")
+
+    (text,) = (await survey(move.target, move.old, copies, others=None)).blockers()
+
+    assert "the copy of other was created a moment ago" in text
+
+
+async def test_promotion_of_selected_topics_can_be_repeated(move, web):
+    move.old.create("unwanted")
+    await mirror_again(move, topics=("web",))
+    assert await is_promoted(move)
+
+    assert (await move.promote(others=None)).blockers == []
+
+
 async def test_topic_of_the_same_name_is_only_named_once_it_is_not_selected(move, web):
     for name in ("other", "unwanted", "_schemas"):
         move.old.create(name).write(b"a")

@@ -139,6 +139,15 @@ def test_copies_equal_their_sources_at_the_promotion():
         assert any(outcome.counts[counted] for outcome in outcomes), counted
 
 
+@pytest.mark.slow
+def test_advice_of_the_blockers_leads_from_mistakes_to_an_exact_promotion():
+    outcomes = [run_seed(seed, PROFILES["mirror-mistakes"]) for seed in (1, 2)]
+
+    assert [outcome.violation for outcome in outcomes] == [None] * 2
+    for counted in ("topics of the same name", "groups in both clusters", "diverged groups"):
+        assert any(outcome.counts[counted] for outcome in outcomes), counted
+
+
 def test_move_goals_are_reached_during_faults():
     outcomes = [run_seed(seed, MOVES) for seed in range(1, 4)]
 

@@ -97,7 +97,7 @@ def status(
                 "not_copied": _notes(surveys),
             }
         )
-    elif topics or uncopied:
+    elif topics or blockers:
         _print_status(topics, uncopied, groups, blockers)
     for text in _notes(surveys):
         say(printable(text))
