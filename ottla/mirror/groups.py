@@ -31,8 +31,8 @@ GROUPS_AT_ONCE: Final = 8
 TOPICS_AT_ONCE: Final = 8
 """Of each group."""
 
-RECOMMIT_MS: Final = 10 * 60_000
-"""Unchanged offsets are committed again at this interval, so that they do not expire here."""
+RECOMMIT_MS: Final = 30_000
+"""Unchanged offsets are committed again at this interval, since they can expire or be deleted."""
 
 Offsets: TypeAlias = Mapping[TopicPartition, OffsetAndMetadata]
 
