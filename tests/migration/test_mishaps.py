@@ -134,6 +134,21 @@ def test_group_that_has_moved_keeps_its_offset(copy):
     assert copy.new.committed("moved") == {place: 8}
 
 
+def test_group_that_tried_the_copy_and_went_back_blocks_until_its_offsets_are_deleted(copy):
+    place = copy.topic, 0
+    copy.old.commit("billing", copy.topic, 5)
+    eventually(lambda: copy.new.committed("billing") == {place: 5})
+    copy.new.commit("billing", copy.topic, 18)
+    copy.old.commit("billing", copy.topic, 9)
+
+    assert "billing" in copy.terminal.run(on_page("status --check"), status=1)
+    copy.terminal.run(on_page("delete-offsets").replace("orders", copy.topic))
+
+    eventually(lambda: copy.new.committed("billing") == {place: 9})
+    copy.terminal.run(f"{on_page('status --check')} {copy.topic}")
+    copy.terminal.run(f"ottla mirror promote {copy.topic}")
+
+
 def test_forced_promotion_without_the_source_keeps_what_was_copied(copy, kafka):
     copy.old.commit("ahead", copy.topic, 12)
     eventually(lambda: copy.new.committed("ahead") == {(copy.topic, 0): 12})
