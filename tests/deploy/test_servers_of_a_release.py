@@ -8,6 +8,7 @@ import re
 import pytest
 
 from ottla import __version__
+from tests.deploy import pages
 from tests.deploy.administrator import BROKERS, PLAN, lines
 from tests.deploy.backup_unit import wait_for_a_backup
 from tests.deploy.bucket import KEYS
@@ -91,7 +92,8 @@ def test_plan_of_the_release_leaves_backups_that_were_installed_by_hand(admin):
     server.run("systemctl restart ottla-backup")
     before = server.property("ottla-backup", "MainPID")
 
-    admin.type_in(*lines("Restart or upgrade", 1))
+    (finishing,) = pages.blocks("upgrading.md", "Finishing on servers")
+    admin.type_in(*finishing.splitlines())
 
     assert server.property("ottla-backup", "MainPID") == before != "0"
     admin.applications.check_progress()
