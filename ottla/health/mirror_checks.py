@@ -16,8 +16,8 @@ _REMEDIES: Final = {
     "copied, or promote the copy.",
     MirrorState.STOPPED: "Remove that cause. Until then, consumers of the copy get no new records.",
     MirrorState.BEHIND: "During the first copying, wait. If the lag grows, divide the topics among "
-    "several mirrors, or raise the quotas that limit this one. `ottla mirror status` shows whether "
-    "an open transaction at the source holds it back.",
+    "several mirrors, or raise the quotas that limit this one. If a transaction hangs at the "
+    "source, end it, because nothing after its start is copied.",
 }
 
 

@@ -32,8 +32,10 @@ class GroupState(Enum):
 
 def undoing(group: str, topic: str) -> str:
     """Return the advice that lets a mirror commit again for a group that has read a copy."""
-    command = shlex.join(["ottla", "group", "delete-offsets", group, "--topic", topic])
-    return f"stop it in this cluster and run `{command}`, so that it gets the source's offsets"
+    return (
+        f"stop it in this cluster and run `ottla group delete-offsets {shlex.quote(group)} --topic "
+        f"{topic}`, so that it gets the source's offsets"
+    )
 
 
 class GroupStatus(Struct, frozen=True, kw_only=True):

@@ -18,7 +18,7 @@ from msgspec import Struct
 
 from ottla.mirror.errors import MirrorError
 from ottla.mirror.following import Follower
-from ottla.mirror.group_status import GroupState, GroupStatus
+from ottla.mirror.group_status import GroupState, GroupStatus, undoing
 from ottla.mirror.groups import FRESH_S, GROUPS_AT_ONCE, clamped
 from ottla.mirror.running import Mirror
 from ottla.mirror.settings import Selection
@@ -123,7 +123,7 @@ async def _copy_offsets(target: Target, topics: Sequence[TopicStatus]) -> None:
         if is_rejected and any(group.here.get(p, -1) < its.offset for p, its in wanted.items()):
             errors.append(
                 f"group {name} began to read {topic.copy.name} in this cluster before its last "
-                "offsets were copied; follow the advice of `ottla mirror status`"
+                f"offsets were copied; {undoing(name, topic.copy.name)}"
             )
 
     items = [

@@ -287,7 +287,7 @@ class _Operator(_Person):
     async def _follow(self, text: str) -> None:
         """Do what a blocker says. Those that advise none of this pass with time."""
         migration, counts = self._migration, self.world.counts
-        if found := re.search(r"`ottla topic delete (\S+)`", text):
+        if found := re.search(r"topic delete (\S+)`", text):
             await self._admin.delete_topics([found[1]])
             counts["topics of the same name"] += 1
         if not (found := re.match(r"group (\S+) (has|reads) ", text)):
@@ -297,7 +297,7 @@ class _Operator(_Person):
         if "stop those at the source" in text or "at the source; stop them" in text:
             migration.members_at_source.discard(role)
             counts["groups in both clusters"] += 1
-        elif found := re.search(r"`ottla group delete-offsets (\S+) --topic (\S+)`", text):
+        elif found := re.search(r"group delete-offsets (\S+) --topic (\S+)`", text):
             migration.members_here.discard(role)
             its = [each for each in migration.copies.values() if each.topic == found[2]]
             with suppress(GroupIdNotFoundError):
