@@ -72,7 +72,7 @@ def test_topic_of_the_same_name_makes_way_for_the_copy(user, new, source):
         warning = read_until(mirror, "tells which")
 
     blocker = user.follow("mirror/status.py", "mirror status", warning, *source)
-    user.follow("mirror/namesakes.py", "topic delete", blocker, "--yes")
+    user.follow("mirror/namesakes.py", "topic delete", blocker)
 
     with mirroring(user, "mirror", "run", *source):
         assert promoted_records(user) == ["first", "second", "third"]
