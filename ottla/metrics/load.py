@@ -129,7 +129,7 @@ class LoadMeter:
 
     @property
     def is_saturated(self) -> bool:
-        """As of the latest sample."""
+        """Whether the broker was saturated at the latest sample."""
         return bool(self._is_saturated.value)
 
     def round_written(self, size_bytes: int) -> None:

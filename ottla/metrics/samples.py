@@ -138,10 +138,10 @@ class DegradationSample(Struct, frozen=True, kw_only=True):
 
     broker_id: int = 0
     causes: Mapping[int, DemotionCause | None] = {}
-    """Of every registered broker; ``None`` if it is not demoted."""
+    """The cause of each registered broker's demotion; ``None`` if it is not demoted."""
     delays: Delays = field(default_factory=Delays)
     under_replicated_partitions: int = 0
-    """Those that this broker leads, and of which only demoted replicas are out of sync."""
+    """The partitions that this broker leads, and of which only demoted replicas are out of sync."""
 
 
 class BrokerSample(Struct, frozen=True, kw_only=True):

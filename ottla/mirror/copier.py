@@ -33,17 +33,23 @@ from ottla.model.limits import KIB, MIB
 from ottla.record.batch import RecordBatch
 
 FETCH_BYTES_TOTAL: Final = 12 * MIB
-"""Of one response per lane. With the queued requests, about five times this is in memory."""
+"""The total size of one response from each lane. With the queued requests, about five times this is
+in memory.
+"""
 
 FETCH_BYTES_MAX: Final = 8 * MIB
 FETCH_BYTES_MIN: Final = 256 * KIB
 
 LANES_TOTAL: Final = 16
 LANES_PER_LEADER_MAX: Final = 8
-"""Several, because Kafka's socket buffer limits a connection to 100 KB per round trip."""
+"""A leader gets several lanes, because Kafka's socket buffer limits a connection to 100 KB per
+round trip.
+"""
 
 PARTITION_BYTES_MIN: Final = 1 * MIB
-"""Of a partition in one response. Each gets its own request, and large requests are cheaper."""
+"""The lowest limit on a partition's bytes in one response. Each partition is appended in its own
+request, and large requests are cheaper.
+"""
 
 APPENDS_AT_ONCE: Final = 64
 
@@ -55,11 +61,11 @@ class Cursor:
         self.place: Final = place
         self.copy_id: Final = copy_id
         self.bounds = bounds
-        """Of the source, from the last response."""
+        """The bounds of the source's partition, from the last response."""
         self.queued_end = copied_end
         self.copied_end = copied_end
         self.offset = max(copied_end, bounds.start)
-        """Of the next fetch."""
+        """The offset of the next fetch."""
         self.was_empty: Final = copied_end == 0
         self.is_overtaken = bounds.start >= max(1, copied_end)
         """Whether the source has none of the copy's offsets, and the gap is yet to be queued."""
@@ -72,7 +78,7 @@ class Cursor:
         self.queue: deque[tuple[Append, int]] = deque()
         """Requests, each with its end offset."""
         self.queued_bytes = 0
-        """Also of those that are being sent."""
+        """The bytes of the queued requests, including those that are being sent."""
         self.writer: asyncio.Task[None] | None = None
 
     @property
@@ -91,12 +97,12 @@ class Cursor:
 class _Lane:
     def __init__(self) -> None:
         self.cursors: dict[Cursor, None] = {}
-        """In the order of the next request."""
+        """The lane's cursors, in the order of the next request."""
         self.has_room = asyncio.Event()
 
 
 class Copier:
-    """See the module. Its tasks run in ``tasks``."""
+    """Moves batches from the source's leaders to the copies. Its tasks run in ``tasks``."""
 
     def __init__(
         self,
@@ -115,7 +121,7 @@ class Copier:
         self._advance = advance
         self.cursors: Final[dict[TopicPartition, Cursor]] = {}
         self._lanes: dict[tuple[int, int], _Lane] = {}
-        """By leader and number. Each has a task, which removes it when it is empty."""
+        """The lanes by leader and number. Each has a task, which removes it when it is empty."""
         self._lane_of: dict[Cursor, _Lane] = {}
         self._appending = asyncio.Semaphore(APPENDS_AT_ONCE)
 

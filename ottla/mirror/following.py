@@ -30,7 +30,7 @@ from ottla.runtime.bounded_map import for_each
 REQUESTS_AT_ONCE: Final = 32
 
 REPORT_TIMEOUT_S: Final = 5.0
-"""So that a partition without a leader delays the others only for a moment."""
+"""A report times out soon, so that a partition without a leader delays the others only briefly."""
 
 SETTINGS_INTERVAL_MS: Final = 15_000
 
@@ -51,18 +51,18 @@ class Followed:
 
     def __init__(self, copy: Copy) -> None:
         self.copy = copy
-        """With all that is known, which may be more than is saved."""
+        """The copy with all that is known about it, which may be more than is saved."""
         self.saved = copy.origin
         self.settings: CopySettings | None = None
         self.saved_settings: Mapping[str, str] = {}
         self.complete_ms: dict[int, int] = {}
-        """By partition; see :attr:`Origin.complete_ms`."""
+        """The time at which each partition was last complete; see :attr:`Origin.complete_ms`."""
         self.starts: dict[int, int] = {}
-        """By partition, the log start that this mirror has set."""
+        """The log start offset that this mirror has set for each partition."""
         self.source_ends: dict[int, int] = {}
-        """By partition, the high watermark that was last seen."""
+        """The source's high watermark that was last seen for each partition."""
         self.problems: dict[int, str] = {}
-        """By partition, why it has no cursor at the moment."""
+        """The reason why each partition has no cursor at the moment."""
 
     @property
     def _tombstone_ms(self) -> int | None:
@@ -102,7 +102,7 @@ class Followed:
 
 
 class Follower:
-    """See the module. ``warn`` gets each problem again at every step."""
+    """Keeps the copies in step with the source. ``warn`` gets each problem again at every step."""
 
     def __init__(
         self,
@@ -124,13 +124,16 @@ class Follower:
         self._settings_read_ms = 0
         self.topics: Final[dict[str, Followed]] = {}
         self.has_failure: Final = asyncio.Event()
-        """Set when a partition waits for the next step."""
+        """This event is set when a partition waits for the next step."""
         self.copier: Final = Copier(
             source, target, tasks, on_failure=self._on_failure, advance=advance
         )
 
     async def step(self) -> None:
-        """See the module. The failure of one topic or partition does not affect the others."""
+        """Compare the clusters, create what is missing, and start cursors where there are none.
+
+        The failure of one topic or partition does not affect the others.
+        """
         self.has_failure.clear()
         self._learn(existing := await self._target.topics(self._is_selected))
         try:
@@ -237,7 +240,7 @@ class Follower:
             topic.copy = replace(topic.copy, partition_count=count)
 
     def _places_without_cursors(self, cluster: SourceCluster) -> list[Place]:
-        """Also drop the cursors of former leaders, and of stopped partitions."""
+        """Return what needs a cursor, and drop those of former leaders and stopped partitions."""
         waiting = []
         for name, topic in self.topics.items():
             origin, original = topic.copy.origin, cluster.topics.get(name)

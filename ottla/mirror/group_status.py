@@ -17,15 +17,15 @@ class GroupState(Enum):
     """Where a group is in its move, from the least to the most advanced."""
 
     UNKNOWN = "unknown"
-    """Its offsets cannot be read in one of the clusters."""
+    """The group's offsets cannot be read in one of the clusters."""
     ACTIVE = "active"
-    """It has members at the source."""
+    """The group has members at the source."""
     DIVERGED = "diverged"
-    """It reads the copy, but did not begin there at the offsets that the source has now."""
+    """The group reads the copy, but did not begin there at the offsets that the source has now."""
     OMITTED = "omitted"
     """The mirror's ``--group`` leaves it out."""
     BEHIND = "behind"
-    """It has stopped, and its last offsets are not yet copied."""
+    """The group has stopped, and its last offsets are not yet copied."""
     READY = "ready"
     MOVED = "moved"
 
@@ -42,10 +42,10 @@ class GroupStatus(Struct, frozen=True, kw_only=True):
     """A group in one topic."""
 
     offsets: Mapping[TopicPartition, OffsetAndMetadata] = {}
-    """At the source, and none beyond the end of its log."""
+    """The group's offsets at the source, none of them beyond the end of the source's log."""
     here: Mapping[TopicPartition, int] = {}
     moved_at: Mapping[TopicPartition, int] = {}
-    """For each offset that the group has committed here itself, the mirror's last one."""
+    """The mirror's last commit in each partition where the group has committed here itself."""
     is_active_at_source: bool = False
     is_active_here: bool = False
     is_selected: bool = True

@@ -29,7 +29,7 @@ FRESH_S: Final = 2.5
 GROUPS_AT_ONCE: Final = 8
 
 TOPICS_AT_ONCE: Final = 8
-"""Of each group."""
+"""The number of topics for which one group's offsets are copied concurrently."""
 
 RECOMMIT_MS: Final = 30_000
 """Unchanged offsets are committed again at this interval, since they can expire or be deleted."""
@@ -80,7 +80,7 @@ class OffsetCopier:
         self._target = target
         self._fresh_s = fresh_s
         self._committed: dict[tuple[str, UUID], Offsets] = {}
-        """By group and copy."""
+        """The offsets that were last committed for each group and copy."""
         self._cleared_ms = target.connections.now_ms()
 
     async def copy(self, copies: Mapping[str, Copy]) -> None:

@@ -39,7 +39,7 @@ class Namesakes(Struct):
     """What was found. A promoted copy that has all of the source's offsets is not mentioned."""
 
     blockers: dict[str, str] = {}
-    """By topic, why it is not copied, and the remedy."""
+    """The reason why each topic is not copied, and the remedy."""
     notes: list[str] = []
 
 

@@ -55,14 +55,16 @@ _FORMER_STOP: Final = "expired"
 
 
 class Options(Struct, frozen=True, omit_defaults=True):
-    """Those of the mirror that was started last. A promotion has the same."""
+    """The options of the mirror that was started last. A promotion has the same options."""
 
     registry: str = ""
     """The URL of the source's schema registry."""
     groups: tuple[str, ...] = ()
-    """Expressions for whole names; none for all groups."""
+    """The expressions that select groups by their whole names; none selects all groups."""
     topics: tuple[str, ...] | None = None
-    """The same for topics; ``None`` if they were not recorded, as in release 0.6.0."""
+    """The expressions that select topics by their whole names; none selects all topics. The value
+    is ``None`` if they were not recorded, as in release 0.6.0.
+    """
 
     def has_group(self, name: str) -> bool:
         """Whether a group's offsets are copied."""
@@ -79,7 +81,7 @@ class Origin(Struct, frozen=True, kw_only=True, omit_defaults=True):
     topic_id: UUID
     options: Options = DEFAULT_OPTIONS
     epochs: tuple[int, ...] = ()
-    """By partition; see the module."""
+    """The epoch of the source's leader from which each partition may be read."""
     stops: Mapping[Stop, tuple[int, ...]] = {}
     """The partitions that were stopped for each reason."""
     complete_ms: int = 0

@@ -34,13 +34,15 @@ class Preflight(Struct, kw_only=True):
     topics: Sequence[str] = ()
     partitions: int = 0
     needed_bytes: int | None = None
-    """For all replicas of the copies that do not exist yet; ``None`` if the source does not say."""
+    """The space for all replicas of the copies that do not exist yet; ``None`` if the source does
+    not say.
+    """
     tiered: list[str] = []
     """The new topics whose archived records ``needed_bytes`` lacks."""
     free_bytes: int = 0
     warnings: list[str] = []
     errors: list[str] = []
-    """The mirror does not start with any."""
+    """The errors that keep the mirror from starting."""
 
     @property
     def summary(self) -> str:

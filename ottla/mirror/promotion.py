@@ -45,7 +45,7 @@ class Promotion(Struct, frozen=True, kw_only=True):
     blockers: Sequence[str] = ()
     losses: Sequence[str] = ()
     notes: Sequence[str] = ()
-    """See :attr:`ottla.mirror.survey.Survey.notes`."""
+    """Notes on what else is not copied. They block nothing."""
 
 
 async def promote(

@@ -38,7 +38,7 @@ WARNING_INTERVAL_MS: Final = 10 * 60_000
 
 
 class Mirror:
-    """See the module. ``advance`` gets the records and bytes of each append.
+    """Runs a mirror's loops. ``advance`` gets the records and bytes of each append.
 
     A mirror without ``options`` is that of a promotion: it keeps those that the copies have, and
     leaves the groups' offsets to its caller.

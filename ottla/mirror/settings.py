@@ -39,13 +39,17 @@ _KEPT_DEFAULTS: Final = frozenset(
         "retention.ms",
     }
 )
-"""Copied even if they are the source's defaults, since they decide what is accepted and kept."""
+"""These settings are copied even if they are the source's defaults, since they decide what is
+accepted and kept.
+"""
 
 _TIMESTAMP_LIMITS: Final = ("message.timestamp.after.max.ms", "message.timestamp.before.max.ms")
-"""Always copied: Kafka before 4.0 accepts any timestamp by default, and Ottla does not."""
+"""These limits are always copied: Kafka before 4.0 accepts any timestamp by default, and Ottla does
+not.
+"""
 
 _BOTH_TIMESTAMP_LIMITS: Final = "message.timestamp.difference.max.ms"
-"""Before Kafka 4.0, this applies in place of each of the two limits that is absent or unlimited."""
+"""Before Kafka 4.0, this setting replaces each timestamp limit that is absent or unlimited."""
 
 _TIERED: Final = frozenset(
     {"confluent.tier.enable", "redpanda.remote.write", "remote.storage.enable"}
@@ -55,7 +59,7 @@ _ORDINARY_NAMES: Final = ("anytopic", "any-other.topic_1")
 """An expression that matches one of these is a catch-all."""
 
 _RECORDED_CHARACTERS_MAX: Final = 4_000
-"""Of the expressions that each copy stores in the metadata log."""
+"""The most characters of topic expressions that each copy stores in the metadata log."""
 
 _OF_THE_CLUSTER: Final = ARCHIVE_KEYS | {
     "follower.replication.throttled.replicas",
@@ -103,7 +107,7 @@ class CopySettings(Struct, frozen=True):
 
     copied: Mapping[str, str]
     at_promotion: Mapping[str, str]
-    """These would keep the mirror from moving the log's start."""
+    """The settings left until promotion: they would keep the mirror from moving the log's start."""
     left_out: Mapping[str, str]
     """``key=value``, and the reason."""
     is_tiered: bool = False

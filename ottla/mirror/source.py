@@ -20,7 +20,7 @@ class Place(NamedTuple):
     partition: TopicPartition
     topic_id: UUID
     leader: int
-    """Negative if there is none."""
+    """The broker id of the leader; negative if there is none."""
     leader_epoch: int
 
 
@@ -80,7 +80,7 @@ class Source(Protocol):
 
     @property
     def address(self) -> str:
-        """Such as ``kafka://old:9092``, without secrets."""
+        """The source's address without secrets, such as ``kafka://old:9092``."""
 
     async def describe(self) -> SourceCluster:
         """Return the current topics and leaders."""

@@ -48,9 +48,9 @@ class PartitionStatus(Struct, frozen=True, kw_only=True):
 
     partition: TopicPartition
     copied_end: int | None
-    """``None`` if the copy is unavailable."""
+    """The end offset of the copy; ``None`` if the copy is unavailable."""
     source: Bounds | None
-    """``None`` if the source's partition is unavailable, or is another log by now."""
+    """The bounds of the source's partition; ``None`` if it is unavailable or another log by now."""
     stop: Stop | None = None
     problem: str = ""
     """Why ``source`` is missing."""
@@ -81,14 +81,14 @@ class TopicStatus(Struct, frozen=True, kw_only=True):
 
     copy: Copy
     partitions: Sequence[PartitionStatus]
-    """Also those that only the source has yet."""
+    """The status of each partition, including those that only the source has so far."""
     groups: Mapping[str, GroupStatus] = {}
     groups_problem: str = ""
     """Why the groups are unknown."""
 
     @property
     def lag(self) -> int | None:
-        """Of all partitions; ``None`` if that of one is unknown."""
+        """The total lag of all partitions; ``None`` if the lag of one is unknown."""
         lags = [each.lag for each in self.partitions]
         return None if None in lags else sum(filter(None, lags))
 

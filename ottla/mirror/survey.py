@@ -32,7 +32,7 @@ class Survey(Struct, frozen=True):
     topics: Sequence[TopicStatus]
     source_error: str = ""
     uncopied: Mapping[str, str] = {}
-    """By selected topic, why it has no copy, and the remedy."""
+    """The reason why each selected topic has no copy, and the remedy."""
     notes: Sequence[str] = ()
     """What else is not copied. It blocks nothing."""
     problem: str = ""

@@ -27,7 +27,7 @@ class Pattern(NamedTuple):
 
 
 Rules = tuple[Acl, ...]
-"""Those of one principal with one pattern."""
+"""The rules of one principal with one pattern."""
 
 
 class AclSet(AbstractSet[Acl]):

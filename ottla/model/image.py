@@ -51,8 +51,9 @@ class BrokerListener:
     security_protocol: str
     """``PLAINTEXT`` or ``SSL``."""
     any_address: bool = False
-    """It listens on all addresses of the machine ``host`` and has none to advertise: a client that
-    has reached that machine by another address may go on using it."""
+    """Whether the broker listens on all addresses of the machine ``host`` and has none to
+    advertise. A client that has reached that machine by another address may then go on using it.
+    """
 
 
 class GrpcEndpoint(NamedTuple):
@@ -82,31 +83,36 @@ class BrokerImage:
     incarnation_id: bytes
     fenced: bool
     directory_id: bytes = b""
-    """Of its data directory; empty if an earlier version registered it."""
+    """The id of the broker's data directory; empty if an earlier version registered it."""
     shutting_down: bool = False
-    """It is stopping, or its disk is full: it leads and is in sync only where no other can be."""
+    """Whether the broker is stopping or its disk is full. It then leads and is in sync only where
+    no other broker can be.
+    """
     draining: bool = False
-    """It gets no new replicas; survives a restart of the broker."""
+    """Whether the broker gets no new replicas. This survives a restart of the broker."""
     demotion: Demotion | None = None
     """Why it leads and is in sync only where others do not suffice; survives a restart too."""
     listeners: tuple[BrokerListener, ...] = ()
-    """Of Kafka's protocol."""
+    """The broker's listeners for Kafka's protocol."""
     metadata_level: int = FIRST_LEVEL
     """The highest level of the metadata log that it can read."""
     version: str = ""
-    """Of Ottla; empty if unknown, as of 0.1.0."""
+    """The broker's version of Ottla; empty if it is unknown, as for 0.1.0."""
     previous_epoch: BrokerEpoch = NO_BROKER_EPOCH
-    """Of its registration before this one; only a clean stop in that epoch closed its logs."""
+    """The epoch of the broker's previous registration; only a clean stop in it closed its logs."""
     reports_logs: bool = False
-    """It reports what its logs hold before elections without a leader; earlier versions do not.
+    """Whether the broker reports what its logs hold before elections without a leader. Earlier
+    versions do not.
     """
     grpc_listeners: tuple[GrpcEndpoint, ...] = ()
-    """Those with names; ``host`` and ``grpc_port`` are of the first listener, with or without."""
+    """The gRPC listeners that have names. ``host`` and ``grpc_port`` belong to the first listener,
+    whether it has a name or not.
+    """
 
     certificate_ends_at_ms: int = 0
     """When the first of its certificates ends; 0: it has none."""
     registry_urls: tuple[RegistryUrl, ...] = ()
-    """Empty if it does not serve the schema registry."""
+    """The URLs of the broker's schema registry; empty if it does not serve the registry."""
 
     def registry_url(self, listener: str) -> str:
         """Return the registry's URL for a client of a gRPC listener; empty if there is none."""
@@ -131,19 +137,19 @@ class PartitionImage:
     """Who replicates a partition and who leads it."""
 
     replicas: tuple[BrokerId, ...]
-    """In order of preference; the first is the preferred leader."""
+    """The replicas in order of preference; the first is the preferred leader."""
     in_sync_replicas: tuple[BrokerId, ...]
     eligible_leader_replicas: tuple[BrokerId, ...]
     leader: BrokerId
-    """``NO_BROKER`` while there is none."""
+    """The broker that leads; ``NO_BROKER`` while there is none."""
     leader_epoch: LeaderEpoch
-    """Rises with every change of leader."""
+    """The leader epoch rises with every change of leader."""
     partition_epoch: PartitionEpoch
-    """Rises with every change of anything here, except the archive."""
+    """The partition epoch rises with every change of anything here, except the archive."""
     adding_replicas: tuple[BrokerId, ...] = ()
-    """Those of ``replicas`` that a reassignment under way brings."""
+    """The members of ``replicas`` that a running reassignment adds."""
     removing_replicas: tuple[BrokerId, ...] = ()
-    """Those of ``replicas`` that go once the ones above are in sync."""
+    """The members of ``replicas`` that are removed once ``adding_replicas`` are in sync."""
     unclean_epoch: LeaderEpoch = NO_UNCLEAN_EPOCH
     """The latest leader epoch that began with an unclean election. Records of earlier epochs may be
     lost, so a follower may cut what was committed in them."""
@@ -154,10 +160,13 @@ class PartitionImage:
     """The lowest log start offset that a leader may have. A replica can miss or lose a
     ``DeleteRecords``, so each new leader deletes the records before this offset."""
     archive: Archive | None = None
-    """Changes without the partition epoch; ``None`` if the partition was never archived."""
+    """The partition's archive, which changes without the partition epoch; ``None`` if the partition
+    was never archived.
+    """
     creation_number: int = 0
-    """Higher for partitions that were created later, in any topic. 0 for those from a restore, or
-    from before level ``CREATION_NUMBERS``."""
+    """A number that is higher for partitions that were created later, in any topic. It is 0 for
+    those from a restore, or from before level ``CREATION_NUMBERS``.
+    """
     indexing_replicas: tuple[BrokerId, ...] = ()
     """Followers that are in sync, but whose key index is far behind. As leaders, they could not
     serve requests by key yet."""
@@ -198,9 +207,9 @@ class QuotaEntity(NamedTuple):
     """
 
     user: str | None = None
-    """``None``: of every user."""
+    """The user's name; ``None`` stands for every user."""
     client_id: str | None = None
-    """``None``: of every client."""
+    """The client id; ``None`` stands for every client."""
     ip: str | None = None
     topic_prefix: str | None = None
 
@@ -225,7 +234,7 @@ class TopicImage:
     topic_id: TopicId
     name: str
     partitions: tuple[PartitionImage, ...]
-    """By partition number."""
+    """The topic's partitions, indexed by their numbers."""
     configs: Mapping[str, str]
 
 
@@ -234,7 +243,7 @@ class ClusterImage:
     """The state of the metadata log up to ``metadata_offset``."""
 
     cluster_id: str
-    """Empty until the first controller has given the cluster its identity."""
+    """The cluster's id; empty until the first controller has given the cluster its identity."""
     metadata_offset: MetadataOffset = NO_METADATA
     controller_id: BrokerId = NO_BROKER
     controller_epoch: ControllerEpoch = NO_CONTROLLER_EPOCH
@@ -242,7 +251,9 @@ class ClusterImage:
     topics: Mapping[str, TopicImage] = field(default_factory=dict)
     topic_names: Mapping[TopicId, str] = field(default_factory=dict)
     deleted_topics: DeletedTopics = field(default_factory=DeletedTopics, compare=False, repr=False)
-    """Below level ``DELETED_TOPICS``, only those that this broker has replayed since a snapshot."""
+    """The topics that were deleted. Below level ``DELETED_TOPICS``, these are only those that this
+    broker has replayed since a snapshot.
+    """
     voters: Mapping[BrokerId, bytes] = field(default_factory=dict)
     """The data directory that each voter of the metadata quorum is known to have."""
     voter_ids: frozenset[BrokerId] = frozenset()
@@ -252,7 +263,7 @@ class ClusterImage:
     group_configs: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     """Settings of single consumer groups, by their ids."""
     client_quotas: Mapping[QuotaEntity, Mapping[str, float]] = field(default_factory=dict)
-    """By entity, and then by key: see :mod:`ottla.model.quotas`."""
+    """The quotas of each entity, by key; see :mod:`ottla.model.quotas`."""
     acls: AclSet = field(default_factory=AclSet)
     """The rules of access control."""
     user_credentials: Mapping[UserMechanism, ScramCredential] = field(default_factory=dict)
@@ -262,9 +273,9 @@ class ClusterImage:
     move_goals: tuple[MoveGoal, ...] = ()
     """The goals that the controller moves replicas towards, sorted by key."""
     archive: ClusterArchive | None = None
-    """``None`` until the cluster has a store and a topic to archive."""
+    """The cluster's archive; ``None`` until the cluster has a store and a topic to archive."""
     server_plan: ServerPlan | None = None
-    """``None`` unless ``ottla server install`` has recorded its plan."""
+    """The plan that ``ottla server install`` has recorded; ``None`` if there is none."""
     metadata_level: int = FIRST_LEVEL
     """What the log may hold, and brokers say to each other: :mod:`ottla.model.metadata_levels`."""
 

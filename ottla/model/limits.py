@@ -395,4 +395,6 @@ REPLICAS_FOR_FAILOVER: Final = 3
 """Replicas, and voters, with which one broker can be lost without an interruption."""
 
 REPLICAS_IN_SYNC_FOR_FAILOVER: Final = 2
-"""For a write with ``acks=all``: an acknowledged record survives the loss of a broker."""
+"""The in-sync replicas with which a record acknowledged with ``acks=all`` survives the loss of a
+broker.
+"""

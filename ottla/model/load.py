@@ -6,7 +6,9 @@ from dataclasses import dataclass
 from typing import Final
 
 FULL_SHARE: Final = 0.85
-"""With this much work that cannot be put off, little time is left for a burst or a failover."""
+"""The share of time for work that cannot be put off at which little is left for a burst or a
+failover.
+"""
 
 LIVE_WAIT_MAX_MS: Final = 10
 """A request takes several turns, so applications see several times this delay."""
@@ -28,7 +30,7 @@ class ClientCost:
     hosts: int
     """The number of addresses."""
     share: float
-    """Of the elapsed time, from 0 to 1."""
+    """The client's share of the elapsed time, from 0 to 1."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,17 +38,17 @@ class BrokerLoad:
     """The last ten seconds of a broker's event loop. Shares are of that time, from 0 to 1."""
 
     busy_share: float = 0
-    """The loop was running, or waiting for a processor."""
+    """The share of time in which the loop was running, or waiting for a processor."""
     cpu_wait_share: float = 0
-    """The loop was waiting for a processor. Measured only on Linux."""
+    """The share of time in which the loop waited for a processor. It is measured only on Linux."""
     bulk_share: float = 0
-    """The loop did bulk work, which takes any time that is left."""
+    """The share of time in which the loop did bulk work, which takes any time that is left."""
     round_share: float = 0
-    """The loop paid the fixed price of small rounds, which more load would merge. An estimate."""
+    """The estimated share spent on the fixed price of small rounds, which more load would merge."""
     live_wait_ms: float = 0
     """The mean wait for a turn of live work: writes, commits, reads of new records."""
     clients: tuple[ClientCost, ...] = ()
-    """The costliest first. Empty unless the caller may alter the cluster."""
+    """The clients' costs, the highest first; empty unless the caller may alter the cluster."""
 
     @property
     def needed_share(self) -> float:

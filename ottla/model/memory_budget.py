@@ -31,10 +31,10 @@ GRPC_ITEM_BYTES: Final = 128
 """What a record, a header or another item of a list takes once protobuf has parsed it."""
 
 _KEPT_BYTES_MAX: Final = 64 * MIB
-"""Enough for the messages of a few busy streams."""
+"""This many bytes are enough for the messages of a few busy streams."""
 
 _FORWARDING_BYTES_MAX: Final = 128 * MIB
-"""Enough for the runs of dozens of busy partitions."""
+"""This many bytes are enough for the runs of dozens of busy partitions."""
 
 
 class MemoryBudget(Struct, frozen=True):
@@ -44,12 +44,12 @@ class MemoryBudget(Struct, frozen=True):
 
     @property
     def request_bytes(self) -> int:
-        """For requests that are being received or served; small ones may take as much again."""
+        """The memory for requests being received or served; small ones may take as much again."""
         return self.limit_bytes // 8
 
     @property
     def response_bytes(self) -> int:
-        """For records in fetch responses of both protocols, until their readers have taken them."""
+        """The memory for records in fetch responses of both protocols, until readers take them."""
         return self.limit_bytes // 8
 
     @property
@@ -59,27 +59,27 @@ class MemoryBudget(Struct, frozen=True):
 
     @property
     def share_cache_bytes(self) -> int:
-        """For batches that were read for share groups, and are delivered piece by piece."""
+        """The memory for batches that are read for share groups and delivered piece by piece."""
         return min(_KEPT_BYTES_MAX, self.limit_bytes // 32)
 
     @property
     def forwarding_bytes(self) -> int:
-        """For batches that this broker queues for the leaders of partitions."""
+        """The memory for batches that this broker queues for the leaders of partitions."""
         return min(_FORWARDING_BYTES_MAX, self.limit_bytes // 16)
 
     @property
     def key_request_bytes(self) -> int:
-        """For reads by key and conditional appends in progress, and as much for waits."""
+        """The memory for reads by key and conditional appends in progress; waits get as much."""
         return self.limit_bytes // 32
 
     @property
     def publish_bytes(self) -> int:
-        """For the records of publish requests, until they are committed."""
+        """The memory for the records of publish requests, until they are committed."""
         return self.forwarding_bytes
 
     @property
     def subscription_bytes(self) -> int:
-        """For the decoded records that subscriptions share."""
+        """The memory for the decoded records that subscriptions share."""
         return self.forwarding_bytes // 4
 
     @property
@@ -125,27 +125,27 @@ class MemoryBudget(Struct, frozen=True):
 
     @property
     def compaction_key_bytes(self) -> int:
-        """For the keys of a compaction, whose process counts towards a container's limit."""
+        """The memory for a compaction's keys; its process counts towards a container's limit."""
         return self.limit_bytes // 8
 
     @property
     def archived_bytes(self) -> int:
-        """For downloaded chunks of the archive; further ones go to the disk."""
+        """The memory for downloaded chunks of the archive; further ones go to the disk."""
         return self.limit_bytes // 16
 
     @property
     def producer_bytes(self) -> int:
-        """For what all partitions remember of their idempotent producers."""
+        """The memory for what all partitions remember of their idempotent producers."""
         return self.limit_bytes // 8
 
     @property
     def coordinator_bytes(self) -> int:
-        """For the groups, offsets and transactional ids that this broker coordinates."""
+        """The memory for the groups, offsets and transactional ids that this broker coordinates."""
         return self.limit_bytes // 4
 
     @property
     def unfinished_bytes(self) -> int:
-        """For the delivery state of records that share groups have not finished."""
+        """The memory for the delivery state of records that share groups have not finished."""
         return self.limit_bytes // 16
 
     @property
@@ -165,5 +165,5 @@ class MemoryBudget(Struct, frozen=True):
 
     @property
     def mapped_bytes(self) -> int:
-        """From this size on, a buffer is mapped alone, and unmapped when it is freed."""
+        """The size from which a buffer is mapped alone, and unmapped when it is freed."""
         return min(2 * ORDINARY_REQUEST_BYTES, self.limit_bytes // 128)

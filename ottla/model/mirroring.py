@@ -34,7 +34,7 @@ class MirrorStatus:
     source: str
     """The topic's ``mirror.source``."""
     source_end_offset: int
-    """As last reported; -1 if this leader has had no report of it."""
+    """The source's end offset as last reported; -1 if this leader has had no report of it."""
     lag_offsets: int
     """How many offsets before that end the copy lacks."""
     behind_ms: int

@@ -29,14 +29,14 @@ NUMBER_MAX: Final = 2**31 - 1
 """The highest id or version: records and Java's clients have a signed 32-bit number."""
 
 LATEST: Final = -1
-"""In place of a version number: the highest one."""
+"""The version number that stands for the highest version."""
 
 DEFAULT_COMPATIBILITY: Final = "BACKWARD"
 
 READWRITE: Final = "READWRITE"
 READONLY: Final = "READONLY"
 READONLY_OVERRIDE: Final = "READONLY_OVERRIDE"
-"""As the registry's mode, it also applies to subjects that have their own."""
+"""A read-only mode that, as the registry's mode, also applies to subjects that have their own."""
 IMPORT: Final = "IMPORT"
 """Schemas are registered with given ids and versions, and without a compatibility check."""
 MODES: Final = (READWRITE, READONLY, READONLY_OVERRIDE, IMPORT)
@@ -65,7 +65,7 @@ class Code(IntEnum):
     STILL_REFERENCED = 42206
     INVALID_SUBJECT = 42208
     LIBRARY_MISSING = 42290
-    """Only in Ottla. It is not a 5xx status, because clients would retry that."""
+    """Only Ottla has this code. It is not a 5xx status, because clients would retry that."""
 
 
 class RegistryError(RefusedError):
@@ -95,11 +95,11 @@ class SchemaContent(Struct, frozen=True, gc=False):
     schema_type: str
     compressed_text: bytes
     size_bytes: int
-    """Of the text and the references, uncompressed."""
+    """The uncompressed size of the text and the references."""
     fingerprint: bytes
-    """Equal for schemas that get the same id."""
+    """A fingerprint that is equal for schemas that get the same id."""
     normal_fingerprint: bytes = b""
-    """That of its normal form, if it is different."""
+    """The fingerprint of the schema's normal form, if it is different."""
     references: tuple[StoredReference, ...] = ()
     imported_guid: bytes = b""
 
@@ -132,11 +132,11 @@ class Subject(Struct, frozen=True, gc=False):
     """A history of schemas, and its settings. It is stored while it has either."""
 
     versions: tuple[StoredVersion, ...] = ()
-    """In ascending order."""
+    """The subject's versions, in ascending order."""
     compatibility: str = ""
-    """Empty: that of the registry."""
+    """The subject's compatibility level; if it is empty, that of the registry applies."""
     mode: str = ""
-    """Empty: that of the registry."""
+    """The subject's mode; if it is empty, that of the registry applies."""
 
     @property
     def is_live(self) -> bool:
@@ -167,11 +167,11 @@ class Registry(Struct, frozen=True, kw_only=True):
     schemas: SharedMap[int, SchemaContent] = SharedMap()
     subjects: SharedMap[str, Subject] = SharedMap()
     compatibility: str = ""
-    """Empty: ``DEFAULT_COMPATIBILITY``."""
+    """The registry's compatibility level; if it is empty, ``DEFAULT_COMPATIBILITY`` applies."""
     mode: str = ""
-    """Empty: ``READWRITE``."""
+    """The registry's mode; if it is empty, ``READWRITE`` applies."""
     next_id: int = FIRST_SCHEMA_ID
-    """Above every id that was ever used."""
+    """The next schema id, which is above every id that was ever used."""
     retired: SharedMap[int, bytes] = SharedMap()
     """The fingerprints of removed schemas. Only the same schema may be imported with such an id."""
     retired_below: int = 0
@@ -179,13 +179,13 @@ class Registry(Struct, frozen=True, kw_only=True):
 
     # Derived from the above:
     ids: SharedMap[bytes, tuple[int, ...]] = SharedMap()
-    """By fingerprint, ascending. Only an import gives one schema several ids."""
+    """The ascending ids of each fingerprint. Only an import gives one schema several ids."""
     users: SharedMap[int, tuple[str, ...]] = SharedMap()
-    """For each schema, the subject of each of its versions, sorted."""
+    """The sorted subjects of each schema, with one entry for each version that uses it."""
     guids: SharedMap[bytes, frozenset[int]] = SharedMap()
     """The ids by GUID."""
     importers: SharedMap[str, frozenset[int]] = SharedMap()
-    """For each subject, the schemas that reference one of its versions."""
+    """The schemas that reference a version of each subject."""
     size_bytes: int = 0
     version_count: int = 0
 

@@ -24,7 +24,7 @@ CHANGES_REMEMBERED_MAX: Final = 128
 
 
 class SharedMap(Mapping[K, V]):
-    """Its values are never ``None``."""
+    """An immutable mapping whose changed copies share memory. Its values are never ``None``."""
 
     __slots__ = ("_count", "_history", "_layers", "_version")
 

@@ -141,7 +141,7 @@ class LeaderOutOfRange(Struct, frozen=True, kw_only=True):
     generation: int
     log_start_offset: Offset
     producers: EncodedProducers | None = None
-    """Those whose batches before that are in the archive."""
+    """The producers whose batches before ``log_start_offset`` are in the archive."""
 
 
 class LeaderRejected(Struct, frozen=True, kw_only=True):
@@ -300,13 +300,13 @@ class _State(Enum):
     """What the follower is waiting for."""
 
     IDLE = "idle"
-    """A link."""
+    """The follower waits for a link."""
     STREAMING = "streaming"
-    """The leader's responses."""
+    """The follower waits for the leader's responses."""
     REJECTED = "rejected"
-    """The end of its backoff."""
+    """The follower waits for the end of its backoff."""
     TRUNCATING = "truncating"
-    """The disk."""
+    """The follower waits for the disk."""
 
 
 class PartitionFollower:

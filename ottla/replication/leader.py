@@ -130,9 +130,9 @@ class FollowerFetched(Struct, gc=False):
     broker_epoch: BrokerEpoch
     leader_epoch: LeaderEpoch
     fetch_offset: Offset
-    """Its durable end; for a topic with write caching, its log end."""
+    """The follower's durable end; for a topic with write caching, its log end."""
     log_start_offset: Offset | None = None
-    """Its durable log start offset; ``None`` if its version does not report one."""
+    """The follower's durable log start offset; ``None`` if its version does not report one."""
     is_indexing: bool = False
 
 
@@ -222,7 +222,7 @@ class ProposeIsr(Struct, frozen=True, kw_only=True):
 
     number: int
     members: tuple[IsrMember, ...]
-    """In order of broker id."""
+    """The proposed members, in order of broker id."""
     leader_epoch: LeaderEpoch
     partition_epoch: PartitionEpoch
     indexing: frozenset[BrokerId] = frozenset()
@@ -245,11 +245,11 @@ class LeaderStatistics(Struct, frozen=True, kw_only=True):
     isr: frozenset[BrokerId]
     proposed_isr: frozenset[BrokerId] | None
     follower_end_offsets: dict[BrokerId, Offset | None]
-    """``None`` for a follower that has not fetched from this leader yet."""
+    """The end offset of each follower; ``None`` if it has not fetched from this leader yet."""
 
 
 class PartitionLeader:
-    """In-sync set and high watermark of one partition, while this broker leads it."""
+    """Keeps the in-sync set and high watermark of one partition, while this broker leads it."""
 
     def __init__(
         self,
@@ -283,7 +283,7 @@ class PartitionLeader:
         self._broker = broker
         self._isr = isr
         self._indexing = self._committed_indexing = indexing
-        """As the followers last reported it, and as the metadata log has it."""
+        """The indexing followers, as they last reported it and as the metadata log has it."""
         self._serving = serving
         self.leader_epoch: Final = leader_epoch
         self._partition_epoch = partition_epoch
@@ -316,7 +316,7 @@ class PartitionLeader:
         self.review_at_ms: int | None = None
         """:meth:`deadline_ms` as of the last review; it can only have moved later since."""
         self._quiet_until_ms: float = -inf
-        """Before then, the progress of replicas in sync can only move the watermarks."""
+        """The time before which the progress of in-sync replicas can only move the watermarks."""
         self.is_writable = False
         """Whether enough replicas are known to be in sync for any write; as of the last review."""
         self._count_followers()

@@ -21,11 +21,11 @@ class LossRisk(Enum):
     """Whether the records may have been committed."""
 
     NONE = "none"
-    """They were not, and are discarded."""
+    """The records were not committed, and are discarded."""
     REMOTE = "remote"
-    """Only if the leader's disk has lost synced data. They are kept."""
+    """The records were committed only if the leader's disk has lost synced data. They are kept."""
     REAL = "real"
-    """They are kept, and reported to the operator."""
+    """The records may have been committed. They are kept, and reported to the operator."""
 
 
 def loss_risk(

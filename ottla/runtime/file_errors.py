@@ -26,7 +26,7 @@ _MEDIUM_ERRORS: Final = frozenset(
     for name in ("EIO", "ENODATA", "EBADMSG", "EUCLEAN", "EBADE")
     if hasattr(errno, name)
 )
-"""After ``EIO``: a drive's medium error, and the checksum errors of ext4, XFS and ZFS."""
+"""The numbers of ``EIO``, a drive's medium error, and checksum errors of ext4, XFS and ZFS."""
 
 
 class SyncFailedError(OSError):

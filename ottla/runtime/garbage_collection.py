@@ -142,7 +142,7 @@ _request_garbage: Final[list[RequestGarbage]] = []
 
 
 def count_large_request(size_bytes: int) -> None:
-    """See :meth:`RequestGarbage.count`."""
+    """Count a large request that arrives, and collect garbage if the process has grown."""
     for each in _request_garbage:
         each.count(size_bytes)
 

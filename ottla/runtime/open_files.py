@@ -74,18 +74,18 @@ class OpenFile:
         self._opened_as = path
         self.path_now = path
         self.inner: File | None = inner
-        """Has the descriptor; ``None`` while there is none."""
+        """The file that has the descriptor; ``None`` while there is none."""
         self.size_then = inner.size
-        """When the descriptor was given back."""
+        """The file's size when the descriptor was given back."""
         self.used = True
-        """Since it was last looked at for its descriptor."""
+        """Whether the file was used since the search for an idle descriptor last examined it."""
         self.is_writing = False
         self.changes = 0
         self.changes_synced = 0
         self.holders = 0
-        """Who must not lose the descriptor."""
+        """The number of users that must not lose the descriptor."""
         self.failure: OSError | None = None
-        """Of a sync that was not requested."""
+        """The error of a sync that was not requested."""
         self.is_closed = False
         self.is_removed = False
 

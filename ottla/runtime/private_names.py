@@ -80,7 +80,7 @@ PRIVATE_NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         "quixstreams.sinks:BatchingSink": "_batches",
     },
 }
-"""By ``LIBRARY for PURPOSE``: the names in each module, or in each ``module:Class``."""
+"""The private names in each module or ``module:Class``, under keys ``LIBRARY for PURPOSE``."""
 
 
 class UnsupportedVersionError(OttlaError):

@@ -165,7 +165,7 @@ class UnsentResponses:
         return KAFKA_STALLED_CROWDED_TIME_MAX_MS if is_crowded else KAFKA_STALLED_TIME_MAX_MS
 
     def changed(self, number: int, size: int) -> None:
-        """So much waits to be taken on a connection; 0 as well if it is gone."""
+        """Record how many bytes wait to be read on a connection; ``size`` is 0 if it is gone."""
         self.total_bytes += size - self._by_connection.pop(number, 0)
         if size:
             self._by_connection[number] = size

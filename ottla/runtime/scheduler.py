@@ -33,7 +33,7 @@ from ottla.runtime.fair_queue import FairQueue
 T = TypeVar("T")
 
 SLICE_S: Final = 0.0005
-"""After this much of a turn, :func:`give_way` ends it. A write waits for two or three slices."""
+"""The time after which :func:`give_way` ends a turn. A write waits for two or three slices."""
 
 SWITCH_INTERVAL_S: Final = SLICE_S
 """How long a broker's threads wait for the GIL before they demand it. With Python's 5 ms, the
@@ -43,7 +43,9 @@ PAUSE_MAX_S: Final = 0.002
 """How long waiting turns leave the core and the GIL to the journal's thread: a fast disk's sync."""
 
 PAUSED_SHARE_MAX: Final = 1 / 3
-"""Of the loop's time, however many writes there are and however slow the disk is."""
+"""The largest share of the loop's time that is paused, however many writes there are and however
+slow the disk is.
+"""
 
 IDLE_ITERATION_S: Final = 50e-6
 """An iteration that is shorter than this had nothing to do."""
@@ -149,7 +151,9 @@ class Lane:
         self._scheduler = scheduler
         self._left_s = allowance.fixed_s
         self._renew_below_s = 0.0 if allowance.pauses else allowance.fixed_s * RENEWAL_SHARE
-        """Only waiting turns can be paused, so a lane that pauses is left to run out."""
+        """The time left below which the lane's allowance is renewed. Only waiting turns can be
+        paused, so a lane that pauses is left to run out.
+        """
         self._will_renew = False
         self._queue: FairQueue[Client, tuple[Callable[[], None], Client, float]] = FairQueue()
 
@@ -235,7 +239,7 @@ class Scheduler:
         self.stopwatch: Final = stopwatch
         self.lanes: Final = {work: Lane(self, each) for work, each in ALLOWANCES.items()}
         self.turn_began_s: float | None = None
-        """``None`` between turns."""
+        """The time at which the current turn began; ``None`` between turns."""
         self.turn_client = BROKER
         self._loop = loop
         self._context = Context()

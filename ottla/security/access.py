@@ -45,7 +45,7 @@ _IMPLIED_BY: Final = {
 }
 
 _ANY_SUFFIX: Final = "\0"
-"""After a prefix, it makes a name that no more specific rule covers."""
+"""A suffix that turns a prefix into a name that no more specific rule covers."""
 
 _SCHEDULED_RECORDS: Final = Resource(ResourceType.TOPIC, SCHEDULED_RECORDS)
 _RESERVED: Final = frozenset(

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 Current = Callable[[], T]
-"""Returns the newest."""
+"""A function that returns the newest value."""
 
 HANDSHAKE_START_S: Final = 0.1
 """How long a renewal waits for gRPC's threads to start their handshakes; they need microseconds."""
@@ -74,9 +74,9 @@ class CertificateFiles:
         self._uses: list[_Use[Any]] = []
         self._seen = self._stamps()
         self.connections: VouchedConnections | None = None
-        """Those that other parties have opened; ``None`` without a file of CAs."""
+        """The connections that other parties have opened; ``None`` without a file of CAs."""
         self.after_withdrawal: list[Callable[[], Awaitable[None]]] = []
-        """They close the connections that this broker has opened."""
+        """The callbacks that close the connections that this broker has opened."""
         if tls.enabled and tls.ca is not None:
             from ottla.security.vouched_connections import VouchedConnections  # noqa: PLC0415
 

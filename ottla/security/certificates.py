@@ -68,7 +68,7 @@ class Authority:
     def __init__(
         self, certificate: x509.Certificate, key: ec.EllipticCurvePrivateKey, now: Now
     ) -> None:
-        """Not for callers: :meth:`create` and :meth:`load` make one."""
+        """Do not call this directly: :meth:`create` and :meth:`load` make an authority."""
         self._certificate = certificate
         self._key = key
         self._now = now

@@ -328,7 +328,7 @@ MIRRORS: Final = replace(
         *MIRRORS_ALONE.services,
     ),
 )
-"""The same beside backups, the archive and short retention, on both the sources and the copies."""
+"""Mirrors run beside backups, the archive and short retention, on both sources and copies."""
 
 MIRROR_MISTAKES: Final = replace(
     MIRRORS_ALONE, duration_ms=(5_000, 9_000), services=((1.0, MirrorMistakesWorkload),)
@@ -359,4 +359,4 @@ PROFILES: Final = {
     "mirrors": MIRRORS,
     "mirror-mistakes": MIRROR_MISTAKES,
 }
-"""By their names in ``ottla simulate --profile``."""
+"""The profiles, by their names in ``ottla simulate --profile``."""

@@ -88,9 +88,10 @@ _Group: TypeAlias = tuple[Any, Any, pa.Array]
 
 
 class Decoder:
-    """See above. With ``schema``, it takes those fields and learns only the format.
+    """Learns a topic's columns from its records, and decodes raw tables into those columns.
 
-    ``named`` has the columns that the reader names. ``history`` reads all records, for a census.
+    With ``schema``, it takes those fields and learns only the format. ``named`` has the columns
+    that the reader names. ``history`` reads all records, for a census.
     """
 
     def __init__(

@@ -30,7 +30,7 @@ from ottla.security.broker_secret import create_secret_file
 from ottla.testing.broker_process import BrokerProcess, Launcher, hold_free_port, spawn
 
 DEFAULTS: Final = {"default.replication.factor": "3", "min.insync.replicas": "2"}
-"""Of three brokers and more; what ``ottla up`` gives them."""
+"""The default settings of clusters with three or more brokers, as ``ottla up`` gives them."""
 
 _VOTERS_MAX: Final = 3
 
@@ -41,14 +41,14 @@ class ClusterProcesses:
 
     size: int = 3
     later: int = 0
-    """So many of them, the last ones, are started by the test, not with the others."""
+    """The number of brokers, the last ones, that the test starts itself and not with the others."""
     data_directory: Path | None = None
     """Broker *i* keeps its data in ``broker-<i>`` there; ``None``: in a directory of the cluster,
     which is gone afterwards, and without syncing."""
     settings: Mapping[str, str] = field(default_factory=dict)
-    """Of every broker, by key."""
+    """The settings of every broker, by key."""
     settings_of: Mapping[int, Mapping[str, str]] = field(default_factory=dict)
-    """Of single brokers, by id; they outrank those of all."""
+    """The settings of single brokers, by broker id; they take precedence over ``settings``."""
     is_advertised: bool = False
     """Whether the settings say where Kafka clients reach each broker, as those of a real one do."""
     certificates: Path | None = None
@@ -58,9 +58,11 @@ class ClusterProcesses:
     environment: dict[str, str] = field(default_factory=dict)
     start_timeout_s: float = 30.0
     launcher: Launcher = spawn
-    """Of every broker, until it is given another one: brokers may be of different versions."""
+    """The launcher of every broker, until it is given another: brokers may be of different
+    versions.
+    """
     brokers: Sequence[BrokerProcess] = ()
-    """By id; there from the start on."""
+    """The brokers by id, available once the cluster is started."""
     _undo: ExitStack = field(default_factory=ExitStack)
 
     @property

@@ -70,16 +70,18 @@ GRPC_LISTENER_SETTINGS: Final = frozenset(
 """A test that has one of these arranges the gRPC listener itself, and gets no proxy for it."""
 
 GRPC_FAULTS: Final = "testing.grpc.faults.enable"
-"""Not a broker's setting. With ``false``, ``grpc`` is the direct address, as it was up to 0.2.0."""
+"""A setting of the sandbox, not of a broker. With ``false``, ``grpc`` is the direct address, as it
+was up to 0.2.0.
+"""
 
 VOTERS_MAX: Final = 3
 """Brokers of a large cluster that vote, the first ones."""
 
 START_TIMEOUT_S: Final = 30.0
-"""Generous: a busy machine is not a broken broker."""
+"""The start timeout is generous, because a busy machine is not a broken broker."""
 
 BROKERS_MAX: Final = 30
-"""More are a mistake: each has a hundred megabytes."""
+"""More brokers than this are a mistake, because each takes a hundred megabytes."""
 
 
 class OttlaCluster:
@@ -131,7 +133,7 @@ class OttlaCluster:
 
     @property
     def direct_grpc(self) -> str:
-        """Like :attr:`grpc`, but without the proxies' faults: for a test's own checks."""
+        """The brokers' gRPC addresses without the proxies' faults, for a test's own checks."""
         return ",".join(broker.direct_grpc for broker in self.brokers)
 
     @property

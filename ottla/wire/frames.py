@@ -31,7 +31,7 @@ _REQUEST: Final = Struct(">hhih")  # kind, version, correlation id, bytes of the
 _SIZE: Final = Struct(">i")
 _SIZE_AND_ID: Final = Struct(">ii")
 _RESPONSE_HEADERS: Final = {8: _SIZE_AND_ID, 9: Struct(">iix")}
-"""By their size: without and with tagged fields."""
+"""The layouts of a response header, by their size: without and with tagged fields."""
 
 _CORRELATION_ID_AT: Final = 4
 _CLIENT_ID_AT: Final = 8
@@ -48,7 +48,7 @@ class RequestHeader(msgspec.Struct, gc=False):
     api_version: int
     correlation_id: int
     client_id: str
-    """Empty if the client gave none."""
+    """The client's id; empty if the client gave none."""
 
 
 class EncodedResponse(msgspec.Struct, gc=False):
@@ -58,7 +58,7 @@ class EncodedResponse(msgspec.Struct, gc=False):
     """The fields after the throttle time, in at least one buffer."""
     throttle_time_ms: int = 0
     head: bytes = b""
-    """The fields before it."""
+    """The fields before the throttle time."""
 
 
 class UnsupportedRequestError(UnsupportedVersionError):

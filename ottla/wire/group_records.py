@@ -68,7 +68,7 @@ class OffsetCommitKey(RecordKey):
 
 @dataclass(slots=True, kw_only=True, eq=False, repr=False)
 class LegacyOffsetCommitKey(RecordKey):
-    """The same, as it was written before Kafka 0.8.2; it means the same."""
+    """The key of a committed offset as written before Kafka 0.8.2; it means the same as today's."""
 
     RECORD_TYPE: ClassVar[int] = 0
     FIELDS: ClassVar[tuple[Field, ...]] = OffsetCommitKey.FIELDS
@@ -79,12 +79,14 @@ class LegacyOffsetCommitKey(RecordKey):
 
 @dataclass(slots=True, kw_only=True, eq=False, repr=False)
 class OffsetCommitValue(RecordValue):
-    """How far, and since when."""
+    """A committed offset, and the time of its commit."""
 
     VERSIONS: ClassVar[str] = "0-4"
     FLEXIBLE: ClassVar[str] = "4+"
     VERSION_WRITTEN: ClassVar[int] = 4
-    """Version 1 if it expires at a time of its own, which later versions do not have."""
+    """Version 4 is written, or version 1 for an offset that expires at a time of its own, which
+    later versions cannot store.
+    """
 
     FIELDS: ClassVar[tuple[Field, ...]] = (
         Field("offset", "int64", "0+"),
@@ -104,11 +106,13 @@ class OffsetCommitValue(RecordValue):
     expire_timestamp_ms: int = -1
     topic_id: UUID = NO_UUID
     log_epoch: int = -1
-    """Ottla's own, with a tag far above Kafka's; Kafka's tools skip it."""
+    """This field is Ottla's own, with a tag far above Kafka's; Kafka's tools skip it."""
     is_mirrored: bool = False
-    """Also Ottla's own."""
+    """Whether a mirror made the commit. This field is Ottla's own."""
     moved_at: int = -2
-    """Also Ottla's own; see :data:`ottla.model.mirroring.UNKNOWN_MOVE`."""
+    """The offset at which the group moved to a copy. This field is Ottla's own; see
+    :data:`ottla.model.mirroring.UNKNOWN_MOVE`.
+    """
 
 
 # --- Classic groups -------------------------------------------------------------------
@@ -184,7 +188,7 @@ class ConsumerGroupMetadataKey(RecordKey):
 
 @dataclass(slots=True, kw_only=True, eq=False, repr=False)
 class ConsumerGroupMetadataValue(RecordValue):
-    """Its epoch, and (KIP-1101) a hash of the topics that its members subscribe to."""
+    """A group's epoch, and (KIP-1101) a hash of the topics that its members subscribe to."""
 
     FIELDS: ClassVar[tuple[Field, ...]] = (
         Field("epoch", "int32", "0+"),
@@ -320,7 +324,7 @@ class ConsumerGroupTargetAssignmentMetadataKey(RecordKey):
 
 @dataclass(slots=True, kw_only=True, eq=False, repr=False)
 class ConsumerGroupTargetAssignmentMetadataValue(RecordValue):
-    """Of which epoch it is, and (KIP-1263) when it was made."""
+    """The epoch of a target assignment, and (KIP-1263) the time at which it was made."""
 
     FIELDS: ClassVar[tuple[Field, ...]] = (
         Field("assignment_epoch", "int32", "0+"),
@@ -388,7 +392,7 @@ class CurrentTopicPartitions(Message):
 
 @dataclass(slots=True, kw_only=True, eq=False, repr=False)
 class ConsumerGroupCurrentMemberAssignmentValue(RecordValue):
-    """Its epochs, its state, what it owns and what it must give up."""
+    """A member's epochs, its state, what it owns and what it must give up."""
 
     FIELDS: ClassVar[tuple[Field, ...]] = (
         Field("member_epoch", "int32", "0+"),
@@ -449,7 +453,7 @@ VALUE_CLASSES: Final[dict[type[RecordKey], type[RecordValue]]] = {
 """What kind of value belongs to each kind of key."""
 
 KEY_CLASSES: Final = {kind.RECORD_TYPE: kind for kind in VALUE_CLASSES}
-"""By what a key begins with."""
+"""The class of each key, by the record type that the key begins with."""
 
 
 def write_record_key(key: RecordKey) -> bytes:

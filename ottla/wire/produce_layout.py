@@ -154,7 +154,10 @@ class ProduceLayout:
 
 
 def _classic_prefix_end(body: memoryview) -> int:
-    """Only the low byte of a string's length is read, so longer strings give no known prefix."""
+    """Return where the prefix of a request without tagged fields ends.
+
+    Only the low byte of a string's length is read, so longer strings give no known prefix.
+    """
     id_end = _INT16.size + (0 if body[0] == _NULL else body[1])
     name_at = id_end + _ACKS_AND_TIMEOUT_BYTES + _INT32.size
     return name_at + _INT16.size + body[name_at + 1] + _INT32.size + _INDEX_BYTES

@@ -112,7 +112,7 @@ class FrameReader:
         self._check_size = check_size
         self._checked_api = (0, 0)
         self._checked_size = 0
-        """With ``_checked_api``, the last request that was checked."""
+        """The size of the last checked request; ``_checked_api`` has its API and version."""
         self._sasl = sasl
         self._start = b""
         """The first bytes of a request, if there are too few to know its size."""

@@ -62,7 +62,9 @@ default, clients have five in flight.
 """
 
 KAFKA_REQUESTS_BEGUN_CROWDED_MAX: Final = 5
-"""The same while the requests of all connections exceed their memory. None are read ahead then."""
+"""The most requests in progress on a Kafka connection while the requests of all connections exceed
+their memory. None are read ahead then.
+"""
 
 KAFKA_BYTES_BEGUN_MAX: Final = 32 * MIB
 """Bytes of requests in progress on a Kafka connection: appends that wait for followers and the

@@ -37,7 +37,7 @@ from ottla.wire.schema import GeneratedMessage
 CLIENT_ID: Final = "ottla-mirror"
 
 CONNECT_TIMEOUT_S: Final = 10.0
-"""Including TLS and the login."""
+"""The time allowed for connecting, including TLS and the login."""
 
 SILENCE_MAX_S: Final = 30.0
 """A response may take any time on a slow link, as long as its bytes keep arriving."""
@@ -50,7 +50,7 @@ IDLE_MAX_S: Final = 120.0
 SCRAM_ITERATIONS: Final = range(4_096, 1_000_000)
 
 _SESSION_SHARE: Final = 0.8
-"""Of a login's lifetime, after which the connection is replaced."""
+"""The share of a login's lifetime after which the connection is replaced."""
 
 _SIZE_BYTES: Final = 4
 _SERVER_FIRST: Final = re.compile(r"r=([^,]+),s=([A-Za-z0-9+/]+=*),i=(\d{1,9})(,.*)?")
@@ -60,7 +60,7 @@ R = TypeVar("R")
 
 
 class Connections:
-    """See the module."""
+    """A pool of connections to a cluster's brokers, each of which carries one request at a time."""
 
     def __init__(self, access: Access) -> None:
         self._access = access

@@ -43,7 +43,7 @@ FETCH_BYTES_MIN: Final = 256 * KIB
 """A fetch waits for this much, so that a trickle of records is appended in few requests."""
 
 TOPICS_PER_REQUEST_MAX: Final = 200
-"""Of DescribeConfigs, which returns some kilobytes for each."""
+"""The most topics in one DescribeConfigs request, which returns some kilobytes for each."""
 
 _CONSUMER: Final = -1
 _READ_UNCOMMITTED, _READ_COMMITTED = 0, 1

@@ -38,8 +38,10 @@ NOT_DEGRADING: Final = frozenset(
         "deleted records",
     }
 )
-"""After only these faults, no broker may be demoted automatically. After a single machine's power
-cut, its peers keep their dead connections for a while, even if it is back within milliseconds."""
+"""The faults after which, if there were no others, no broker may be demoted automatically. After a
+single machine's power cut, its peers keep their dead connections for a while, even if it is back
+within milliseconds.
+"""
 
 
 class Demotions:

@@ -73,7 +73,7 @@ class Invariants:
         self._losses: Final = LossReports()
         self.ledgers: dict[TopicPartition, Ledger] = {}
         self.image = ClusterImage(cluster_id="")
-        """The newest that any broker has."""
+        """The newest image that any broker has."""
         self._raft_leaders: dict[int, BrokerId] = {}
         self._entries: dict[MetadataOffset, int] = {}
         self._wiped_incarnations: dict[BrokerId, bytes] = {}
@@ -223,7 +223,7 @@ class Invariants:
             self.archives.appends(topic_partition, base_offset)
 
     def _held(self, ledger: Ledger, broker: BrokerId, end_offset: int) -> None:
-        """With write caching, what is in the page cache counts as if it were on the disk."""
+        """With write caching, count what is in the page cache as if it were on the disk."""
         if ledger.write_caching:
             ledger.durable[broker] = Offset(end_offset)
 
@@ -281,7 +281,7 @@ class Invariants:
             self.archives.out_of_range(self.ledger(name), offset, start_offset)
 
     def expired(self, topic_partition: TopicPartition, log_start_offset: Offset) -> None:
-        """Only what is committed expires, and no replica needs to keep it."""
+        """Check that only committed records expire, and note that no replica needs to keep them."""
         ledger = self.ledger(topic_partition)
         if log_start_offset > ledger.committed_end and not ledger.is_unclean:
             raise Violation(

@@ -53,10 +53,10 @@ class Job:
     """The history of one record."""
 
     value: bytes | None = None
-    """``None``: only a gap was delivered at its offset."""
+    """The record's value; ``None`` if only a gap was delivered at its offset."""
     holder: object = None
     held: Moment = Moment(0, -1)  # noqa: RUF009 -- immutable
-    """Since when :attr:`holder` has the lock, at the earliest."""
+    """The earliest moment at which :attr:`holder` can have got the lock."""
     retry: Moment = Moment(0, -1)  # noqa: RUF009
     """The end of its requested wait, at the earliest."""
     accepts: int = 0

@@ -31,7 +31,7 @@ from ottla.simulation.world import Violation
 from ottla.storage.log.log import PartitionLog
 
 _NOTHING: Final = LeaderEpoch(-1)
-"""In place of the epoch of a predecessor: there is none."""
+"""The epoch that stands for a predecessor that does not exist."""
 
 
 class Written(NamedTuple):
@@ -48,7 +48,7 @@ class Ledger:
         """Know of nothing."""
         self.topic_partition = topic_partition
         self.image: PartitionImage | None = None
-        """From the metadata log, at its latest entry that a broker has applied."""
+        """The partition as of the latest entry of the metadata log that a broker has applied."""
         self.proposed: set[BrokerId] = set()
         """Who may become in sync by proposals under way."""
         self.min_insync_needed = 1
@@ -56,7 +56,7 @@ class Ledger:
         self.write_caching = False
         """Whether what is not synced yet counts as well."""
         self.is_compacted = False
-        """Whether it is or was."""
+        """Whether the topic is or was compacted."""
         self.is_unclean = False
         """Whether elections may lose records. Then none counts as committed."""
         self.before_expiry: Callable[[Iterable[tuple[Offset, bytes]], str], None] | None = None
@@ -73,7 +73,7 @@ class Ledger:
         self.journaled: dict[BrokerId, Offset] = {}
         """Where the last part of a round ended that each follower has journaled."""
         self.last_durable: dict[BrokerId, tuple[Offset, LeaderEpoch | None]] = {}
-        """That end as each replica reported it last, and the epoch of the record before it."""
+        """Each replica's last reported durable end, and the epoch of the record before it."""
         self.lossy: set[BrokerId] = set()
         """Who got an empty disk or lost what was not synced, and has not opened the log since."""
         self.lost_below: dict[BrokerId, Offset] = {}
@@ -87,7 +87,7 @@ class Ledger:
         self._predecessors: dict[tuple[int, int], LeaderEpoch] = {}
         """The epoch of the batch before, as soon as a log was seen that still had it."""
         self._last_epochs: dict[BrokerId, LeaderEpoch | None] = {}
-        """Of each log's last batch; ``None``: it was deleted."""
+        """The epoch of each log's last batch; ``None`` if that batch was deleted."""
         self.deleted_to = Offset(0)
         """The deletion of everything below was requested, or has begun."""
         self.archived_to = Offset(0)

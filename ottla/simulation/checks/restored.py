@@ -58,7 +58,7 @@ from ottla.storage.log.log import PartitionLog
 KEEP_RECORDS: Final = {"retention.ms": "-1"}
 
 RESTORED_PREFIX: Final = "restored-"
-"""Of topics that are restored into the source. A backup lacks them until they are complete."""
+"""The prefix of topics restored into the source. A backup lacks them until they are complete."""
 
 LATER_MS: Final = 2 * 86_400_000
 """When the restored cluster starts: after every due time, on any clock of the source."""
@@ -163,7 +163,7 @@ class RestoredCluster:
         self.values: dict[TopicPartition, Mapping[Offset, bytes]] = {}
         """The committed values that were restored."""
         self._ever: dict[TopicPartition, Mapping[Offset, bytes]] = {}
-        """The same, with those that deletion or compaction had removed."""
+        """The restored values, together with those that deletion or compaction had removed."""
 
     def check(self) -> None:
         """Raise :exc:`Violation` unless the backup is a consistent cut."""

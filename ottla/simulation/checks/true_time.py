@@ -16,7 +16,7 @@ from ottla.simulation.world import Violation, World
 
 UNNOTICED_ERROR_MS: Final = 5_000
 DRIFT: Final = 0.1
-"""Of the monotonic clock, by which a broker counts while it does not trust its wall clock."""
+"""The drift of the monotonic clock, by which a broker counts while it distrusts its wall clock."""
 
 
 def true_ms(world: World) -> int:

@@ -88,15 +88,15 @@ class Watcher(Protocol):
     def diverged(
         self, broker: BrokerId, log: PartitionLog, offset: Offset, followed: LeaderEpoch
     ) -> None:
-        """That truncation removes the end of a follower's log."""
+        """A truncation is about to remove the end of a follower's log."""
 
     def kept(self, broker: BrokerId, topic_partition: TopicPartition, *, is_reported: bool) -> None:
-        """It has saved the records, and reports them if they may have been acknowledged."""
+        """A replica has saved what it cuts off, and reports it if it may have been acknowledged."""
 
     def truncated(
         self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog
     ) -> None:
-        """It did."""
+        """A replica has truncated its log."""
 
     def durable(self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog) -> None:
         """A log is safe on disk up to here."""

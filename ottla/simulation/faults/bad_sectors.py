@@ -32,7 +32,7 @@ INDEX: Final = "index"
 KEY_INDEX: Final = "key index"
 JOURNAL: Final = "journal"
 CHECKPOINT: Final = "checkpoint"
-"""Also the small files beside the segments, such as snapshots of producers."""
+"""The checkpoint files, and the small files beside the segments, such as snapshots of producers."""
 METADATA_LOG: Final = "metadata log"
 
 READ_WHILE_RUNNING: Final[Collection[str]] = (SEGMENT, INDEX, KEY_INDEX)

@@ -42,10 +42,10 @@ WRONG_SETTINGS: Final[Mapping[str, str]] = {
 
 
 class ClockNemesis(Nemesis):
-    """See the module."""
+    """A nemesis that also gives brokers wrong settings and clocks that disagree."""
 
     def __init__(self, *arguments: Any, **named: Any) -> None:  # noqa: ANN401 -- passed through
-        """As :class:`Nemesis`."""
+        """Take the arguments of :class:`Nemesis`, and add the faults of clocks and settings."""
         super().__init__(*arguments, **named)
         self._faults["wrong settings"] = self._wrong_settings
         self._faults["drifting clocks"] = self._drift

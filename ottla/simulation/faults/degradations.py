@@ -42,7 +42,7 @@ from ottla.simulation.machines.rpc import Sent
 from ottla.simulation.world import World
 
 SLOW_FAULTS: Final = ("slow syncs", "slow links", "lossy links", "starved")
-"""With these, the machine still works with all its peers."""
+"""The faults with which the machine still works with all its peers."""
 FAULTS: Final = (
     *SLOW_FAULTS,
     "broken link",
@@ -63,7 +63,7 @@ BAD_RANGES_MAX: Final = 8
 PACKET_BYTES: Final = 1_400
 LOSS: Final = 0.15
 RESEND_MS: Final = 200
-"""As TCP waits at first; it doubles that with each further loss."""
+"""The time that TCP first waits before it resends; it doubles that with each further loss."""
 RESEND_MAX_MS: Final = 1_600
 
 
@@ -83,7 +83,7 @@ class Degradations:
         self.culprits = [victim]
         """The brokers whose demotion may be the cure."""
         self.evident_after_ms = 0
-        """Until then, the fault may as well be a single pause."""
+        """The time until which the fault may as well be a single pause."""
 
     def begin(self, name: str) -> None:
         """Begin one of the faults in the tables above."""

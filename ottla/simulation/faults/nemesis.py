@@ -64,7 +64,7 @@ from ottla.simulation.world import Action, World
 DOWN_SHORT_MS: Final = (1, 300)
 DOWN_LONG_MS: Final = (500, 4_000)
 DOWN_LONGER_MS: Final = (500, 9_000)
-"""Also longer than a sound copy waits for the others."""
+"""A range of downtimes that can be longer than a sound copy waits for the others."""
 ABSENCE_MS: Final = (4_000, 10_000)
 HANG_MS: Final = (1_000, 7_000)
 

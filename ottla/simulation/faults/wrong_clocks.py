@@ -10,12 +10,16 @@ from ottla.simulation.world import Action, World
 
 JUMP_MAX_MS: Final = 3_600_000
 ERRORS_S: Final = (3, 40, 3_700, 3_700, 8 * 86_400, 8 * 86_400, 10**8, 10**9)
-"""From too small to notice, over more than the default limits, to decades."""
+"""The clock errors range from too small to notice, through more than the default limits, to
+decades.
+"""
 WRONG_MS: Final = (500, 6_000)
 ALL_RIGHT_MS: Final = (1, 1_000)
-"""Between two wrong clocks."""
+"""The range of the time between two wrong clocks."""
 DRIFTS_S: Final = (3, 8, 8, 40, 120)
-"""Of clocks without a time service. The brokers' secret allows five minutes between two."""
+"""The errors of clocks without a time service. The brokers' secret allows five minutes between two
+clocks.
+"""
 
 
 class WrongClocks:

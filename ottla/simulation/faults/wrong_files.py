@@ -25,7 +25,7 @@ _KEPT: Final = frozenset(
 )
 
 _LEADER_EPOCH: Final = range(12, 16)
-"""In the header of a batch."""
+"""The positions of the leader epoch's bytes in the header of a batch."""
 
 Files = Mapping[Path, bytes]
 

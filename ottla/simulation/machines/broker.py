@@ -57,17 +57,17 @@ from ottla.storage.journal.entries import TOKEN_BYTES
 from ottla.storage.journal.journal import JournalSettings
 
 DESCRIPTORS: Final = 4
-"""So few that files are closed and opened again all the time."""
+"""A broker gets so few descriptors that files are closed and opened again all the time."""
 
 DELAYS_PER_SWEEP: Final = 10
-"""So that a seed sees the periodic sweep of the archive."""
+"""Sweeps of the archive are this few delays apart, so that a seed sees the periodic sweep."""
 
 EXPIRY_INTERVAL_MS: Final = 1_000
-"""Of old segments and of silent producers."""
+"""The interval at which old segments and silent producers expire."""
 
 
 class SimulatedBroker(Broker):
-    """See the module."""
+    """The production broker in a simulated environment, without its client-facing servers."""
 
     def __init__(
         self,

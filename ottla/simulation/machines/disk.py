@@ -156,8 +156,10 @@ class SimulatedDisk:
     operations: int = 0
     """How many changing operations were begun."""
     counts: Counter[str] = field(default_factory=Counter)
-    """The same by kind: append, overwrite, sync, truncate, create, make_directory, rename,
-    remove, sync_directory. ``replace`` is create, append, sync, rename and sync_directory."""
+    """The number of changing operations of each kind: append, overwrite, sync, truncate, create,
+    make_directory, rename, remove, sync_directory. ``replace`` is create, append, sync, rename and
+    sync_directory.
+    """
     incarnation: int = 0
     """How many crashes there were."""
 
@@ -259,7 +261,7 @@ class SimulatedDisk:
             self._change(Unlink(parent, path.name, entry))
 
     def remove_if_empty(self, directory: Path) -> bool:
-        """See :class:`ottla.runtime.directory_store.SharedFileSystem`."""
+        """Remove a directory atomically if it is empty, and return whether it was."""
         with self._mutex:
             is_empty = self.exists(directory) and not self.list(directory)
             if is_empty:
@@ -284,7 +286,7 @@ class SimulatedDisk:
             return lock
 
     def size_of(self, path: Path) -> int:
-        """See :class:`ottla.runtime.directory_store.SharedFileSystem`."""
+        """Return the size of a file."""
         with self._mutex:
             self._refuse_after_crash()
             return len(_as_file(path, self._find(path)).content)

@@ -42,7 +42,7 @@ def open_database(disk: SimulatedDisk, counts: Counter[str], path: Path) -> sqli
 
 
 class _Database:
-    """It has no cache: between transactions, it sees any damage to its file at once."""
+    """A database without a cache: between transactions, it sees any damage to its file at once."""
 
     def __init__(self, file: SimulatedFile, counts: Counter[str]) -> None:
         self._file = file

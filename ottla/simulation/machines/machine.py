@@ -50,17 +50,19 @@ class ClusterSettings:
     segment_bytes: int
     restart_point_bytes: int = RESTART_POINT_BYTES
     journal_file_bytes: Sequence[int] = (2_048, 4_096, 4_096)
-    """Small, so that files are reused and the journal fills up; without any, logs are synced."""
+    """The sizes of the journal's files. They are small, so that files are reused and the journal
+    fills up; without any, logs are synced.
+    """
     checkpoint_interval_ms: int = 2_500
     disk_timeout_ms: int = 20_000
     compaction_backoff_ms: int = 15_000
     producer_expiration_ms: int | None = None
-    """Of the compacted topic, if its producers are to expire within a run."""
+    """The expiry time of the compacted topic's producers, if they are to expire within a run."""
     demotes: bool = True
-    """``auto.broker.demotion.enable``."""
+    """The value of ``auto.broker.demotion.enable``."""
     probation_ms: int = PROBATION_FIRST_MS
     archives: Archives | None = None
-    """Of a cluster with a store."""
+    """The archives, if the cluster has a store."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -112,14 +114,14 @@ class Machine:
         self.disk_delay_ms = 0
         """Every sync takes this much longer, also each round of its node of the quorum."""
         self.quorum_hangs_until_ms = 0
-        """Until then its node of the metadata quorum waits for the disk."""
+        """The time until which the machine's node of the metadata quorum waits for the disk."""
         self.wall_offset_ms = 0
         self.static_settings: dict[str, str] = {}
         """What its broker is started with, beyond or instead of the cluster's settings."""
         self.capacity_bytes = CAPACITY_BYTES_DEFAULT
-        """Of its disk, while no fault has filled it."""
+        """The capacity of the machine's disk, while no fault has filled it."""
         self.directory_id = b""
-        """Of the data directory on its disk, once a broker has claimed it."""
+        """The id of the data directory on the machine's disk, once a broker has claimed it."""
         self.has_founders = True
         """Whether its broker is configured with ``controller.quorum.voters``."""
         self.bootstrap_servers: Sequence[BrokerId] = ()

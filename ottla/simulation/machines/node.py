@@ -65,7 +65,7 @@ FETCH_BYTES_MAX: Final = 4_000
 FETCH_WAIT_MS: Final = 100
 REQUEST_TIMEOUT_MS: Final = 1_000
 RESTART_MS: Final = (100, 500)
-"""After which a supervisor starts a broker again that ended by itself."""
+"""The range of the delay after which a supervisor restarts a broker that ended by itself."""
 
 _WORK: Final[dict[type, Work]] = {Produce: Work.WRITE, Fetch: Work.READ, AskGroup: Work.CONTROL}
 

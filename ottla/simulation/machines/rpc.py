@@ -35,7 +35,7 @@ FOLLOW: Final = "follow"
 """The service that links of followers ask for; see :mod:`ottla.simulation.machines.follow`."""
 
 PORT: Final = 7_000
-"""Of broker 0; the others have the next ones."""
+"""The port of broker 0; the other brokers have the following ports."""
 
 BACKOFF_MIN_MS: Final = 50
 BACKOFF_MAX_MS: Final = 500

@@ -92,7 +92,7 @@ class KeyWorkload:
     """Implements :class:`.ServiceWorkload`."""
 
     topics: Sequence[NewTopic] = ()
-    """Its topic is not listed, because compacted replicas differ."""
+    """The workload's topic is not listed, because compacted replicas differ."""
 
     def __init__(self, plan: Plan) -> None:
         world = self._world = plan.world

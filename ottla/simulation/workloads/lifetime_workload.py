@@ -40,9 +40,11 @@ from ottla.simulation.workloads.workload import Site
 
 MINUTE_MS: Final = 60_000
 DUE_MAX_MS: Final = 20_000
-"""For what lives for a second or two."""
+"""The longest wait for the expiry of something that lives for a second or two."""
 OFFSETS_DUE_MAX_MS: Final = 90_000
-"""A minute, the shortest retention of offsets, on a slow clock that may be seconds ahead."""
+"""The longest wait for offsets to expire: a minute, their shortest retention, on a slow clock that
+may be seconds ahead.
+"""
 LEAP_MS: Final = (2 * DAY_MS, 1_000 * DAY_MS)
 LEAP_LASTS_MS: Final = (1_500, 4_000)
 BEFORE_LEAP_MS: Final = 2_000
@@ -76,7 +78,7 @@ class LifetimeWorkload:
     """Implements :class:`.ServiceWorkload`; list it last."""
 
     topics: Sequence[NewTopic] = ()
-    """Its topics are not listed, because compacted replicas differ."""
+    """The workload's topics are not listed, because compacted replicas differ."""
 
     def __init__(self, plan: Plan, *, leaps: float = 1 / 6, lingers: float = 1 / 5) -> None:
         """Let all clocks leap, and wait until offsets may expire, with these probabilities."""

@@ -56,7 +56,7 @@ class Role(Enum):
     STAYS = "stays"
     MOVES_FIRST = "moves-first"
     RUNS_ELSEWHERE = "runs-elsewhere"
-    """It has stopped reading the topic, and has members for another at the source."""
+    """The application has stopped reading the topic, and has members for another at the source."""
     STARTS_EARLY = "starts-early"
     RUNS_ON_BOTH = "runs-on-both"
     GOES_BACK = "goes-back"
@@ -93,7 +93,7 @@ class _Migration:
         return partition._replace(topic=self.other_name(partition.topic))
 
     def other_name(self, topic: str) -> str:
-        """See :meth:`renaming`."""
+        """Translate between the simulated source's topic name and the copy's, either way."""
         return {self.renamed: REUSED_NAME, REUSED_NAME: self.renamed}.get(topic, topic)
 
 

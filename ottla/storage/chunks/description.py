@@ -44,9 +44,9 @@ class DescribedTopic(Struct, frozen=True, kw_only=True):
     configs: Mapping[str, str] = {}
     replication_factor: int = 1
     archives: tuple[Archive | None, ...] = ()
-    """By partition."""
+    """The archive of each partition."""
     leader_epochs: tuple[int, ...] = ()
-    """By partition. Further uploads of earlier epochs were never committed."""
+    """Each partition's leader epoch. Further uploads of earlier epochs were never committed."""
 
 
 class Description(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -54,12 +54,12 @@ class Description(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     time_ms: int = 0
     brokers: Mapping[int, str]
-    """The ids of their data directories, in hexadecimal."""
+    """The id of each broker's data directory, in hexadecimal."""
     voters: tuple[int, ...] = ()
     defaults: Mapping[str, str] = {}
     """The brokers' settings that topics inherit."""
     cluster_settings: Mapping[str, str] = {}
-    """Those that were set for all brokers while they ran."""
+    """The settings that were set for all brokers while they ran."""
     has_access_control: bool = False
     """Whether there are users or rules. The archive does not store them."""
     next_schema_id: int

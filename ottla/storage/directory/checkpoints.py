@@ -275,22 +275,28 @@ class MetaProperties(Struct, frozen=True, kw_only=True):
     """Who writes to a data directory."""
 
     cluster_id: str
-    """Empty in a new directory, until its broker knows which cluster it belongs to."""
+    """The cluster's id; empty in a new directory, until its broker knows which cluster it belongs
+    to.
+    """
     node_id: BrokerId
     directory_id: UUID
     """Distinguishes this directory from others of the same node (KIP-858)."""
     original_file: str = ""
-    """By which a copy is recognised (:mod:`ottla.storage.directory.copy_detection`)."""
+    """The identity of a file by which a copy of the directory is recognised; see
+    :mod:`ottla.storage.directory.copy_detection`.
+    """
     copied_from: UUID | None = None
     """The directory that it is a copy of, until the cluster knows this one."""
     broker_epoch: BrokerEpoch = NO_BROKER_EPOCH
     """The last broker epoch that used it."""
     requires_authentication: bool = False
-    """See :mod:`ottla.storage.directory.authentication_mark`."""
+    """Whether the directory's broker always requires inter-broker authentication; see
+    :mod:`ottla.storage.directory.authentication_mark`.
+    """
 
     @property
     def copied_from_bytes(self) -> bytes:
-        """The same as brokers report it; empty if it is no copy."""
+        """The id in ``copied_from`` as brokers report it; empty if the directory is not a copy."""
         return b"" if self.copied_from is None else self.copied_from.bytes
 
     def encode(self) -> bytes:

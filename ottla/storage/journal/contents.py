@@ -55,15 +55,15 @@ class FoundFile(Struct, frozen=True):
 
 
 class JournalContents(Struct, kw_only=True):
-    """See the module."""
+    """What was found in a journal, and whether it is damaged."""
 
     token: bytes = b""
     first_needed: int = 0
     files: list[FoundFile] = field(default_factory=list)
-    """The oldest first."""
+    """The journal's files, the oldest first."""
     unused: list[Path] = field(default_factory=list)
     parts: dict[LogKey, list[Part]] = field(default_factory=dict)
-    """Of each log, in the order in which they were written."""
+    """The parts of each log, in the order in which they were written."""
     has_witness: bool = False
     has_bad_sectors: bool = False
     damage: str | None = None

@@ -56,7 +56,9 @@ _OVERHEAD_BYTES: Final = 5 * ENTRY_HEADER_BYTES
 """The entry's header, the end mark, and room for three releases: a full file still takes those."""
 
 _ZEROS: Final = bytes(32 * KIB)
-"""Written at a time. Linux caches a larger write in larger pages, and syncs each page whole."""
+"""The zeros that are written at a time. Linux caches a larger write in larger pages, and syncs each
+page whole.
+"""
 
 
 class JournalSettings(Struct, frozen=True, kw_only=True):
@@ -74,7 +76,7 @@ class _Used(Struct):
 
 
 class Journal:
-    """See the module."""
+    """Writes entries to preallocated files, which it overwrites in place."""
 
     def __init__(
         self, data_directory: Path, *, file_system: FileSystem, settings: JournalSettings

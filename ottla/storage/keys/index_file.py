@@ -38,10 +38,10 @@ from ottla.storage.keys.runs import (
 
 BLOCKS_PER_READ: Final = 16
 BLOCKS_PER_WRITE: Final = 128
-"""In one statement, which takes about a millisecond."""
+"""The number of blocks that one statement writes, which takes about a millisecond."""
 
 _BLOCKS_PER_LISTING: Final = 3
-"""Of the largest run, besides the one in which a step of a listing begins."""
+"""The blocks that a step of a listing reads from the largest run, besides the one it begins in."""
 
 _FORMAT: Final = 1
 _MANIFEST: Final = b""
@@ -100,7 +100,7 @@ class Connections:
 
 
 class IndexFile:
-    """See the module. The database is created by the first write."""
+    """The SQLite database of one key index. It is created by the first write."""
 
     def __init__(
         self, directory: Path, owner: str, connections: Connections, file_system: FileSystem

@@ -24,7 +24,9 @@ PRODUCER_STATE_BYTES: Final = 400
 """The memory of one state with five batches."""
 
 LATEST_PRODUCERS_KEPT: Final = 32
-"""Per partition; fewer if they would take more than half of the budget."""
+"""The number of latest producers that each partition keeps; fewer if they would take more than half
+of the budget.
+"""
 
 _HEADROOM_SHARE: Final = 16
 """An eviction frees this part of the budget, so that it need not visit every log every time."""

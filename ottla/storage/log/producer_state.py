@@ -163,14 +163,18 @@ class _Producer(msgspec.Struct, gc=False):
     timestamp_ms: int = NO_TIMESTAMP_MS
     transaction_first_offset: Offset = NO_OFFSET
     packed_batches: bytes = b""
-    """As objects, they would take four times the memory, and each append would miss the caches."""
+    """The producer's latest batches, packed. As objects, they would take four times the memory, and
+    each append would miss the caches.
+    """
     last_sequence: int = NO_SEQUENCE
     silent_since_ms: int | None = None
-    """By the broker's clock; ``None`` if it is known from the log alone."""
+    """The time since which the producer is silent, by the broker's clock; ``None`` if the producer
+    is known from the log alone.
+    """
 
     @property
     def batches(self) -> list[_Batch]:
-        """Its latest batches, the oldest first."""
+        """The producer's latest batches, the oldest first."""
         return list(starmap(_Batch, _BATCH.iter_unpack(self.packed_batches)))
 
     @property
@@ -218,7 +222,7 @@ class ProducerStates:
         self._restored_ms: int | None = None  # when the restored producers were first checked
         self._removed = 0  # see _remove
         self.evictions: Evictions | None = None
-        """Since :meth:`take_early_evictions`."""
+        """The evictions since the last call of :meth:`take_early_evictions`."""
 
     def __len__(self) -> int:
         return len(self._producers)

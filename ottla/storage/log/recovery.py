@@ -100,11 +100,11 @@ class TailTruncation(Struct, frozen=True, kw_only=True):
 
     path: Path
     position: int
-    """In the file, from which on it was cut."""
+    """The position at which the file was cut."""
     offset: int
     """The end of the log since then."""
     removed_bytes: int
-    """Including those of later segments."""
+    """The number of bytes that were removed, including those of later segments."""
     reason: str
     sound_end: int | None
     """Where the last sound batch ended that was cut off with the rest; ``None`` if there was none.

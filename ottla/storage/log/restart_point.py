@@ -56,12 +56,12 @@ class Prefix(NamedTuple):
 
 
 class RestartPoint(NamedTuple):
-    """See the module."""
+    """A position in the active segment from which recovery can scan, instead of from its start."""
 
     base_offset: int
     offset: int
     files: Mapping[str, Prefix]
-    """By suffix."""
+    """The beginning of each of the segment's files that must still match, by the file's suffix."""
 
     @property
     def position(self) -> int:

@@ -108,7 +108,10 @@ class LogState:
         return failure
 
     def failed_midway(self, error: Exception, doing: str) -> StorageError:
-        """As :meth:`failed`, but something was done, and how much is not known: it is final."""
+        """Stop all writes for good, and return what to raise for an operation that failed partway.
+
+        Unlike with :meth:`failed`, something was done, and it is not known how much.
+        """
         self.failure = StorageError(
             f"{doing} {self.topic_partition} in {self.directory} failed partway ({error}); check "
             "the disk, then restart the broker"

@@ -30,9 +30,9 @@ from ottla.storage.segment.damage import Damage, read_after_error
 from ottla.storage.segment.entry_file import WouldWaitError
 
 _WALK_BYTES: Final = 16 * 1024
-"""Read at a time when walking: the way between two index entries, several times over."""
+"""The bytes read at a time when walking: several times the distance between two index entries."""
 _SCAN_BYTES: Final = 4 * MIB
-"""Read at a time when scanning: large enough for a disk to stream."""
+"""The bytes read at a time when scanning: enough for a disk to stream."""
 
 
 def read_bytes(
@@ -195,7 +195,7 @@ def find_damage(log: File, base_offset: int, *, end: int, end_offset: int) -> Da
 
 
 def _parse(content: memoryview) -> BatchHeader:
-    """Like ``read_header``, with reasons that leave the position to the caller."""
+    """Parse a batch header like ``read_header``, but leave the position out of the errors."""
     if len(content) < HEADER_BYTES:
         raise CorruptMessageError(f"{len(content)} bytes is too short for a batch header")
     header = BatchHeader(*HEADER.unpack_from(content))

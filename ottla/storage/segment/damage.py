@@ -22,9 +22,9 @@ class Damage(Struct, frozen=True, kw_only=True):
 
     path: Path
     position: int
-    """In the file."""
+    """The position of the damage in the file."""
     offset: int
-    """Of the first record that is lost, or may be."""
+    """The offset of the first record that is lost, or may be."""
     reason: str
 
     def __str__(self) -> str:

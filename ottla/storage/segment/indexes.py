@@ -27,7 +27,9 @@ from ottla.storage.segment.time_index import TimeIndex, TimestampOffset
 NO_LARGEST: Final = TimestampOffset(NO_TIMESTAMP_MS, -1)
 
 _BATCHES_COMPARED: Final = 64
-"""With the end of a time index, at each of two places: all between two entries, by default."""
+"""The number of batches that are compared with the end of a time index, at each of two places. By
+default, that covers all batches between two entries.
+"""
 
 
 class SegmentIndexes:

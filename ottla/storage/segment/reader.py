@@ -54,7 +54,7 @@ class LogRead(Struct, frozen=True, kw_only=True):
     records: bytes | memoryview
     """The batches; empty if there is nothing to read."""
     base_offset: int
-    """Of the first batch, which may begin before the offset asked for."""
+    """The base offset of the first batch, which may begin before the offset asked for."""
     next_offset: int
     """Exclusive end of the last batch: where to read on."""
     has_empty_batches: bool = False

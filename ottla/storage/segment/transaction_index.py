@@ -39,9 +39,11 @@ class AbortedTransaction(NamedTuple):
     producer_id: int
     first_offset: int
     last_offset: int
-    """Of the marker."""
+    """The offset of the abort marker."""
     last_stable_offset: int
-    """Of the log when the marker was appended: no open transaction began before it."""
+    """The log's last stable offset when the marker was appended: no open transaction began before
+    it.
+    """
 
 
 class TransactionIndex:

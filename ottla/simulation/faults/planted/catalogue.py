@@ -641,4 +641,4 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         found_by=frozenset({"BusyIsNotDead", "NoneStarves"}),
     ),
 }
-"""By the names that ``ottla simulate --fault`` takes."""
+"""The planted faults, by the names that ``ottla simulate --fault`` takes."""

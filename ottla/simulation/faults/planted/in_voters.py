@@ -63,7 +63,7 @@ class _NeverLearns(Patience):
 
 
 class HasFixedTimeouts(RaftEngine):
-    """As the leader, steps down after a second without a majority, however slow its voters are."""
+    """A leader steps down after a second without a majority, however slow its voters are."""
 
     def __init__(self, **arguments: Any) -> None:  # noqa: ANN401 -- passed through
         super().__init__(**arguments)

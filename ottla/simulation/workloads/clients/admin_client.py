@@ -39,7 +39,7 @@ from ottla.v1.topics_pb2_grpc import add_TopicsServicer_to_server
 from ottla.v1.transactions_pb2_grpc import add_TransactionsServicer_to_server
 
 TIMEOUT_MS: Final = 3_000
-"""Of a request with its retries: about one fail-over, so that some requests fail."""
+"""The timeout of a request with its retries: about one failover, so that some requests fail."""
 
 
 def for_admin_clients(

@@ -69,7 +69,7 @@ class CoroutineClient(Client):
         super().__init__(world, network, number, brokers)
         self._loop = SimulatedLoop(self)
         self.ending = False
-        """Set to true, it ends in good order."""
+        """Setting this to true makes the client end in good order."""
         self.has_ended = False
         self._unanswered: list[ClientCall] = []
 
@@ -153,7 +153,7 @@ class Application:
         self._new_client = new_client
         self._latest: CoroutineClient | None = None
         self.clients: list[CoroutineClient] = []
-        """Those that live; a client that hung for long has a successor besides."""
+        """The live clients; one that hung for long has a successor besides."""
         self._is_safe = is_safe
         self._is_over = False
 

@@ -49,7 +49,7 @@ from ottla.simulation.workloads.clients.transactional_producer import (
 from ottla.simulation.world import Violation
 
 REBALANCE_TIMEOUT_MS: Final = 60_000
-"""So long that a member loses its partitions by the end of its session only."""
+"""This timeout is so long that a member loses its partitions only when its session ends."""
 SESSION_LEAST_MS: Final = 1_800
 """What a session lasts on the broker with the fastest clock."""
 LISTS: Final = 1 / 20
@@ -77,7 +77,7 @@ class Group:
         self.is_mixed: Final = is_mixed
         """Some members are classic. Epochs then start again when the empty group changes type."""
         self.members: list[Member] = []
-        """Those that live."""
+        """The live members."""
         self._owners: dict[tuple[TopicPartition, int], str] = {}
         self._committed: dict[TopicPartition, int] = {}
         self._in_doubt: dict[TopicPartition, set[int]] = {}
@@ -140,7 +140,7 @@ class Member(CoroutineClient):
         self.group: Final = group
         self.epoch = ConsumerJoin.JOIN
         self.positions: dict[TopicPartition, Offset] = {}
-        """Of the partitions that it has."""
+        """The member's position in each partition that it has."""
         self._id = f"member{self.number}"
         self._pause_max_ms = pause_max_ms
         self._says_all = True

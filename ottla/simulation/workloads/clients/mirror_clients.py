@@ -148,7 +148,7 @@ class MovingGroup(_AdminClient):
         self._has_moved = self._may_have_moved = False
         self.is_committing = True
         self.offsets: tuple[int | None, int | None] = None, None
-        """At the last look, in the copy and at the source, unless the group has moved."""
+        """The offsets last seen in the copy and at the source, unless the group has moved."""
 
     async def live(self) -> None:
         """Return once the last look, after :attr:`ending`, has succeeded."""

@@ -60,7 +60,7 @@ class TimedClient(CoroutineClient):
 
     @property
     def call_timeout_ms(self) -> int:
-        """It grows with the operation's age, because one slow sync may outlast the usual one."""
+        """The timeout grows with the operation's age: one slow sync may outlast the usual one."""
         age_ms = 0 if self._began_ms is None else self.world.now_ms - self._began_ms
         return max(CALL_TIMEOUT_MS, age_ms)
 
