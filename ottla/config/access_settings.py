@@ -140,7 +140,7 @@ class TokenConfig(Struct, frozen=True, kw_only=True):
     keys_url: str
     """Where the provider publishes its keys (JWKS)."""
     issuer: str
-    """Empty: any."""
+    """The issuer that a token must name; if empty, any issuer is accepted."""
     audiences: tuple[str, ...]
     """One of these; none: any."""
     user_claim: str
@@ -148,15 +148,16 @@ class TokenConfig(Struct, frozen=True, kw_only=True):
 
 
 class AccessConfig(Struct, frozen=True, kw_only=True):
-    """The same as values."""
+    """The settings of access control, as typed values."""
 
     is_enforced: bool
     super_users: tuple[str, ...]
-    """Principals."""
+    """The principals of the super users."""
     allows_without_rule: bool
     mechanisms: tuple[str, ...]
     session_max_ms: int | None
-    """After so long a client proves anew who it is; ``None``: when its token ends."""
+    """The time after which a client must authenticate again; if ``None``, when its token expires.
+    """
     grpc_requires_user: bool
     metrics_require_user: bool
     metrics_have_names: bool
@@ -164,7 +165,7 @@ class AccessConfig(Struct, frozen=True, kw_only=True):
     metrics_principals: tuple[str, ...]
     """The principals that see those names in any case."""
     tokens: TokenConfig | None
-    """``None``: no tokens are taken."""
+    """The settings for tokens, or ``None`` if no tokens are accepted."""
 
 
 def access_config(

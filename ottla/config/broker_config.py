@@ -65,7 +65,7 @@ class NodeConfig(Struct, frozen=True, kw_only=True):
 
     node_id: BrokerId
     rack: str
-    """Empty: none."""
+    """The broker's rack, or empty if none is set."""
     brokers_per_machine: int = 1
     """How many share its memory and its disk, including this one."""
 
@@ -113,18 +113,18 @@ class ConnectionLimits(Struct, frozen=True, kw_only=True):
     """What connections of Kafka's protocol may take."""
 
     idle_max_ms: int | None
-    """``None``: for ever."""
+    """The longest time that a connection may be idle, or ``None`` for no limit."""
     connections_max: int
     connections_per_ip_max: int
     request_bytes_max: int
     queued_bytes_max: int | None
-    """Over all connections; ``None``: no limit."""
+    """The most queued bytes of all connections together, or ``None`` for no limit."""
     fetch_bytes_max: int
-    """Of one answer."""
+    """The most bytes in one fetch response."""
 
 
 class QuotaConfig(Struct, frozen=True, kw_only=True):
-    """Over how long the rates of clients are kept."""
+    """The period over which the rates of clients are kept."""
 
     window_count: int
     window_ms: int
@@ -137,7 +137,7 @@ class TlsConfig(Struct, frozen=True, kw_only=True):
     key: Path | None
     ca: Path | None
     client_certificate_required: bool
-    """Mutual TLS."""
+    """Whether clients must present a certificate (mutual TLS)."""
     login_suffices: bool = False
     """A gRPC client may log in instead of showing the required certificate."""
     checks_hosts: bool = True
@@ -152,7 +152,7 @@ class TlsConfig(Struct, frozen=True, kw_only=True):
 
 
 class TopicDefaults(Struct, frozen=True, kw_only=True):
-    """Of a new topic without a value of its own."""
+    """The defaults for a new topic that has no values of its own."""
 
     auto_create: bool
     num_partitions: int
@@ -164,15 +164,15 @@ class StorageConfig(Struct, frozen=True, kw_only=True):
 
     log_dir: Path
     ephemeral: bool
-    """Nothing is synced."""
+    """Whether the data is ephemeral, so that nothing is synced."""
 
     reserve_bytes: int
-    """Of the disk, for what makes room."""
+    """The disk space that producers cannot use, which is kept for the work that makes room."""
     disk_timeout_ms: int
     retention_check_interval_ms: int
     clock_jump_delay_ms: int
     verification_interval_ms: int
-    """0: never."""
+    """The interval between verifications, or 0 for none."""
     verification_bytes_per_second: int
     checkpoint_interval_ms: int
 
@@ -181,9 +181,9 @@ class DiagnosticsConfig(Struct, frozen=True, kw_only=True):
     """What the broker writes about itself to standard error."""
 
     level: str
-    """``debug``, ``info``, ``warning`` or ``error``."""
+    """The log level: ``debug``, ``info``, ``warning`` or ``error``."""
     format: str
-    """``text`` or ``json``."""
+    """The log format: ``text`` or ``json``."""
 
 
 class BrokerConfig(Struct, frozen=True, kw_only=True):

@@ -51,7 +51,7 @@ class BrokerSetting(Struct, frozen=True, kw_only=True):
     section: Section
     kind: Kind
     default: str
-    """In canonical form; empty means "not set" for text, paths and addresses."""
+    """The default in canonical form; empty means "not set" for text, paths and addresses."""
     documentation: str
     """Effect and unit, in one or two sentences."""
     dynamic: bool = False

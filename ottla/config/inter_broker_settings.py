@@ -47,7 +47,7 @@ INTER_BROKER_ROWS: Final = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InterBrokerConfig:
-    """The same as values; the file has not been read yet."""
+    """The settings by which brokers authenticate to each other. The secret file is not read yet."""
 
     secrets: tuple[str, ...] = field(repr=False)
     secret_file: Path | None

@@ -29,15 +29,16 @@ SASL_PLAINTEXT: Final = "SASL_PLAINTEXT"
 SASL_SSL: Final = "SASL_SSL"
 SECURITY_PROTOCOLS: Final = (PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL)
 AUTO: Final = "AUTO"
-"""By the TLS settings: SSL with a certificate, PLAINTEXT without one."""
+"""The protocol that follows the TLS settings: SSL with a certificate, PLAINTEXT without one."""
 
 REPLICATION_LISTEN: Final = "grpc.replication.listen"
 REPLICATION: Final = "replication"
 """The name under which a broker registers ``grpc.replication.listen`` if it requires certificates.
 Configured listeners have names in upper case, and brokers before 0.4.0 ignore this one."""
 UNCERTIFIED_REPLICATION: Final = "replication-uncertified"
-"""Its name otherwise. Brokers before 0.7.0 must ignore such a port, because they would sign their
-calls to it for no broker."""
+"""The name under which a broker registers ``grpc.replication.listen`` if it requires no
+certificates. Brokers before 0.7.0 must ignore such a port, because they would sign their calls to
+it for no broker."""
 REPLICATION_NAMES: Final = (REPLICATION, UNCERTIFIED_REPLICATION)
 
 EVERY_ADDRESS: Final = "0.0.0.0"  # noqa: S104 -- what no host means, as in Kafka
@@ -73,7 +74,7 @@ class GrpcListener(Struct, frozen=True, kw_only=True):
     """One of the places where a broker serves gRPC."""
 
     name: str
-    """Empty: it was written without one."""
+    """The listener's name, or empty if it was written without one."""
     listen: Address
     """Port 0 is any free one."""
     advertised: Address | None = None
@@ -95,19 +96,19 @@ class ListenerConfig(Struct, frozen=True, kw_only=True):
     """Where it serves. Port 0 means any free port."""
 
     grpc_listeners: tuple[GrpcListener, ...]
-    """In the order of the setting, at least one."""
+    """The gRPC listeners, in the order of the setting. There is at least one."""
     http: Address
     inter_broker: str = ""
-    """By which gRPC listener this broker finds others; empty: by their first."""
+    """The gRPC listener at which this broker reaches others; if empty, it uses their first."""
     inter_broker_others: tuple[str, ...] = ()
     """Further listeners that serve calls between brokers, while brokers move to another one."""
     replication: Address | None = None
     """Where followers bypass the TLS relay, if there is one."""
     kafka: tuple[KafkaListener, ...] = ()
-    """In the order of the setting; the first one is shown to users."""
+    """The Kafka listeners, in the order of the setting. The first one is shown to users."""
     http_requires_tls: bool = False
+    """Whether HTTP requires TLS, so that only probes are served in plaintext."""
     metrics_targets: tuple[str, ...] = ()
-    """Only probes are served in plaintext."""
     console_enabled: bool = True
     console_hosts: tuple[str, ...] = ()
     """Names under which browsers may open the console."""

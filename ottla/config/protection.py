@@ -29,7 +29,7 @@ _LIMITS: Final = {
     "compact": ("min.compaction.lag.ms",),
     "delete": ("retention.ms", "retention.bytes"),
 }
-"""By cleanup policy."""
+"""The settings that limit what a topic keeps under each cleanup policy."""
 _DISCARD: Final = "remote.log.delete.on.disable"
 
 

@@ -98,14 +98,15 @@ REGISTRY_ROWS: Final = (
 
 
 class RegistryConfig(Struct, frozen=True, kw_only=True):
-    """The same as values."""
+    """The settings of the schema registry's listener, as typed values."""
 
     listen: Address | None
-    """``None``: this broker does not serve the REST API."""
+    """The address of the REST API, or ``None`` if this broker does not serve it."""
     is_automatic: bool
     """Whether any free port will do if that of ``listen`` is taken."""
     advertised: Mapping[str, str]
-    """By gRPC listener; the empty name is for all others."""
+    """The registry's advertised address for each gRPC listener; the empty name is for all others.
+    """
 
 
 def registry_config(text: Callable[[str], str], listeners: ListenerConfig) -> RegistryConfig:

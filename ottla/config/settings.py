@@ -620,7 +620,7 @@ SETTINGS: Final[Mapping[str, BrokerSetting]] = {
         *INERT_ROWS,
     )
 }
-"""By key; the broker's own in reading order, then the defaults of topics."""
+"""All broker settings by key: the broker's own in reading order, then the defaults of topics."""
 
 
 class UnitRow(Struct, frozen=True, kw_only=True):
@@ -648,13 +648,13 @@ UNIT_ROWS: Final[Mapping[str, UnitRow]] = {
         _unit_row("log.roll.hours", "log.roll.ms", 3_600_000),
     )
 }
-"""By key, the finer unit of one setting before the coarser."""
+"""The settings that give a time in another unit, by key. A finer unit precedes a coarser one."""
 
 SPELLINGS: Final[Mapping[str, tuple[str, ...]]] = {
     means: (means, *(row.key for row in UNIT_ROWS.values() if row.means == means))
     for means in {row.means: None for row in UNIT_ROWS.values()}
 }
-"""By key in milliseconds: the keys that set it, the finest unit first."""
+"""For each setting in milliseconds, the keys that set it, the finest unit first."""
 
 
 def canonical_pair(key: str, text: str) -> tuple[str, str]:

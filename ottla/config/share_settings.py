@@ -22,7 +22,7 @@ from ottla.model.queues import KEEP_UNFINISHED
 from ottla.model.replacing import replace
 
 LOCK_DURATION_MAX_MS: Final = 12 * 3_600_000
-"""For consumers that cannot renew a lock; the same as in SQS."""
+"""The longest lock, which is for consumers that cannot renew one. SQS has the same limit."""
 
 DELIVERY_COUNT_MAX: Final = 1_000
 """Far below the 16 bits that Kafka's protocol has for the count."""
@@ -248,7 +248,7 @@ class ShareSettings(Struct, frozen=True, kw_only=True):
     record_locks_max: int = _default("partition.max.record.locks")
     retry_backoff_ms: int = _default("retry.backoff.ms")
     retry_backoff_max_ms: int = _default("retry.backoff.max.ms")
-    """After :meth:`of_group`, never below :attr:`retry_backoff_ms`."""
+    """The longest back-off. After :meth:`of_group`, it is never below :attr:`retry_backoff_ms`."""
     session_timeout_ms: int = _default("session.timeout.ms")
     heartbeat_interval_ms: int = _default("heartbeat.interval.ms")
 
@@ -258,14 +258,14 @@ class ShareSettings(Struct, frozen=True, kw_only=True):
     sessions_max: int = _default("max.share.sessions")
 
     auto_offset_reset: str = "latest"
-    """``earliest``, ``latest`` or ``by_duration``."""
+    """Where a group starts: ``earliest``, ``latest`` or ``by_duration``."""
     auto_offset_reset_duration_ms: int = 0
-    """With ``by_duration``: start at the first record that is at most this old."""
+    """With ``by_duration``, a group starts at the first record that is at most this old."""
     read_committed: bool = False
     renew_enabled: bool = True
     acquire_strict: bool = False
     dead_letter_topic: str = ""
-    """Empty: none."""
+    """The topic for dead letters, or empty if there is none."""
     dead_letters_copy_record: bool = False
 
     def confirmed(self, number: Callable[[str], int]) -> ShareSettings:

@@ -18,10 +18,10 @@ Value = bool | int | float | str | tuple[str, ...]
 INT32_MAX: Final = 2**31 - 1
 INT64_MAX: Final = 2**63 - 1
 _STRING_BYTES_MAX: Final = 2**15 - 1
-"""Of a string in Kafka's protocol."""
+"""The most bytes of a string in Kafka's protocol."""
 
 FOREIGN_CHARACTERS_MAX: Final = 2_000
-"""Of a value; the longest in use is a JSON document that places replicas."""
+"""The default limit on a value's length. The longest in use is JSON that places replicas."""
 
 
 class SettingType(Enum):
@@ -41,7 +41,7 @@ class TopicSetting(Struct, frozen=True, kw_only=True):
     key: str
     type: SettingType
     default: str
-    """In canonical form."""
+    """The default value, in canonical form."""
     synonym: str
     """The broker setting that gives the default of topics which do not set ``key``; empty: none.
     """
@@ -51,9 +51,9 @@ class TopicSetting(Struct, frozen=True, kw_only=True):
     """The level from which every broker obeys it. Below that, the controller rejects it and its
     synonym, and a backup command cannot export a cluster that uses either."""
     deletes: Deletes | None = None
-    """For its synonym."""
+    """Declares that a wrong value of the synonym on one broker could lose data."""
     unit: str = ""
-    """``ms``, ``bytes``, ``records`` or ``replicas``; empty where there is none."""
+    """The unit: ``ms``, ``bytes``, ``records`` or ``replicas``, or empty where there is none."""
     minimum: int = 0
     maximum: int = INT64_MAX
     kept_maximum: int | None = None
@@ -61,11 +61,12 @@ class TopicSetting(Struct, frozen=True, kw_only=True):
     kept_minimum: int | None = None
     """Smaller values are accepted, as Kafka 3 does, and raised to this."""
     choices: tuple[str, ...] = ()
-    """Of a string, or of each item of a list; empty for a string: any short text."""
+    """The allowed values of a string or a list's items. A string without any takes any short text.
+    """
     characters_max: int = FOREIGN_CHARACTERS_MAX
-    """Of a string without choices."""
+    """The greatest length of a string that has no choices."""
     items: str = ""
-    """Of a list with too many choices to name them: the form of an item, a regular expression."""
+    """A regular expression for the items of a list that has too many choices to name them."""
 
     @property
     def takes(self) -> str:

@@ -54,7 +54,7 @@ class Kind(Protocol):
 
 
 class Flag(Struct, frozen=True):
-    """true or false."""
+    """A value that is ``true`` or ``false``."""
 
     @property
     def takes(self) -> str:
@@ -71,7 +71,7 @@ class Number(Struct, frozen=True):
     maximum: int = INT64_MAX
     unit: str = ""
     kept_maximum: int = INT64_MAX
-    """More is taken, as for "no limit", and means this."""
+    """A larger number, such as one that stands for "no limit", is accepted and lowered to this."""
 
     @property
     def takes(self) -> str:
@@ -185,11 +185,11 @@ class Host(Struct, frozen=True):
 
     @property
     def takes(self) -> str:
-        """For the documentation."""
+        """The accepted values, as the documentation words them."""
         return "a host without a port, e.g. 127.0.0.1 or 0.0.0.0"
 
     def canonical(self, text: str) -> str | None:
-        """See :class:`Kind`."""
+        """Return the host in canonical form, or ``None`` if it is invalid."""
         bare = text.removeprefix("[").removesuffix("]")
         try:
             if ":" in bare:
@@ -222,11 +222,11 @@ class Addresses(Struct, frozen=True):
 
     @property
     def takes(self) -> str:
-        """For the documentation."""
+        """The accepted values, as the documentation words them."""
         return "HOST:PORT for each broker, separated by commas"
 
     def canonical(self, text: str) -> str | None:
-        """See :class:`Kind`."""
+        """Return the addresses in canonical form, or ``None`` if they are invalid."""
         try:
             return ",".join(map(str, parse_addresses(text)))
         except ValueError:
@@ -238,11 +238,11 @@ class Voters(Struct, frozen=True):
 
     @property
     def takes(self) -> str:
-        """For the documentation."""
+        """The accepted values, as the documentation words them."""
         return "ID@HOST:PORT for each voter, separated by commas, each id and address once"
 
     def canonical(self, text: str) -> str | None:
-        """See :class:`Kind`."""
+        """Return the voters in canonical form, or ``None`` if they are invalid."""
         if not text:
             return ""
         try:
@@ -257,11 +257,11 @@ class Listeners(Struct, frozen=True):
 
     @property
     def takes(self) -> str:
-        """For the documentation."""
+        """The accepted values, as the documentation words them."""
         return "NAME://HOST:PORT for each listener, separated by commas, each name once"
 
     def canonical(self, text: str) -> str | None:
-        """See :class:`Kind`."""
+        """Return the listeners in canonical form, or ``None`` if they are invalid."""
         try:
             return write_listeners(parse_listeners(text))
         except ValueError:
@@ -275,11 +275,14 @@ class GrpcListeners(Struct, frozen=True):
 
     @property
     def takes(self) -> str:
-        """For the documentation. Names are for the few who have several networks."""
+        """The accepted values, as the documentation words them.
+
+        This omits listener names, which are for the few who have several networks.
+        """
         return HostPort().takes
 
     def canonical(self, text: str) -> str | None:
-        """See :class:`Kind`."""
+        """Return the gRPC listeners in canonical form, or ``None`` if they are invalid."""
         if not text and self.optional:
             return ""
         try:
@@ -322,14 +325,14 @@ class ProtocolMap(Struct, frozen=True):
 
     @property
     def takes(self) -> str:
-        """For the documentation."""
+        """The accepted values, as the documentation words them."""
         return (
             "NAME:PROTOCOL for each listener, separated by commas; protocols: PLAINTEXT, SSL, "
             "SASL_PLAINTEXT, SASL_SSL, AUTO"
         )
 
     def canonical(self, text: str) -> str | None:
-        """See :class:`Kind`."""
+        """Return the map of protocols in canonical form, or ``None`` if it is invalid."""
         try:
             protocols = parse_protocol_map(text)
         except ValueError:
@@ -341,7 +344,7 @@ class TopicDefault(Struct, frozen=True):
     """Whatever a topic setting takes; raises that setting's own sentence instead of ``None``."""
 
     row: TopicSetting
-    """Of the topic setting, under the broker's key."""
+    """The row of the topic setting, under the broker's key."""
     topic_key: str
 
     @property

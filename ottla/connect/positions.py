@@ -46,7 +46,7 @@ class Commit(msgspec.Struct, frozen=True, order=True):
     translated: int | None
     """The group's offset here."""
     has_members: bool
-    """In the other cluster."""
+    """Whether the group has members in the other cluster."""
 
 
 def blockers_of_producers(partitions: Sequence[SourcePartition]) -> Iterator[str]:

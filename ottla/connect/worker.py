@@ -30,7 +30,7 @@ HEAP_DEFAULT: Final = "1g"
 """A record of the largest size is in memory several times."""
 
 KAFKA_VARIABLE: Final = "OTTLA_KAFKA_BOOTSTRAP"
-"""In the worker's environment: the addresses of its brokers, for settings of connectors."""
+"""The environment variable that holds a worker's broker addresses, for settings of connectors."""
 
 DEFAULTS: Final[Mapping[str, str]] = {
     "group.id": "ottla-connect",
@@ -77,7 +77,7 @@ DEFAULTS: Final[Mapping[str, str]] = {
 }
 
 _CLIENTS: Final = ("", "producer.", "consumer.", "admin.")
-"""Each takes the settings of its connection with this before them."""
+"""The prefixes under which the worker and each of its clients take their connection settings."""
 
 _MAIN: Final = "org.apache.kafka.connect.cli.ConnectDistributed"
 
@@ -108,11 +108,11 @@ class WorkerPlan:
     certificates: Path | None = None
     """Directory with the files of a client that ``ottla certs create`` made."""
     settings: Mapping[str, str] = field(default_factory=dict)
-    """More of them, which outrank all others."""
+    """Additional settings, which outrank all others."""
 
     @property
     def name(self) -> str:
-        """By which the worker is known to others."""
+        """The name by which the worker is known to others."""
         return f"{self.host}:{self.port}"
 
     @property
@@ -192,7 +192,7 @@ class WorkerProcess:
 
     @property
     def pid(self) -> int:
-        """Of Java, which takes the place of the shell."""
+        """The id of the Java process, which takes the place of the shell."""
         return self._process.pid
 
     def poll(self) -> int | None:

@@ -24,7 +24,7 @@ FRESH_S: Final = 1.0
 """A page load reuses a result that is younger."""
 
 WAIT_S: Final = 4.0
-"""After this time a page is sent with the last result, and says that checks are running."""
+"""The time after which a page is sent with the last result, saying that checks are running."""
 
 
 class Result(NamedTuple):
@@ -32,10 +32,10 @@ class Result(NamedTuple):
 
     at_ms: int
     findings: Sequence[Finding]
-    """The most serious first."""
+    """The findings, the most serious first."""
     unseen: Sequence[str]
     groups: Sequence[GroupRow]
-    """Those that need attention first."""
+    """The rows of the groups, starting with those that need attention."""
     group_errors: Mapping[str, OttlaError]
     """Why the other groups were not measured."""
 

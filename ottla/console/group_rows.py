@@ -22,7 +22,7 @@ STATUSES: Final = {
     "idle": "idle",
     "unknown": "idle",
 }
-"""In order of urgency, each with the shape and colour of its badge."""
+"""The statuses in order of urgency, each with the shape and colour of its badge."""
 
 _RANKS: Final = {status: rank for rank, status in enumerate(STATUSES)}
 
@@ -54,7 +54,7 @@ COLUMNS: Final[Mapping[str, Callable[[GroupRow], Any]]] = {
     "records": lambda row: -1 if row.lag is None or row.lag.records is None else row.lag.records,
     "time": lambda row: -1 if row.seconds is None else row.seconds,
 }
-"""The sort keys."""
+"""The sort key of each column."""
 
 
 def group_row(lag: GroupLag, seen: Observation, now_ms: int) -> GroupRow:

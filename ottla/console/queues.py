@@ -33,7 +33,8 @@ HISTORY_TIMEOUT_S: Final = 1.0
 """A broker that hangs delays the page by this much, which then has no chart."""
 
 RESENT_MAX: Final = 2_000
-"""Per click. The console shares its broker's event loop, and this work touches single records."""
+"""The most records that one click resends. The console shares its broker's event loop, and this
+work touches single records."""
 
 
 async def queues_page(page: Page) -> Response:
@@ -105,7 +106,10 @@ async def _queue_page(page: Page, name: str) -> Response:
 
 
 def _shown_partitions(queue: QueueDescription) -> Sequence[QueuePartition]:
-    """Of too many partitions, keep the unavailable and stuck ones, and those with old records."""
+    """Return the partitions to show.
+
+    If there are too many, keep the unavailable and stuck ones, and those with old records.
+    """
     if len(queue.partitions) <= PARTITIONS_SHOWN:
         return queue.partitions
 

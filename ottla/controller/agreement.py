@@ -42,13 +42,15 @@ class BrokerView(NamedTuple):
 
     broker_id: BrokerId
     clock_ms: int | None
-    """Its machine's wall clock less the controller's monotonic clock; ``None`` if not measured."""
+    """The broker's wall clock minus the controller's monotonic clock; ``None`` if not measured."""
     is_confirmed: bool
     """Whether that clock shows the time that this broker has had confirmed."""
     settings: Mapping[str, str]
-    """See :func:`ottla.config.keeping.keeping_settings`."""
+    """The settings that its peers must confirm; see :func:`ottla.config.keeping.keeping_settings`.
+    """
     delays: Delays | None = None
-    """For :mod:`ottla.controller.degradation`; ``None`` if it measures none."""
+    """The broker's delays, for :mod:`ottla.controller.degradation`; ``None`` if it measures none.
+    """
 
 
 class Electorate(Struct, frozen=True, kw_only=True):

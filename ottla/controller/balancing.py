@@ -141,7 +141,7 @@ def even_out(holdings: Holdings, brokers: Sequence[BrokerId], transfers: Transfe
 
 
 _WORTH_A_TRANSFER: Final = 2
-"""With a difference of one, a transfer would only exchange who has more."""
+"""The least difference worth a transfer. With one, a transfer would only exchange who has more."""
 
 _Path: TypeAlias = list[Transfer]
 _Pairs: TypeAlias = set[tuple[BrokerId, BrokerId]]

@@ -45,11 +45,12 @@ from ottla.model.wording import duration
 
 REPORTS_KEPT: Final = 10
 BAD_REPORTS_MIN: Final = 6
-"""Of those that are kept. By default that takes three seconds, as long as fencing does."""
+"""The number of kept reports that must be bad to demote a broker. By default that takes three
+seconds, as long as fencing does."""
 
 BAD_REPORTS_BEFORE_SILENCE: Final = 4
-"""Suffice if no more arrive. A controller that resigns has seen more of its own reports than its
-successor, and a slow disk keeps it from learning who that is."""
+"""The number of bad reports that suffices if no more arrive. A controller that resigns has seen
+more of its own reports than its successor, and a slow disk keeps it from learning who that is."""
 
 SUSPECT_MAX_MS: Final = 5_000
 """A link that is nearly broken lets through enough heartbeats to keep a session, but no more."""
@@ -67,7 +68,7 @@ STILL_SLOWER_BY: Final = 2
 """A demoted broker must be closer to the others than it took to demote it."""
 
 BAD_REPORTS_ON_PROBATION: Final = 2
-"""Of those that are kept; one may be chance."""
+"""The number of kept reports that must be bad to count against a probation; one may be chance."""
 
 
 class _History(Struct):
@@ -78,18 +79,18 @@ class _History(Struct):
     waits: Waits
     last: Delays = field(default_factory=Delays)
     is_bad: deque[bool] = field(default_factory=partial(deque, maxlen=REPORTS_KEPT))
-    """For each of its recent reports, whether it had a symptom when that arrived."""
+    """For each recent report, whether the broker had a symptom when it arrived."""
     was_suspect: deque[bool] = field(default_factory=partial(deque, maxlen=REPORTS_KEPT))
-    """The same for each recent step, which also counts if its report is missing."""
+    """For each recent step, whether the broker was a suspect, even if its report was missing."""
     suspicion: tuple[Symptom, Mapping[BrokerId, Delays]] | None = None
-    """Its last symptom and the reports then, unless it has reported since without one."""
+    """The broker's last symptom and the reports then, unless it has since reported without one."""
     suspect_since_ms: int | None = None
     cause: DemotionCause = DemotionCause.LINK
-    """Of its last symptom that was a stall."""
+    """The cause of the broker's last symptom that was a stall."""
     has_served: bool = False
     """Every run begins fenced, which is no stall."""
     is_fenced: bool = False
-    """After it has served."""
+    """Whether the broker is fenced after having served."""
     fenced_at_ms: int | None = None
     stalled_at_ms: int | None = None
     reports_since_stall: int = 0
@@ -208,7 +209,7 @@ class Degradation:
         return self._first_probation_ms
 
     def _urgency(self, image: ClusterImage, change: SetDemotion) -> tuple[int, bool, int]:
-        """Of the two ends of a link, prefer the one with more evidence, then not the controller."""
+        """Rank a change. Of a link's two ends, prefer more evidence, then not the controller."""
         broker_id = change.broker_id
         return sum(self._histories[broker_id].is_bad), broker_id != image.controller_id, broker_id
 
@@ -290,7 +291,10 @@ def _unwritable(reports: Mapping[BrokerId, Delays]) -> dict[BrokerId, Symptom]:
 
 
 def _limit_of_demotions(image: ClusterImage) -> MayDemote:
-    """If more seem degraded, the fault is the cluster's, and the others could not replace them."""
+    """Limit how many brokers may be demoted.
+
+    If more seem degraded, the fault is the cluster's, and the others could not replace them.
+    """
     brokers = image.brokers
     demoted = {key for key, each in brokers.items() if each.demotion}
     if len({each.rack for each in brokers.values()} - {""}) > 1:

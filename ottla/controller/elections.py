@@ -83,7 +83,7 @@ class Available(NamedTuple):
 
     electable: frozenset[BrokerId]
     stopping: frozenset[BrokerId] = NO_BROKERS
-    """Those that are shutting down in good order."""
+    """The brokers that are shutting down in good order."""
     reporting: frozenset[BrokerId] = NO_BROKERS
     """All that report their logs, fenced or not: not elected on trust where there is no leader."""
     demoted: frozenset[BrokerId] = NO_BROKERS
@@ -91,17 +91,17 @@ class Available(NamedTuple):
 
     @property
     def healthy(self) -> frozenset[BrokerId]:
-        """Those that are electable and not demoted."""
+        """The brokers that are electable and not demoted."""
         return self.electable - self.demoted if self.demoted else self.electable
 
     @property
     def unfenced(self) -> frozenset[BrokerId]:
-        """Those that are electable or stopping."""
+        """The brokers that are electable or stopping."""
         return self.electable | self.stopping
 
     @property
     def for_new_partitions(self) -> frozenset[BrokerId]:
-        """Those that may lead a new partition."""
+        """The brokers that may lead a new partition."""
         return self.electable or self.stopping
 
     def without(self, broker: BrokerId) -> Available:

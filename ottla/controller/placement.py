@@ -169,7 +169,8 @@ class _Walk:
         self._leaders = [place for place, each in enumerate(ring) if each.broker_id in leaders]
         self._machine_count = len(set(map(machine_of, ring)))
         self._has_fixed_sets = self._machine_count < len(ring)
-        """With one broker per machine, sets overlap, which spreads a failed broker's work."""
+        """Whether replica sets are fixed. With one broker per machine they overlap instead, which
+        spreads a failed broker's work."""
         self._rack_count = len({rack for rack, _ in map(machine_of, ring)})
 
     def replicas(self, first: int, number: int, lap: int, count: int) -> tuple[BrokerId, ...]:

@@ -109,7 +109,7 @@ class _Partition(Struct):
     replicas: list[BrokerId]
     size_bytes: int
     fixed: bool
-    """This plan must not change it."""
+    """Whether this plan must leave the partition unchanged."""
 
     @property
     def is_changed(self) -> bool:
@@ -171,7 +171,7 @@ class _Replicas:
 
 
 class _ReplicaTransfers(Struct):
-    """See :class:`~ottla.controller.balancing.Transfers`."""
+    """The :class:`~ottla.controller.balancing.Transfers` that move replicas between brokers."""
 
     replicas: _Replicas
     is_for_goal: Callable[[Transfer], bool]
@@ -201,7 +201,7 @@ class _ReplicaTransfers(Struct):
 
 
 class _LeaderTransfers(Struct):
-    """See :class:`~ottla.controller.balancing.Transfers`."""
+    """The :class:`~ottla.controller.balancing.Transfers` that move leadership between replicas."""
 
     partitions: Mapping[TopicPartition, _Partition]
     topics: Collection[str]

@@ -61,7 +61,7 @@ def cluster_created(cluster_id: str) -> pb.MetadataRecord:
 def voters_changed(
     broker_ids: Iterable[BrokerId], directories: Mapping[BrokerId, bytes]
 ) -> pb.MetadataRecord:
-    """These brokers are the voters, with those of their directories that are known."""
+    """Record that these brokers are the voters, with their directories where those are known."""
     voters = [
         pb.VoterAdmitted(broker_id=each, directory_id=directories.get(each, b""))
         for each in sorted(broker_ids)
@@ -314,7 +314,7 @@ def scram_credential_changed(
 
 
 def feature_level(name: str, level: int) -> pb.MetadataRecord:
-    """From here on the log may hold what level ``level`` of feature ``name`` brings."""
+    """Record that from here on the log may hold what ``level`` of feature ``name`` brings."""
     needs_version = VERSIONS.get(level, "") if name == METADATA_FEATURE else ""
     return pb.MetadataRecord(
         feature_level=pb.FeatureLevel(name=name, level=level, needs_version=needs_version)
@@ -516,7 +516,7 @@ class AnswerOutcome(Enum):
     """What became of a batch that was applied."""
 
     APPLIED = pb.MetadataAnswer.APPLIED
-    """Its records are part of the state."""
+    """The batch's records are part of the state."""
     NOT_CONTROLLER = pb.MetadataAnswer.NOT_CONTROLLER
     """Nothing changed, and never will: its proposer is not the controller elected last."""
     CONFLICT = pb.MetadataAnswer.CONFLICT
@@ -528,7 +528,7 @@ class MetadataAnswer(Struct, frozen=True, kw_only=True):
 
     outcome: AnswerOutcome
     version: int
-    """Of the state after the batch."""
+    """The version of the state after the batch."""
     metadata_offset: MetadataOffset
     """Where the batch is in the log: images from here on show it."""
 

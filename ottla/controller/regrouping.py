@@ -86,7 +86,10 @@ class Regrouping:
                 yield from min(options, key=lambda each: self._drawbacks(current, each)).items()
 
     def _place_in_rotations(self, count: int, factor: int) -> list[list[_Slot]]:
-        """Those that differ only in the order of replicas count once. A large topic needs few."""
+        """Return the placements that rotations give; a large topic needs few rotations.
+
+        Placements that differ only in the order of replicas count once.
+        """
         size = len(self._brokers)
         placements: dict[object, list[_Slot]] = {}
         for rotation in range(0, size * len(rings_of(self._brokers).orders), max(1, count // size)):

@@ -60,12 +60,13 @@ class NewTopic(Struct, frozen=True):
 
     name: str
     partitions: int | None = None
-    """``None``: the broker's ``num.partitions``."""
+    """The number of partitions, or ``None`` for the broker's ``num.partitions``."""
     replication_factor: int | None = None
-    """``None``: the broker's ``default.replication.factor``."""
+    """The number of replicas, or ``None`` for the broker's ``default.replication.factor``."""
     configs: Mapping[str, str] = field(default_factory=dict)
     assignments: tuple[Assignment, ...] = ()
-    """For every partition, and neither of the numbers above; empty: the controller chooses."""
+    """The replicas of every partition, given instead of ``partitions`` and ``replication_factor``.
+    If this is empty, the controller chooses."""
 
 
 class CreateTopics(TypedRequest["tuple[CreatedTopic, ...]"], frozen=True, kw_only=True):
@@ -87,11 +88,11 @@ class CreatedTopic(Struct, frozen=True, kw_only=True):
     name: str
     error: OttlaError | None = None
     topic_id: TopicId | None = None
-    """``None`` if it was only validated."""
+    """The topic's id, or ``None`` if the topic was only validated."""
     partitions: int = -1
     replication_factor: int = -1
     configs: Mapping[str, str] = field(default_factory=dict)
-    """Those given, in canonical form."""
+    """The settings that were given, in canonical form."""
 
 
 class DeleteTopics(TypedRequest["tuple[TopicResult, ...]"], frozen=True, kw_only=True):
@@ -112,7 +113,7 @@ class NewPartitions(Struct, frozen=True):
 
     name: str
     partitions: int
-    """The new total."""
+    """The new total number of partitions."""
     assignments: tuple[tuple[BrokerId, ...], ...] | None = None
     """The replicas of each partition that is added; ``None``: the controller chooses."""
 
@@ -173,22 +174,22 @@ class RegisterBroker(TypedRequest[BrokerEpoch], frozen=True, kw_only=True):
     """Where clients and brokers reach it."""
     grpc_port: int
     rack: str = ""
-    """Empty: the broker is in the rack that its host is."""
+    """The broker's rack; if empty, the broker is in the rack of its host."""
     clean_shutdown: bool = False
-    """Its last incarnation ended with everything on disk."""
+    """Whether the broker's last incarnation ended with everything on disk."""
     directory_id: bytes = b""
     """16 bytes that came with its data directory; a new directory means that its replicas are
     gone."""
     voter: bool = False
-    """It is a founding voter of the quorum; its first registration admits its directory."""
+    """Whether the broker is a founding voter, whose first registration admits its directory."""
     listeners: tuple[BrokerListener, ...] = ()
     """Where it serves Kafka's protocol."""
     metadata_level: int = LATEST_LEVEL
     """The highest level of the metadata log that it can read."""
     version: str = ""
-    """Of Ottla; empty if unknown."""
+    """The broker's version of Ottla, or empty if it is unknown."""
     reports_logs: bool = False
-    """It says with :class:`ReportLogs` what it has, and is not to be elected on trust."""
+    """Whether the broker reports its logs with :class:`ReportLogs`, and is not elected on trust."""
     grpc_listeners: tuple[GrpcEndpoint, ...] = ()
     """Where it serves gRPC by a name."""
     certificate_ends_at_ms: int = 0
@@ -266,7 +267,7 @@ class SetDemotion(TypedRequest[None], frozen=True, kw_only=True):
     demotion: Demotion | None
     """The controller sets its time."""
     is_automatic: bool = False
-    """Such a request leaves an operator's demotion as it is."""
+    """Whether the request is automatic, in which case it leaves an operator's demotion as it is."""
 
 
 class SetDraining(TypedRequest[None], frozen=True, kw_only=True):
@@ -361,9 +362,10 @@ class LogReport(Struct, frozen=True, kw_only=True):
     topic_id: TopicId
     partition: int
     leader_epoch: LeaderEpoch
-    """Of the partition, as the broker knows it; in any other the report is void."""
+    """The partition's leader epoch as the broker knows it. In any other epoch the report is void.
+    """
     last_epoch: LeaderEpoch
-    """In which the last record was written; ``NO_LEADER_EPOCH``: there is none."""
+    """The leader epoch of the last record, or ``NO_LEADER_EPOCH`` if there is no record."""
     end_offset: Offset
     high_watermark: Offset
     condition: LogCondition
@@ -375,7 +377,7 @@ class LogReport(Struct, frozen=True, kw_only=True):
     stopped_last_epoch: int = 0
     """The leader epoch of its last record at that time."""
     earlier_epochs: tuple[EarlierEpoch, ...] = ()
-    """Of a suspect log, the most recent ones: they show whether it contains another log."""
+    """The most recent earlier epochs of a suspect log, which show whether it contains another."""
 
 
 class ReportLogs(TypedRequest[None], frozen=True, kw_only=True):
@@ -467,10 +469,11 @@ class ElectLeaders(TypedRequest["tuple[PartitionResult, ...]"], frozen=True, kw_
     """
 
     partitions: tuple[TopicPartition, ...] | None
-    """``None``: every partition that needs it; those that do not are not answered."""
+    """The partitions, or ``None`` for all that need an election; the others get no result."""
     unclean: bool = False
     leader: BrokerId | None = None
-    """Only with ``unclean``: this one is to lead, whichever leads now and whatever others have."""
+    """The broker that is to lead, whichever leads now and whatever others have. It can be given
+    only with ``unclean``."""
 
 
 class PartitionResult(Struct, frozen=True, kw_only=True):
@@ -585,7 +588,7 @@ class AclResult(Struct, frozen=True, kw_only=True):
 
     error: OttlaError | None = None
     acls: tuple[Acl, ...] = ()
-    """What was deleted."""
+    """The ACLs that were deleted."""
 
 
 class CredentialChange(Struct, frozen=True, kw_only=True):
@@ -594,7 +597,7 @@ class CredentialChange(Struct, frozen=True, kw_only=True):
     user: str
     mechanism: ScramMechanism
     credential: ScramCredential | None = None
-    """``None``: not by this mechanism any more."""
+    """The new credential, or ``None`` if the user may no longer use this mechanism."""
 
 
 class AlterUserCredentials(TypedRequest["tuple[AclResult, ...]"], frozen=True, kw_only=True):
@@ -649,9 +652,9 @@ class RegisterSchema(TypedRequest[RegistryResult], frozen=True, kw_only=True):
     """The level at which it is compatible with ``compared_ids``."""
     compared_ids: tuple[int, ...] = ()
     schema_id: int | None = None
-    """For an import."""
+    """The id that an import gives the schema."""
     version: int | None = None
-    """``None``: the next one."""
+    """The version to register, or ``None`` for the next one."""
 
 
 class DeleteSchemaVersions(TypedRequest[RegistryResult], frozen=True, kw_only=True):

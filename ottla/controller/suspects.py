@@ -40,7 +40,7 @@ ITERATIONS_PER_PROBE: Final = 6
 ITERATIONS_PER_SYNC: Final = 2
 
 HEAVY_BYTES_PER_SECOND: Final = 5 * MIB
-"""From this rate on, a broker that writes twice as much as most others may be slower than they."""
+"""The write rate from which a broker may be slower than most others, if it writes twice as much."""
 
 BROKERS_TO_COMPARE_LINKS: Final = 3
 

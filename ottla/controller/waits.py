@@ -13,7 +13,8 @@ from typing import Final, NamedTuple
 RECENT_MS: Final = 15_000
 
 WAITED_SHARE_MAX: Final = 1 / 15
-"""Of the recent time, not counting the longest delay: a single one says nothing of the future."""
+"""The share of the recent time from which delays count as recurring. The longest delay is left out,
+because a single one says nothing of the future."""
 
 REMEMBERED_MS: Final = 60_000
 """Brokers are compared over a longer time, in which chance delays even out."""

@@ -30,7 +30,7 @@ class CoordinatorMemory:
     def __init__(self, bytes_max: int = sys.maxsize) -> None:
         self._bytes_max = bytes_max
         self.shards: Final[set[SizedShard]] = set()
-        """Those that coordinate."""
+        """The shards that are coordinating."""
 
     def free_bytes(self, *, for_newcomer: bool = False) -> int:
         """Return how much the state may grow; negative if it is too large."""

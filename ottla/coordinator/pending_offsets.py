@@ -50,7 +50,7 @@ class _Transaction(Struct):
 
 
 class PendingOffsets:
-    """Those of one shard; ``len`` counts them."""
+    """The pending offsets of one shard; ``len`` counts them."""
 
     def __init__(self) -> None:
         """Begin with none."""

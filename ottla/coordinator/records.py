@@ -31,8 +31,8 @@ from ottla.wire.schema import NO_UUID
 
 _NO_LEADER_EPOCH: Final = LeaderEpoch(-1)
 _VERSION_THAT_EXPIRES: Final = 1
-"""Of the value of a commit. Without leader epoch and topic id, which the requests that ask for a
-time of their own do not have either."""
+"""The version of a commit's value that has an expiry time. It has no leader epoch or topic id, but
+neither do the requests that ask for a time of their own."""
 
 _OFFSET_PREFIX: Final = OffsetCommitKey.RECORD_TYPE.to_bytes(2, "big")
 _PARTITION: Final = Struct(">i")
@@ -42,7 +42,7 @@ _USUAL: Final = Struct(">hqi1sq3s16s")
 """The value of nearly every commit, version 4 without metadata and with a topic id. A new
 coordinator reads hundreds of thousands before it can answer, and writes them again now and then."""
 _NO_METADATA: Final = b"\x01"
-"""Its length."""
+"""The encoded length of empty metadata."""
 _TOPIC_ID_FOLLOWS: Final = bytes((1, 0, 16))
 """One tagged field, the one with tag 0, in 16 bytes."""
 _TOPIC_ID_AND_MORE_FOLLOW: Final = bytes((2, 0, 16))
@@ -71,15 +71,15 @@ class StoredOffset(NamedTuple):
     metadata: str
     commit_timestamp_ms: int
     topic_id: TopicId | None
-    """``None``: it was not known which topic of that name was meant."""
+    """The topic's id, or ``None`` if it was not known which topic of that name was meant."""
     expire_timestamp_ms: int | None = None
-    """When it expires, if its commit set that."""
+    """The time at which the offset expires, if its commit set one."""
     log_epoch: LeaderEpoch = _NO_LEADER_EPOCH
-    """For a commit without ``leader_epoch``: the partition's leader epoch at that time."""
+    """The partition's leader epoch at the time of a commit that has no ``leader_epoch``."""
     is_mirrored: bool = False
     """Whether a mirror committed it for the group."""
     moved_at: int = UNKNOWN_MOVE
-    """For the group's own commit in a copy: the mirror's last offset, or -1 if it had none."""
+    """The mirror's last offset when the group itself committed in a copy, or -1 if it had none."""
 
 
 class StoredMember(msgspec.Struct, frozen=True, kw_only=True):
@@ -90,10 +90,10 @@ class StoredMember(msgspec.Struct, frozen=True, kw_only=True):
     client_id: str
     client_host: str
     rebalance_timeout_ms: int
-    """Negative in records of very old brokers: the session timeout is meant."""
+    """The rebalance timeout. Very old brokers stored a negative one to mean the session timeout."""
     session_timeout_ms: int
     subscription: bytes
-    """In the protocol that the group has chosen."""
+    """The member's subscription, in the protocol that the group has chosen."""
     assignment: bytes
 
 

@@ -35,7 +35,7 @@ from ottla.model.transactions import ProducerIdentity
 Answer_co = TypeVar("Answer_co", covariant=True)
 
 NO_GENERATION: Final = -1
-"""Of who commits without being a member."""
+"""The generation of a client that commits without being a member."""
 
 NO_LEADER_EPOCH: Final = LeaderEpoch(-1)
 
@@ -73,13 +73,13 @@ class JoinGroup(GroupRequest["Joined"], frozen=True, kw_only=True):
     """
 
     member_id: str
-    """Empty: the coordinator makes one."""
+    """The member's id; if it is empty, the coordinator makes one."""
     group_instance_id: str | None = None
     client_id: str
     client_host: str
     protocol_type: str
     protocols: Sequence[MemberProtocol]
-    """The one preferred first."""
+    """The member's protocols, the preferred one first."""
     session_timeout_ms: int
     rebalance_timeout_ms: int
     requires_known_member_id: bool = False
@@ -106,7 +106,7 @@ class Joined(Struct, frozen=True, kw_only=True):
     leader: str
     member_id: str
     members: Sequence[JoinedMember]
-    """For the leader; empty for all others."""
+    """The group's members if the response is for the leader, and otherwise empty."""
     skip_assignment: bool = False
     """The leader need not assign: a static leader has come back and nothing changed."""
 
@@ -123,10 +123,10 @@ class SyncGroup(GroupRequest["Synced"], frozen=True, kw_only=True):
     member_id: str
     group_instance_id: str | None = None
     protocol_type: str | None = None
-    """``None``: not set by the client, as below."""
+    """The protocol type. Like ``protocol_name``, it is ``None`` if the client did not set it."""
     protocol_name: str | None = None
     assignments: Mapping[str, bytes]
-    """By member id; empty from all but the leader."""
+    """The assignment for each member id. Only the leader sends any."""
 
 
 class Synced(Struct, frozen=True, kw_only=True):
@@ -216,7 +216,7 @@ class ConsumerHeartbeatResult(Struct, frozen=True, kw_only=True):
     member_epoch: int
     heartbeat_interval_ms: int
     assignment: Mapping[TopicId, Sequence[int]] | None
-    """``None``: as before."""
+    """The member's assignment, or ``None`` if it is unchanged."""
 
 
 class ConnectionOpened(GroupRequest[None], frozen=True, kw_only=True):
@@ -231,7 +231,10 @@ class ConnectionOpened(GroupRequest[None], frozen=True, kw_only=True):
 
 
 class ConnectionClosed(GroupRequest[None], frozen=True, kw_only=True):
-    """That call has ended; see :mod:`ottla.coordinator.consumer.connections`."""
+    """The call that :class:`ConnectionOpened` announced has ended.
+
+    :mod:`ottla.coordinator.consumer.connections` explains what follows from that.
+    """
 
     member_id: str
     call_id: int
@@ -312,15 +315,18 @@ class CommittedOffset(Struct, frozen=True, kw_only=True):
     commit_timestamp_ms: int = -1
     error: OttlaError | None = None
     log_epoch: LeaderEpoch = NO_LEADER_EPOCH
-    """See :mod:`ottla.cluster.coordinator.diverged_offsets`."""
+    """The partition's leader epoch at the time of a commit that has none; see
+    :mod:`ottla.cluster.coordinator.diverged_offsets`."""
     resume_offset: Offset | None = None
-    """For a consumer that resumes: the log's start, if the offset was deleted."""
+    """The log's start, at which a consumer resumes if the committed offset was deleted."""
     is_out_of_range: bool = False
-    """Instead of that, without ``resume.at.log.start``: the consumer's policy decides."""
+    """Whether the offset was deleted and the consumer's policy decides where to resume. Without
+    ``resume.at.log.start``, this is set instead of ``resume_offset``."""
     loss: Loss = Loss()
-    """In a list of all offsets: what the coordinator remembers."""
+    """The loss that the coordinator remembers. It is set in a list of all offsets."""
     moved_at: int | None = None
-    """In a list of all offsets, for the group's own commit in a copy: see ``StoredOffset``."""
+    """The mirror's last offset when the group itself committed in a copy, as in ``StoredOffset``.
+    It is set in a list of all offsets."""
 
 
 class FetchOffsets(GroupRequest["Sequence[CommittedOffset]"], frozen=True, kw_only=True):
@@ -331,7 +337,7 @@ class FetchOffsets(GroupRequest["Sequence[CommittedOffset]"], frozen=True, kw_on
     """
 
     partitions: Sequence[TopicPartition] | None = None
-    """``None``: all that the group has committed."""
+    """The partitions to look up, or ``None`` for all that the group has committed."""
     member_id: str | None = None
     member_epoch: int = NO_GENERATION
     require_stable: bool = False
@@ -369,7 +375,8 @@ class GroupListing(Struct, frozen=True, kw_only=True):
     group_type: GroupType
     protocol_type: str
     state: str
-    """As Kafka spells it: ``Empty``, ``PreparingRebalance``, ``Stable``, ``Assigning``..."""
+    """The state as Kafka spells it, such as ``Empty``, ``PreparingRebalance``, ``Stable`` or
+    ``Assigning``."""
 
 
 class ClassicMemberDescription(Struct, frozen=True, kw_only=True):
@@ -411,7 +418,7 @@ class ConsumerMemberDescription(Struct, frozen=True, kw_only=True):
     assignment: Mapping[TopicId, Sequence[int]]
     target_assignment: Mapping[TopicId, Sequence[int]]
     is_classic: bool = False
-    """It uses the classic protocol."""
+    """Whether the member uses the classic protocol."""
 
 
 class ConsumerGroupDescription(Struct, frozen=True, kw_only=True):
@@ -445,4 +452,4 @@ class GroupSummary(NamedTuple):
     state: str
     members: int
     topics: Collection[str]
-    """To which its members subscribe."""
+    """The topics to which the group's members subscribe."""

@@ -62,16 +62,18 @@ PASSED_SPANS_MAX: Final = 2_000
 """Runs of undelivered records between cancelled ones. Each may need two stored ranges."""
 
 STORED_ERROR_BYTES_MAX: Final = 128
-"""Of the error of a record that gets another attempt; a new leader shows only this much."""
+"""The most bytes stored of the error of a record that gets another attempt. A new leader shows only
+this much."""
 
 LOCK_CHECK_INTERVAL_MIN_MS: Final = 20
 """A check looks at all locks of the partition, so a lock may expire this much too late."""
 
 GRACE_CHECK_INTERVAL_MS: Final = 500
-"""The same for a lock in its holder's grace period, which can change at any time."""
+"""The interval between checks of a lock in its holder's grace period, which can change at any time.
+Such a lock may expire this much too late."""
 
 _HALVING_LIMIT_MIN: Final = 3
-"""With a lower limit of attempts, Kafka does not halve."""
+"""The lowest limit of attempts at which Kafka halves the number of records in a redelivery."""
 
 _PHASES: Final = {
     DeliveryState.WAITING: READY,
@@ -101,7 +103,10 @@ class DeadRange(Struct, frozen=True, gc=False):
 
 
 class DeliveryMachine:
-    """See the module. Times are monotonic, except in stored ranges."""
+    """Decides which records of a partition a share group's members get, and tracks the outcomes.
+
+    Times are monotonic, except in stored ranges.
+    """
 
     def __init__(
         self, state: ShareState, settings: ShareSettings, *, now_ms: int, wall_ms: int
@@ -111,7 +116,7 @@ class DeliveryMachine:
         self.settings = settings
         """The shell replaces them when the group's settings change."""
         self.bytes_max: int | None = None
-        """From this :attr:`memory_bytes` on, no new records are delivered. The shell sets it."""
+        """The :attr:`memory_bytes` from which no new records are delivered. The shell sets it."""
         self.keeps_tracebacks = True
         """Otherwise a retry keeps only the start of its error, as stored. The shell sets it."""
         self.fresh_offset: int = state.start_offset
@@ -203,7 +208,7 @@ class DeliveryMachine:
 
     @property
     def holders(self) -> list[Holder]:
-        """Those that hold records of this partition."""
+        """The holders that have locked records of this partition."""
         return list(self._spans.locked)
 
     def is_held_by(self, holder: Holder) -> bool:
@@ -402,7 +407,7 @@ class DeliveryMachine:
 
     @property
     def next_deadline_ms(self) -> int | None:
-        """When :meth:`tick` is due."""
+        """The time at which :meth:`tick` is due."""
         retry_ms, check_ms = self._spans.next_retry_ms, self._lock_check_ms
         if retry_ms is None or check_ms is None:
             return check_ms if retry_ms is None else retry_ms

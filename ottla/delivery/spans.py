@@ -42,13 +42,13 @@ class Holder:
 
     def __init__(self) -> None:
         self.name = ""
-        """Its member id, for operators."""
+        """The holder's member id, which is shown to operators."""
         self.lock_grace_ms = 0
-        """Its locks expire this much after their deadlines."""
+        """The time that the holder's locks outlast their deadlines."""
         self.records = 0
         """The records that it holds."""
         self.suspects = 0
-        """Those of them that may have crashed earlier holders."""
+        """The number of held records that may have crashed earlier holders."""
 
 
 class Span(Struct, eq=False):
@@ -60,7 +60,7 @@ class Span(Struct, eq=False):
     phase: Phase = DETACHED
     holder: Holder | None = None
     deadline_ms: int = 0
-    """When the lock or the back-off ends."""
+    """The time at which the lock or the back-off ends."""
     is_suspect: bool = False
     cause: str = ""
     """Why the last attempt failed."""
@@ -127,7 +127,7 @@ class Spans:
 
     @property
     def next_retry_ms(self) -> int | None:
-        """When the first back-off ends."""
+        """The time at which the first back-off ends."""
         return self._retrying[0][0] if self._retrying else None
 
     def end_backoffs(self, now_ms: int) -> None:

@@ -40,7 +40,7 @@ from ottla.record.records import Record
 _log = logging.getLogger("ottla.eventsourcing")
 
 _ATTEMPTS_MAX: Final = 100
-"""Of an insert whose keys keep changing although its versions stay new."""
+"""The most attempts at an insert whose keys keep changing although its versions stay new."""
 
 _PAGE_GROWTH: Final = 8
 """A backward search usually ends at once, so it starts with a small page."""
@@ -155,7 +155,7 @@ class OttlaAggregateRecorder(OttlaRecorder, AggregateRecorder):
 
 
 class OttlaApplicationRecorder(OttlaAggregateRecorder, ApplicationRecorder):
-    """Also presents all events in the order of the log."""
+    """An aggregate recorder that also presents all events in the order of the log."""
 
     def insert_events(self, stored_events: Sequence[StoredEvent], **kwargs: Any) -> list[int]:  # noqa: ANN401
         return self._insert(stored_events, kwargs.get("tracking"))

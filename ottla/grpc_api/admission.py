@@ -73,11 +73,12 @@ REQUESTS_SHED: Final = Event("grpc.requests_shed", Severity.WARNING)
 """``calls`` were rejected, because their requests could have exceeded the memory limit."""
 
 _CRITICAL_SHARE: Final = 8
-"""With less than this part of the limit free, memory that is accounted for is no excuse."""
+"""With less than the limit divided by this free, the memory that is reserved for requests and
+responses also counts towards a shortage."""
 
 
 class Admission:
-    """One for a broker, on its event loop."""
+    """Decides when one broker receives gRPC requests. It runs on the broker's event loop."""
 
     def __init__(
         self,

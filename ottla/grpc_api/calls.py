@@ -46,13 +46,15 @@ CANCELLED: Final = "CANCELLED"
 """The ``error`` label of a call that its client gave up."""
 
 SERVED_WHILE_SUSPENDED: Final = "DescribeBroker"
-"""Its response tells operators why the broker is suspended."""
+"""The method that a suspended broker still serves, to tell operators why it is suspended."""
 
 UNCOUNTED: Final = "TrackConnection"
-"""Its connection does not count towards a client's limits. The coordinator bounds these calls."""
+"""The method whose connection does not count towards a client's limits. The coordinator bounds
+these calls."""
 
 INTERRUPT_GRACE_MS: Final = 500
-"""For calls that end by themselves when the broker is suspended, with a more precise error."""
+"""The time that calls get to end by themselves, with a more precise error, when the broker is
+suspended."""
 
 ROUTED: Final = frozenset(
     {
@@ -65,13 +67,13 @@ ROUTED: Final = frozenset(
 """Requests that are useless without the current leaders; stale metadata ends and rejects them."""
 
 ROUTED_READS: Final = frozenset({"Subscribe", "http.Subscribe", "http.Poll"})
-"""The same, but the last broker of a cluster serves them: they are rejected only if it is known
-that others lead."""
+"""Reads that need the current leaders, but that the last broker of a cluster still serves. They are
+rejected only if it is known that others lead."""
 
 _ALL_ROUTED: Final = ROUTED | ROUTED_READS
 
 _HTTP_WRITES_BY_KEY: Final = frozenset({"http.PutKey", "http.DeleteKey"})
-"""They promise that nothing was written after any typed error but ``OUTCOME_UNKNOWN``."""
+"""The requests that promise nothing was written after any typed error but ``OUTCOME_UNKNOWN``."""
 
 
 class Interruptible:
@@ -131,7 +133,7 @@ class Calls:
         self, *, gate: Gate, instruments: Instruments, memory: BrokerMemory | None = None
     ) -> None:
         self.memory: Final = memory or BrokerMemory()
-        """For requests and responses; Kafka's protocol uses the same."""
+        """The memory for requests and responses, which Kafka's protocol shares."""
         self.admission: Final = Admission(self.memory)
         self.gate = gate
         self.calls_max = GRPC_CALLS_MAX
@@ -327,7 +329,7 @@ class StreamCall(Call):
 
     @property
     def end(self) -> StreamEnd:
-        """When it has to end: with the broker, or with what proves who the caller is."""
+        """The end of a stream, which comes with that of the broker or the caller's credentials."""
         if self._session_ends_s is None:
             return self._calls.gate
         return SessionGate(self._calls.gate, self._session_ends_s)

@@ -26,7 +26,7 @@ class Server(Protocol):
         """Listen, and return the port: a free one for 0. Raises :exc:`OSError`."""
 
     async def announce(self, *, serving: bool) -> None:
-        """Set in the health service whether requests are accepted."""
+        """Tell the health service whether requests are accepted."""
 
     async def stop(self, *, grace_s: float) -> None:
         """Reject new calls, wait up to ``grace_s`` for those under way, and close the port."""
@@ -89,7 +89,7 @@ class GrpcListeners:
             self.addresses[listener] = listener.listen._replace(port=port)
 
     async def announce(self, *, serving: bool) -> None:
-        """Set in the health service whether requests are accepted."""
+        """Tell the health service of each listener whether requests are accepted."""
         for server in self._servers.values():
             await server.announce(serving=serving)
 

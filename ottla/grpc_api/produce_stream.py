@@ -63,7 +63,7 @@ class BegunProduce(Struct, frozen=True):
 
     correlation_id: int
     partitions: list[TopicPartition]
-    """Only the names, so that the memory of the request is freed."""
+    """The names of the partitions. Only these are kept, so that the request's memory is freed."""
     pending: PendingProduce
     size_bytes: int
     arrived_s: float

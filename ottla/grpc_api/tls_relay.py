@@ -48,7 +48,7 @@ DESCRIPTORS_SHARE: Final = 8
 """A connection takes three descriptors; all together leave most of them to Kafka and the logs."""
 
 FLUSH_S: Final = 0.2
-"""For the last responses of a server that has stopped to reach their clients."""
+"""The time that the last responses of a stopped server get to reach their clients."""
 
 _NAME_BYTES: Final = 12
 _HAS_ABSTRACT_SOCKETS: Final = sys.platform == "linux"
@@ -65,7 +65,7 @@ class RelayedClient(Struct, frozen=True):
 
     peer: str
     authentication: Mapping[str, list[bytes]]
-    """Empty without a certificate."""
+    """What the client's certificate says about it, or empty if it has no certificate."""
 
 
 class TlsRelay:
@@ -225,7 +225,7 @@ class RelayedCalls(ServerInterceptor):
         continuation: Callable[[grpc.HandlerCallDetails], Awaitable[Handler]],
         handler_call_details: grpc.HandlerCallDetails,
     ) -> Handler:
-        """See :class:`grpc.aio.ServerInterceptor`."""
+        """Wrap the call's handler, so that the call must be admitted first."""
         handler = await continuation(handler_call_details)
         return wrapped(handler, partial(self._admitted, handler_call_details.method))
 

@@ -25,8 +25,8 @@ DETAILS_TRAILER: Final = "grpc-status-details-bin"
 NAME_TRAILER: Final = "ottla-error"
 
 MESSAGE_CHARACTERS_MAX: Final = 500
-"""Of one error. A status is sent as headers, all of which together have 8 KiB, and says it twice;
-a character may take three bytes."""
+"""The greatest length of an error's message. A status is sent as headers, all of which together
+have 8 KiB, and contains the message twice; a character may take three bytes."""
 
 Context: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
 

@@ -12,7 +12,8 @@ from ottla.model.wording import duration
 
 OVERDUE_INTERVALS: Final = 2
 OVERDUE_GRACE_MS: Final = 600_000
-"""The same limit as that of the alert ``OttlaBackupOverdue``."""
+"""The extra time before a backup is overdue. The alert ``OttlaBackupOverdue`` has the same limit.
+"""
 
 
 def check_age(facts: Facts) -> Iterator[Finding]:

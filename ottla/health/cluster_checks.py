@@ -24,7 +24,8 @@ CERTIFICATE_WARNING_MS: Final = 30 * 86_400_000
 SEGMENT_MIN_MS: Final = 60_000
 """Shorter segments are not advised: each is some files."""
 LEADERS_ELSEWHERE_SHARE_MAX: Final = 0.1
-"""As Kafka's ``leader.imbalance.per.broker.percentage``."""
+"""The largest share of partitions that may be led by other than their preferred replica, like
+Kafka's ``leader.imbalance.per.broker.percentage``."""
 LEADERS_BEYOND_SHARE_MAX: Final = 0.5
 LEADERS_BEYOND_SHARE_MIN: Final = 3
 """A few partitions cannot be spread evenly."""

@@ -55,7 +55,8 @@ from ottla.runtime.bounded_map import for_each
 ANSWER_TIMEOUT_S: Final = 5.0
 """A broker that needs longer hangs, or is overloaded."""
 LISTING_QUEUES_TIMEOUT_S: Final = 20.0
-"""It takes a request for every thousand queues that no worker has joined."""
+"""The timeout for listing queues, which takes a request for every thousand queues that no worker
+has joined."""
 CONNECT_TIMEOUT_S: Final = 2.0
 AT_ONCE: Final = 16
 

@@ -37,7 +37,7 @@ _STATUS_KEY: Final = re.compile(rb"status-(?:connector-(.+)|task-(.+)-\d+)")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConnectFacts:
-    """Of the workers of one cluster."""
+    """The state of the Kafka Connect workers of one cluster."""
 
     worker: str
     """The address of the worker to ask."""
@@ -46,9 +46,9 @@ class ConnectFacts:
     has_workers: bool | None = False
     """Whether any worker is connected to the cluster; ``None`` if groups were not seen."""
     reports: Sequence[Report] | None = None
-    """``None`` if the worker does not respond."""
+    """The worker's reports, or ``None`` if it does not respond."""
     recorded: Sequence[str] = ()
-    """Without reports: the connectors in the status topic."""
+    """The connectors in the status topic, which are collected if there are no reports."""
     recorded_as_failed: Sequence[str] = ()
 
 

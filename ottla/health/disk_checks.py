@@ -14,7 +14,7 @@ from ottla.model.limits import DISK_GROWTH_MEASURED_MIN_MS
 from ottla.model.wording import as_size, counted, duration, named
 
 DISK_LEFT_SHARE_MIN: Final = 0.1
-"""Of the bytes, and of the inodes."""
+"""The least share of a disk's bytes, and of its inodes, that should be free."""
 DISK_FULL_SOON_HOURS: Final = 7 * 24
 DISK_FULL_NOW_HOURS: Final = 24
 
@@ -23,10 +23,10 @@ RESUMING_RESERVES: Final = 1.25
 MARGIN_SHARE: Final = 0.01
 """A remedy must exceed the limits by this share of the disk, because its effect is an estimate."""
 COMFORT_SHARE: Final = 0.1
-"""It frees this share more if it can, so that the finding does not return at once."""
+"""A remedy frees this share more if it can, so that the finding does not return at once."""
 
 INODES_EXHAUSTED: Final = 16
-"""With fewer, a broker cannot create a partition and write its checkpoints."""
+"""The fewest free inodes with which a broker can create a partition and write its checkpoints."""
 
 
 def disk_growth(broker: BrokerDescription) -> int | None:

@@ -46,7 +46,7 @@ class Endpoint:
 
     broker_id: int
     listener: str
-    """``gRPC``, or the name of a listener for Kafka clients."""
+    """The listener's name: ``gRPC``, or the name of a listener for Kafka clients."""
     address: Address
     failure: str = ""
     """Why no connection was made; empty: one was."""
@@ -57,10 +57,10 @@ class Backlog:
     """Old records that a group has not committed."""
 
     age_ms: int
-    """Of the oldest."""
+    """The age of the oldest record."""
     partitions: tuple[TopicPartition, ...]
     unmoved: tuple[TopicPartition, ...] = ()
-    """Those of them whose member committed nothing at all while it was watched."""
+    """The backlog's partitions whose member committed nothing at all while it was watched."""
     watched_ms: int = 0
     """0: the group has no members, or has not been watched for long enough."""
 
@@ -76,37 +76,37 @@ class Unmatchable:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Facts:
-    """Of one cluster."""
+    """The facts that were collected about one cluster."""
 
     now_ms: int
     bootstrap: tuple[Address, ...]
-    """By which the cluster was reached."""
+    """The addresses by which the cluster was reached."""
     cluster: ClusterDescription
     planned_servers: tuple[str, ...] = ()
     """The servers in the cluster's plan, if this machine has that plan."""
     topics: tuple[TopicDescription, ...] = ()
     quorum: QuorumDescription | None = None
     answers: Mapping[int, Answered] = field(default_factory=dict)
-    """By broker id; a broker that did not respond is left out."""
+    """The response of each broker, by id. A broker that did not respond is left out."""
     loads: Mapping[int, BrokerLoad] = field(default_factory=dict)
-    """By broker id, also of fenced brokers that respond. Only these name clients and users."""
+    """The load of each broker that responds, fenced or not. Only these name clients and users."""
     hidden_brokers: frozenset[int] = frozenset()
     """Brokers that responded, but that this user may not describe."""
     endpoints: tuple[Endpoint, ...] = ()
     topic_settings: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
-    """In force, by topic."""
+    """The settings in force for each topic."""
     own_settings: Mapping[ConfigResource, Mapping[str, str]] = field(default_factory=dict)
     """What topics and groups set themselves."""
     broker_settings: Mapping[int, Mapping[str, str]] = field(default_factory=dict)
     groups: tuple[GroupDescription, ...] = ()
     rebalancing_ms: Mapping[str, int] = field(default_factory=dict)
-    """For how long groups were watched that did not finish to rebalance meanwhile."""
+    """For each group that did not finish rebalancing while watched, how long it was watched."""
     backlogs: Mapping[str, Backlog] = field(default_factory=dict)
-    """By group."""
+    """The backlog of each group that has one."""
     missed: Mapping[str, Mapping[TopicPartition, int]] = field(default_factory=dict)
-    """By group, upper bounds of the records that were deleted before it read them."""
+    """For each group, upper bounds of the records that were deleted before it read them."""
     unread: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
-    """By topic, the lag of each group that has one."""
+    """For each topic, the lag of each group that has one."""
     has_all_readers: bool = True
     """Whether the progress of every group and queue was seen."""
     queues: tuple[QueueDescription, ...] = ()
@@ -115,7 +115,7 @@ class Facts:
     backups: BackupReport | None = None
     unmatchable: Unmatchable = Unmatchable()
     recent_changes: tuple[RecentChange, ...] = ()
-    """No check needs them; a bug report does."""
+    """The recent changes, which a bug report needs although no check does."""
     unseen: tuple[str, ...] = ()
     """What could not be looked at, each with the reason."""
     unchecked: tuple[str, ...] = ()
@@ -154,7 +154,7 @@ class Facts:
 
     @property
     def demotions(self) -> dict[int, Demotion]:
-        """By broker id."""
+        """The demotion of each demoted broker, by id."""
         return {each.broker_id: each.demotion for each in self.cluster.brokers if each.demotion}
 
     def demoted_for(self, cause: DemotionCause) -> set[int]:

@@ -22,7 +22,8 @@ BACKLOG_AGE_MAX_MS: Final = 600_000
 """Twice the time that clients allow an application between two polls."""
 
 GROUPS_MAX: Final = 100_000
-"""More than one run of the checks reaches. With fewer, each group would displace the next one."""
+"""The most groups that are watched, which is more than one run of the checks reaches. With fewer,
+each group would displace the next one."""
 
 REMEMBERED_MS: Final = 3_600_000
 """How long a group is remembered that is no longer observed, for example because it is deleted."""
@@ -43,7 +44,7 @@ class Observation(NamedTuple):
 
 
 class _Seen(NamedTuple):
-    """Since when a group has been seen in its present state."""
+    """Records since when a group has been seen in its present state."""
 
     behind_since_ms: int | None = None
     offsets: Mapping[TopicPartition, tuple[int, int]] = {}

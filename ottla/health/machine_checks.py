@@ -28,7 +28,7 @@ OPEN_FILES_FEW: Final = 4_096
 
 MEMORY_LEFT_SHARE_MIN: Final = 0.05
 SWAP_USED_SHARE_MAX: Final = 0.1
-"""Of the memory."""
+"""The most swap space that should be in use, as a share of the machine's memory."""
 
 GRPC: Final = "gRPC"
 """Among the names of listeners."""

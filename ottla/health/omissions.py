@@ -36,9 +36,9 @@ class Omissions:
 
     def __init__(self) -> None:
         self.unseen: list[str] = []
-        """See :attr:`Facts.unseen`."""
+        """What could not be looked at, each with the reason; see :attr:`Facts.unseen`."""
         self.unchecked: list[str] = []
-        """See :attr:`Facts.unchecked`."""
+        """The unseen parts that checks need and the user may see; see :attr:`Facts.unchecked`."""
 
     def add(self, what: str, error: OttlaError, *, is_needed: bool = True) -> None:
         """Record one omission. ``is_needed`` says whether a warning may depend on it."""

@@ -48,7 +48,8 @@ class Awaited(Struct):
     """What the client has announced but not yet sent; handlers record it here."""
 
     offsets_are_missing: Callable[[], bool] | None = None
-    """See :mod:`ottla.kafka.transactions.add_offsets_to_txn`."""
+    """Returns whether the offsets that a transaction announced have yet to arrive; see
+    :mod:`ottla.kafka.transactions.add_offsets_to_txn`."""
 
 
 class QuotaUse(Struct):
@@ -67,14 +68,14 @@ class Connection(Struct, frozen=True, kw_only=True):
     local: Address
     """The broker's address that the client connected to."""
     principal: str
-    """``User:ANONYMOUS``, the name in the client's certificate, or its SASL user."""
+    """The principal: ``User:ANONYMOUS``, the name in the client's certificate, or its SASL user."""
     number: int
     """Identifies the connection; it is not reused while the broker runs."""
     sasl: SaslSession | None = None
     """The state of authentication, on a SASL listener."""
     awaited: Awaited = field(default_factory=Awaited)
     rejected_batches: RejectedBatches = field(default_factory=dict)
-    """See :mod:`ottla.kafka.data.rejected_batches`."""
+    """The rejected batches that await a retry; see :mod:`ottla.kafka.data.rejected_batches`."""
     quota: QuotaUse = field(default_factory=QuotaUse)
     on_close: dict[Hashable, Callable[[], None]] = field(default_factory=dict)
     """What handlers must release when the connection is gone."""
@@ -188,7 +189,7 @@ class FutureResponse(Begun[M]):
 Handler = Callable[
     [RequestContext, Message], "Awaitable[Message | Begun[Message] | None] | Begun[Message]"
 ]
-"""``None`` as a response: none is sent (Produce with acks=0)."""
+"""Handles a request. If it returns ``None``, no response is sent (Produce with acks=0)."""
 
 
 class ServedApi(Struct, frozen=True, kw_only=True):
@@ -199,7 +200,7 @@ class ServedApi(Struct, frozen=True, kw_only=True):
     max_version: int
     handler: Handler
     advertised_min_version: int | None = None
-    """Set if it differs from ``min_version``."""
+    """The lowest advertised version, if it differs from ``min_version``."""
     takes_bytes: bool = False
     """Whether the handler gets a view of a request's undecoded body."""
 
@@ -215,7 +216,7 @@ class Api(NamedTuple):
     first: int
     last: int
     takes_bytes: bool = False
-    """See :attr:`ServedApi.takes_bytes`."""
+    """Whether the handler gets a view of a request's undecoded body."""
 
 
 class ApiHandler(Protocol):

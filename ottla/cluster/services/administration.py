@@ -76,7 +76,6 @@ class QuorumState:
         links: QuorumLinks,
         metadata: MetadataCache,
     ) -> None:
-        """Wire it."""
         self._broker_id = broker_id
         self._links = links
         self._metadata = metadata
@@ -92,7 +91,7 @@ class QuorumState:
         self._answer = answer
 
     def describe(self) -> DescribedQuorum:
-        """See :class:`QuorumView`."""
+        """Describe the metadata quorum as it is now."""
         present, refused = self._links.present, self._links.refused
         leader = self._broker_id if self._role.role is Role.LEADER else self._role.leader
         return DescribedQuorum(
@@ -115,7 +114,7 @@ class QuorumState:
 
 
 class BrokerAdministrationService:
-    """See :class:`~ottla.cluster.api.services.AdministrationService`."""
+    """Changes who serves what. The controller decides which changes are allowed."""
 
     def __init__(
         self,

@@ -29,7 +29,8 @@ RECORDS_CHECKED_AT_ONCE_MAX: Final = 64
 """Records of one request that are checked without a task: less than a slice of the scheduler."""
 
 BYTES_CHECKED_AT_ONCE_MAX: Final = 16 * KIB
-"""Their decompressed size, which bounds the number of their headers."""
+"""The most decompressed bytes of one request that are checked without a task. This bounds the
+number of record headers."""
 
 
 def checks_records(
@@ -84,7 +85,10 @@ class BatchPreparation:
         *,
         batch_count: int,
     ) -> RecordBatch | None:
-        """Like :meth:`prepared`; ``None`` if that takes long. The request has ``batch_count``."""
+        """Prepare a batch like :meth:`prepared`, or return ``None`` if that would take long.
+
+        ``batch_count`` is the number of batches in the request.
+        """
         header = batch.header
         is_large = header.record_count * batch_count > RECORDS_CHECKED_AT_ONCE_MAX
         if is_large or must_recompress(header, settings):

@@ -70,7 +70,7 @@ _TOPIC_SETTINGS: Final = sorted(
 
 
 class BrokerConfigsService:
-    """See :class:`~ottla.cluster.api.services.ConfigsService`."""
+    """Describes and changes the settings of topics and brokers."""
 
     def __init__(
         self, controller: ControllerClient, metadata: MetadataCache, config: BrokerConfig

@@ -38,7 +38,7 @@ STILL_LISTED_MS: Final = 2_000
 
 
 class Failover:
-    """Of one broker. Used on the event loop."""
+    """Helps one broker's Kafka clients find new leaders. It is used on the event loop."""
 
     def __init__(
         self,

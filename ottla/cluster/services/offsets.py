@@ -52,7 +52,7 @@ from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log.removal import RemovedSegments
 
 HIGH_WATERMARK: Final = Offset(-1)
-"""In a request to delete: everything that is committed."""
+"""The offset with which a request asks to delete all committed records."""
 
 RemoveLater = Callable[[RemovedSegments, int], None]
 """Give back the files of removed segments, after that many milliseconds and off the event loop."""
@@ -71,7 +71,7 @@ class DeletionRecorder(Protocol):
 
 
 class BrokerOffsetsService:
-    """See :class:`~ottla.cluster.api.services.OffsetsService`."""
+    """Looks up positions in partitions, and deletes the records before a position."""
 
     def __init__(
         self,

@@ -47,7 +47,7 @@ from ottla.runtime.clock import Clock
 from ottla.security.peer import spellings_of
 
 _MICROSECONDS_PER_PERCENT: Final = 10_000
-"""In a second."""
+"""The microseconds in one percent of a second."""
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -74,9 +74,9 @@ class _KnownQuotas:
         self._prefixes: dict[str, QuotaEntity] = {}
         self._prefix_counts: Counter[int] = Counter()
         self._prefix_lengths: list[int] = []
-        """The longest first."""
+        """The lengths of the prefixes, the longest first."""
         self._of_addresses: dict[str, dict[QuotaEntity, float]] = {}
-        """By canonical address, the rate of each of its spellings."""
+        """For each canonical address, the rate of each of its spellings."""
         self._time_limit_count = 0
 
     def follow(self, quotas: Quotas) -> None:
@@ -226,7 +226,7 @@ class BrokerQuotasService:
 
 
 class _Rate:
-    """That of one client, for the time of a request."""
+    """The rate limit of one client, for the duration of a request."""
 
     __slots__ = ("_clock", "_quota", "_rates", "_wait_max_ms")
 
@@ -247,7 +247,7 @@ class _Rate:
 
 
 class _ByteRate:
-    """Those of one client and of the topics of a request."""
+    """The byte rate limits of one client and of the topics of a request."""
 
     __slots__ = ("_clock", "_of_client", "_of_topics", "_quotas", "_rates")
 

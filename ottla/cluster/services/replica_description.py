@@ -34,7 +34,8 @@ from ottla.runtime.scheduler import give_way, paced
 from ottla.storage.directory.kept_directories import KeptDirectories
 
 SURVEYED_BELOW_FREE_SHARE: Final = 0.25
-"""Of the bytes or the inodes. With more, nobody needs to know which files take the rest."""
+"""The share of free bytes or inodes below which the disk is surveyed. With more free, nobody needs
+to know which files take the rest."""
 
 
 class ReplicaDescription:
@@ -262,7 +263,7 @@ def _sampled(
 
 
 WhyOffline = Callable[[TopicPartition], StorageError | None]
-"""See :meth:`ReplicaDescription.why_offline`."""
+"""Returns why a partition that should be here is offline, or ``None`` if there is no reason."""
 
 
 def described_elsewhere(

@@ -54,7 +54,7 @@ from ottla.runtime.computed import Computed
 
 
 class BrokerTopicsService:
-    """See :class:`~ottla.cluster.api.services.TopicsService`."""
+    """Creates, deletes, grows and describes topics."""
 
     def __init__(
         self,

@@ -66,7 +66,7 @@ class GroupTransactions(Protocol):
 
 
 class BrokerTransactionMarkersService:
-    """See :class:`~ottla.cluster.api.transactions.TransactionMarkersService`."""
+    """Ends transactions in the partitions that this broker leads."""
 
     def __init__(
         self,

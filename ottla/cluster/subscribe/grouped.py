@@ -36,7 +36,8 @@ from ottla.runtime.deadline_timer import DeadlineTimer
 from ottla.runtime.weak_calls import weakly
 
 STORE_TIMEOUT_MS: Final = 8_000
-"""For storing acknowledgements that a client waits for, and for leaving; outlasts a failover."""
+"""The timeout for storing acknowledgements that a client waits for, and for leaving the group. It
+outlasts a failover."""
 
 
 class Identity(NamedTuple):
@@ -66,7 +67,7 @@ class GroupSubscription(BaseSubscription, Generic[Lane]):
         )
         self.leaving: asyncio.Task[None] | None = None
         self.idle_timeout_ms = 0
-        """Set for a subscription that is polled."""
+        """The idle time after which a polled subscription is closed; 0 if it is not polled."""
         self.is_busy_with_records = False
         """Whether it is not idle while its client has unacknowledged records."""
         self._used_at_ms = self.opened_at_ms

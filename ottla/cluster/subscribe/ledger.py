@@ -39,7 +39,7 @@ class Run(NamedTuple, Generic[Lane]):
 
     @property
     def end_offset(self) -> int:
-        """Exclusive."""
+        """The offset after the last record."""
         return self.first_offset + self.end_number - self.first_number
 
     def part(self, first_number: int, end_number: int) -> Run[Lane]:
@@ -88,7 +88,7 @@ class Ledger(Generic[Lane]):
         self._budget = budget or LedgerBudget()
         self._budget.count(runs=0, ledgers=1)
         self.runs: list[Run[Lane]] = []
-        """In the order of delivery. Only this class changes it."""
+        """The runs, in the order of delivery. Only this class changes the list."""
         self.next_number = 0
         self.room = window
         """How many more records may be delivered now."""
@@ -99,7 +99,10 @@ class Ledger(Generic[Lane]):
 
     @property
     def deadline_ms(self) -> int | None:
-        """When the oldest record must be acknowledged. Its time starts when it is the oldest."""
+        """The time by which the oldest record must be acknowledged.
+
+        A record's time starts when it becomes the oldest.
+        """
         return self._oldest_since_ms + self._ack_timeout_ms if self.runs else None
 
     def deliver(self, lane: Lane, records: Sequence[Record], now_ms: int) -> None:

@@ -28,10 +28,10 @@ UNACKNOWLEDGED_MAX: Final = 10_000
 """Bounds a subscription's ledger to about two megabytes."""
 
 ACK_TIMEOUT_DEFAULT_MS: Final = 300_000
-"""The same as ``max.poll.interval.ms`` of Kafka's consumers."""
+"""The default time to acknowledge, which equals ``max.poll.interval.ms`` of Kafka's consumers."""
 
 ACK_TIMEOUT_MAX_MS: Final = 12 * 3_600_000
-"""The same as the longest lock of a share group."""
+"""The longest time to acknowledge, which equals the longest lock of a share group."""
 
 _CLIENT_ID_CHARACTERS_MAX: Final = 255
 _OFFSET_MAX: Final = 2**63 - 1

@@ -255,7 +255,7 @@ class OrderedSubscription(GroupSubscription[int]):
     # --- Reading ---
 
     def moved(self, partition: int, next_offset: int) -> None:
-        """See :class:`~ottla.cluster.subscribe.reader.ReaderOwner`."""
+        """Note a partition's next offset, and plan a commit."""
         self._progress.advance(partition, next_offset)
         self._plan_commit()
 

@@ -92,7 +92,7 @@ class Host(Struct, frozen=True, kw_only=True):
 
 
 class BrokerSubscribeService:
-    """See :class:`~ottla.cluster.api.subscribe.SubscribeService`."""
+    """Reads from the leaders, and is a group's member on the client's behalf."""
 
     def __init__(
         self, host: Host, shared: Callable[[Callable[[BaseSubscription], None]], Shared]

@@ -103,7 +103,10 @@ class Throttle:
 
 
 class BaseSubscription(ABC):
-    """See :class:`~ottla.cluster.api.subscribe.Subscription`. Made in its caller's context."""
+    """An open subscription, which is created in its caller's context.
+
+    It implements :class:`~ottla.cluster.api.subscribe.Subscription`.
+    """
 
     def __init__(self, shared: Shared, request: SubscribeRequest, topic: TopicImage) -> None:
         self.request: Final = request
@@ -131,7 +134,7 @@ class BaseSubscription(ABC):
 
     @abstractmethod
     def acknowledge(self, acknowledgements: Acknowledgements) -> None:
-        """See :class:`~ottla.cluster.api.subscribe.Subscription`."""
+        """Apply acknowledgements, and store them in the background."""
 
     @abstractmethod
     def delivery(self, parts: Sequence[DeliveredRecords] = ()) -> Delivery:
@@ -169,7 +172,7 @@ class BaseSubscription(ABC):
     async def receive(
         self, *, max_bytes: int = DELIVERY_BYTES_MAX, reservation: Reservation | None = None
     ) -> Delivery:
-        """See :class:`~ottla.cluster.api.subscribe.Subscription`."""
+        """Wait for the next delivery. The first comes at once, with a position but no records."""
         if not self._is_confirmed:
             self._is_confirmed = True
             return self.delivery()
@@ -235,11 +238,11 @@ class BaseSubscription(ABC):
         return
 
     async def finish(self) -> None:
-        """See :class:`~ottla.cluster.api.subscribe.Subscription`."""
+        """Close the subscription. With a group, store the acknowledgements and leave it."""
         self.close()
 
     def close(self) -> None:
-        """See :class:`~ottla.cluster.api.subscribe.Subscription`."""
+        """Do what :meth:`finish` does, in the background. A second call is harmless."""
         self.end(
             SubscriptionClosedError("the subscription was closed or replaced; subscribe again")
         )

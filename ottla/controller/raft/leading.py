@@ -56,10 +56,10 @@ class Progress(Struct):
     window_start: int
     """The first entry that counts as under way."""
     transfer: Transfer | None = None
-    """Set while the peer gets a snapshot; then no entries are sent."""
+    """The snapshot transfer to the peer, if one is under way. No entries are sent meanwhile."""
     responded_at_ms: int | None = None
     last_heartbeat: tuple[int, int] | None = None
-    """When it was sent, and with which commit index."""
+    """The time and the commit index of the last heartbeat that was sent."""
 
     def restart_at(self, index: int) -> None:
         """Take nothing as under way any more."""

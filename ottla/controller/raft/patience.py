@@ -20,7 +20,7 @@ PATIENCE_MAX_MS: Final = 60_000
 
 
 class Patience:
-    """Of one node, through all its terms."""
+    """Tracks how long one node waits for a majority, through all its terms."""
 
     def __init__(self, shortest_ms: int) -> None:
         self._shortest_ms = shortest_ms

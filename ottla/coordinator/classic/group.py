@@ -67,12 +67,12 @@ assignments. Half of the largest batch, or 1,000 members with 4 KiB each.
 """
 
 AMENDED_BYTES_MAX: Final = 4 * MIB
-"""Of a stored generation, for members that leave. Each rewrites the whole record, so a large group
-that stops would otherwise write the square of its size.
-"""
+"""The most bytes written to amend a stored generation for members that leave. Each rewrites the
+whole record, so a large group that stops would otherwise write the square of its size."""
 
 _NO_MEMBER_MIN_MS: Final = 1_000
-"""Before it is looked again whether a member has come, whatever timeout the members ask for."""
+"""The shortest wait before checking again whether a member has come, whatever timeout the members
+ask for."""
 
 
 class ClassicState(Enum):
@@ -104,16 +104,16 @@ class ClassicGroup:
         self.state_since_ms = time.timestamp_ms(now_ms)
         self.generation_id = 0
         self.protocol_type: str | None = None
-        """``None``: it never had members."""
+        """The members' protocol type, or ``None`` if the group never had members."""
         self.protocol_name: str | None = None
         self.members = ClassicMembers(group_id)
         self.topics: frozenset[str] | None = None
         """What its consumers read; ``None`` if they are none, or send it in another format."""
         self.stored: GroupRecord | None = None
-        """Its records in the log."""
+        """The group's record as it is stored in the log."""
         self._amended_bytes = 0
         self._silent_at: Timers[str] = Timers()
-        """When members were silent too long, by their ids, also of those that are expected."""
+        """The time at which each member, present or expected, has been silent too long."""
         self._join_deadline_ms: int | None = None
         self._sync_deadline_ms: int | None = None
         self._not_synced: set[str] = set()
@@ -123,14 +123,14 @@ class ClassicGroup:
         self._initial_rest_ms = 0
         self._more_came = False
         self._lacks_leader = False
-        """It was a consumer group before: no member watches the topics for new partitions."""
+        """Whether this was a consumer group, so no member watches the topics for new partitions."""
 
     def __repr__(self) -> str:
         return f"<ClassicGroup {self.group_id!r} {self.state.value} {self.generation_id}>"
 
     @property
     def is_empty(self) -> bool:
-        """It has no members. Some may be expected."""
+        """Whether the group has no members, although some may be expected."""
         return self.state is ClassicState.EMPTY
 
     @property
@@ -157,7 +157,7 @@ class ClassicGroup:
 
     @property
     def is_of_consumers(self) -> bool:
-        """Its members, or the last ones that it had, are consumers."""
+        """Whether the group's members, or the last ones that it had, are consumers."""
         return self.protocol_type == CONSUMER_PROTOCOL_TYPE
 
     def is_subscribed_to(self, topic: str) -> bool:

@@ -23,15 +23,18 @@ from ottla.model.limits import (
 )
 
 HEARTBEAT_IN_FLIGHT_MS: Final = 400
-"""For this long after a process has ended, its last heartbeat may still be served."""
+"""The time after the end of a process during which its last heartbeat may still be served."""
 
 CALLS_PER_MEMBER_MAX: Final = 16
 """A member needs one. Those on connections that broke silently stay until a ping times out."""
 
 SILENCE_MAX_MS: Final = GRPC_KEEPALIVE_INTERVAL_MS + GRPC_KEEPALIVE_TIMEOUT_MS - 2_000
-"""After a longer silence, the broker itself may have closed the connection for an unanswered ping.
-That says nothing about the process, which may be paused. A member pings every second, so the
-broker's ping is not sent earlier."""
+"""The longest silence after which a closed connection shows that a member's process has ended.
+
+After a longer one, the broker itself may have closed the connection for an unanswered ping. That
+says nothing about the process, which may be paused. A member pings every second, so the broker's
+ping is not sent earlier.
+"""
 
 
 class _Calls(Struct):

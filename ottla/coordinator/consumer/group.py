@@ -104,7 +104,7 @@ class ConsumerGroup:
         self._members = self._state.members
         self._awaits_classic = False
         self._replayed: ReplayedGroup | None = None
-        """``None`` unless the log is being read."""
+        """The group as replayed so far, or ``None`` unless the log is being read."""
 
     def __repr__(self) -> str:
         return (
@@ -136,7 +136,7 @@ class ConsumerGroup:
 
     @property
     def is_empty(self) -> bool:
-        """It has no members."""
+        """Whether the group has no members."""
         return not self._members
 
     @property

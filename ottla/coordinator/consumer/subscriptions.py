@@ -92,7 +92,8 @@ class Subscriptions:
         self._names: Counter[str] = Counter()
         self._expressions: dict[str, _Subscribed] = {}
         self._topic_ids: dict[tuple[frozenset[str], str, frozenset[str]], frozenset[TopicId]] = {}
-        """By names, expression and hidden topics: many members subscribe to the same."""
+        """The topic ids for each combination of names, expression and hidden topics. They are
+        cached because many members have the same subscription."""
         self._interests: Interests | None = None
 
     @property

@@ -58,9 +58,8 @@ megabyte.
 """
 
 PATTERN_CACHE_BYTES_MAX: Final = 16 * MIB
-"""For the compiled expressions of all groups: about 700 ordinary ones. Compiling one again
-takes a fifth of a millisecond.
-"""
+"""The memory for the compiled expressions of all groups, which holds about 700 ordinary ones.
+Compiling one again takes a fifth of a millisecond."""
 
 _PATTERN_BYTES: Final = 3_000
 _CHARACTER_BYTES: Final = 400
@@ -108,7 +107,7 @@ class _DfaState(dict[str, "_DfaState"]):
         self._pattern = pattern
         self.positions = positions
         self.kind = kind
-        """Of the last character; see :func:`_kind`."""
+        """The kind of the last character; see :func:`_kind`."""
         self.is_match = pattern.ends(self)
 
     def __missing__(self, character: str) -> _DfaState:
@@ -122,7 +121,7 @@ class _Part(Struct, frozen=True):
     first: int
     last: int
     is_empty: bool
-    """It may match nothing."""
+    """Whether the part can match the empty string."""
 
 
 class _Place:
@@ -250,7 +249,7 @@ class TopicPattern:
 
     @property
     def memory_bytes(self) -> int:
-        """Its approximate memory, which grows as it matches names."""
+        """The pattern's approximate memory, which grows as it matches names."""
         places_bytes = sum(place.memory_bytes for place in self._places.values())
         states_bytes = _STATE_BYTES * len(self._came) + _STEP_BYTES * self._steps
         return self._tree_bytes + places_bytes + states_bytes
@@ -310,7 +309,7 @@ class PatternCache:
         self._bytes_max = bytes_max
         self._used_bytes = 0
         self._patterns: OrderedDict[str, tuple[TopicPattern, int]] = OrderedDict()
-        """Each with its size after its last use."""
+        """The cached patterns, each with its size after its last use."""
 
     def matching(self, expression: str, names: Iterable[str]) -> list[str]:
         """Return the names that match; raises like :class:`TopicPattern`."""

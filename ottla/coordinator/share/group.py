@@ -54,7 +54,7 @@ _EPOCH_MAX: Final = 2**31 - 1
 
 
 class ShareMember(Struct, kw_only=True):
-    """One member."""
+    """A member of a share group."""
 
     profile: ShareGroupMemberMetadataValue
     epoch: int = 0
@@ -64,7 +64,7 @@ class ShareMember(Struct, kw_only=True):
 
 
 class ShareGroup:
-    """See the module."""
+    """A share group, with its members and its stored state in each partition."""
 
     def __init__(self, group_id: str, settings: ShareSettings, image: ClusterImage) -> None:
         """Begin empty, and not stored; ``settings`` are the broker's."""
@@ -104,7 +104,7 @@ class ShareGroup:
 
     @property
     def state(self) -> str:
-        """As Kafka spells it."""
+        """The group's state, as Kafka spells it."""
         return "Stable" if self._members else "Empty"
 
     @property

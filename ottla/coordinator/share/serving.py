@@ -74,7 +74,7 @@ def check_share_groups_enabled(image: ClusterImage) -> None:
 
 
 class ShareServing:
-    """See the module."""
+    """Serves the share groups of one shard, and keeps their state in step with the topics."""
 
     def __init__(self, groups: GroupTable) -> None:
         """Serve the share groups among ``groups``."""

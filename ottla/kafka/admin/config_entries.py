@@ -21,7 +21,7 @@ BROKER_LOGGER: Final = 8
 CLIENT_METRICS: Final = 16
 
 WITHOUT_SETTINGS: Final = {CLIENT_METRICS: "client metrics"}
-"""By type: what has settings in Kafka and none here."""
+"""The name of each resource type that has settings in Kafka and none here."""
 
 TYPE_CODES: Final = {
     SettingType.BOOLEAN: 1,

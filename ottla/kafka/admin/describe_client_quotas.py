@@ -42,7 +42,7 @@ class DescribeClientQuotasHandler:
         self._cluster = services.cluster
         self._quotas: Mapping[QuotaEntity, Mapping[str, float]] = {}
         self._entities: MultiMap[tuple[str, str | None], QuotaEntity] = MultiMap()
-        """Those of ``_quotas``, by each of their pairs of a type and a name."""
+        """The entities of ``_quotas``, indexed by each of their pairs of a type and a name."""
 
     async def __call__(
         self, _context: RequestContext, request: DescribeClientQuotasRequest

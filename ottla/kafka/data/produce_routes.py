@@ -63,7 +63,7 @@ class Route(Struct, frozen=True):
     transaction: WritingTransaction | None
     destinations: Sequence[Destination]
     response_template: bytes
-    """See :meth:`~ottla.wire.produce_layout.ProduceLayout.response_template`."""
+    """The encoded topics of the response, with ``%b`` in the place of each partition's entry."""
 
 
 class Routes:

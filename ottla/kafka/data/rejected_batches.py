@@ -27,7 +27,7 @@ from ottla.record.batch import BatchHeader
 from ottla.runtime.memory import memory_budget
 
 REJECTED_PARTITIONS_MAX: Final = 1_000
-"""Per connection; the oldest is forgotten first."""
+"""The most partitions whose rejections a connection remembers. The oldest is forgotten first."""
 
 _NOTED: Final[deque[tuple[RejectedBatches, TopicPartition, BatchHeader]]] = deque()
 """The latest rejections of all connections, which bounds their sum."""

@@ -35,7 +35,7 @@ class TopicPartitions:
     def __init__(self) -> None:
         self._brokers: Mapping[BrokerId, BrokerImage] = {}
         self._topic_names: Mapping[TopicId, str] = {}
-        """Of all topics; an image's ``topics`` are only those that its caller may see."""
+        """The names of all topics. An image's ``topics`` are only those that its caller may see."""
         self._kept: dict[_View, dict[str, tuple[TopicImage, list[MetadataResponsePartition]]]] = {}
 
     def of(

@@ -30,11 +30,11 @@ UNREAD_REPLIES_MAX: Final = 1_000
 """Replies to pings and settings that may wait for a peer that does not read."""
 
 _JOINED_BYTES_MAX: Final = 64 * KIB
-"""Less is copied into one buffer, because each buffer would become a TLS record."""
+"""The most bytes that are copied into one buffer, because each would become a TLS record."""
 
 
 class Patience(NamedTuple):
-    """After how much silence the peer is pinged, and how long it then has to respond."""
+    """The length of silence after which the peer is pinged, and the time it then has to respond."""
 
     ping_interval_ms: int
     ping_timeout_ms: int
@@ -59,7 +59,7 @@ class Connection(asyncio.Protocol):
         self._silent_ms = 0
         self._timer: asyncio.TimerHandle | None = None
         self._handle: Handle | None = None
-        """Set while :meth:`receive` waits."""
+        """The handler that :meth:`receive` was given, for as long as that call waits."""
         self._handle_error: BaseException | None = None
         self._waiters: dict[asyncio.Future[None], Callable[[], object]] = {}
 
