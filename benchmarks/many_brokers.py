@@ -77,7 +77,7 @@ class Quorum:
     heartbeats: int = 0
     """Counts those that got a response which says that their broker is not fenced."""
     serving: dict[int, Address] = field(default_factory=dict)
-    """For each stand-in, the controller that sent the last such response."""
+    """The controller that last told each stand-in that it is not fenced."""
     fenced: set[int] = field(default_factory=set)
 
 

@@ -15,4 +15,4 @@ class Sizes:
     stand_ins: int = 200
     rounds: int = 3
     seconds: float = 3.0
-    """Of a round."""
+    """The duration of a round."""

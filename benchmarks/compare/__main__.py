@@ -69,7 +69,7 @@ _GROUPS: Final = {
 }
 _TAKE_OWN_TURNS: Final = ("neighbours", "overload", *scenarios.ON_HOSTS)
 _LEAD_IN_S: Final = 1.0
-"""It replaces the warm-up, which only a JVM needs."""
+"""The length of the lead-in. It replaces the warm-up, which only a JVM needs."""
 
 
 def main() -> int:

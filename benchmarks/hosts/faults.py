@@ -29,7 +29,7 @@ class Victim(msgspec.Struct, frozen=True, kw_only=True):
 
 
 Fault = Callable[[Victim], AbstractContextManager[None]]
-"""It lasts while its context does."""
+"""A fault degrades its victim for as long as its context lasts."""
 
 
 @contextmanager

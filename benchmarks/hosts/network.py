@@ -29,7 +29,7 @@ from compat.verdict import NotAvailableError
 
 ETHERNET_MTU: Final = 1_500
 BULK_MTU: Final = 60_000
-"""With it, the router's work per packet does not limit throughput."""
+"""An MTU so large that the router's work per packet does not limit throughput."""
 
 _SOURCES: Final = Path(__file__).resolve().parent
 _LINK: Final = struct.Struct("3d")

@@ -69,7 +69,7 @@ def rate(bench: Bench) -> None:
 
 
 def appends(bench: Bench, **options: str) -> None:
-    """Only the conditional appends of 64 clients."""
+    """Measure only the conditional appends of 64 clients."""
     _take_turns(bench, bench.systems(3, **options), {"append": bench.scenario}, **_MANY_CLIENTS)
 
 

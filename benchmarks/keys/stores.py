@@ -58,7 +58,7 @@ class Store(ABC):
         """Store each key with itself as its value, as cheaply as possible."""
 
     async def fill_unread(self, keys: Iterator[bytes]) -> None:
-        """Likewise, for keys whose batches may have any size because they are never read."""
+        """Store keys as :meth:`fill` does, in batches of any size, because they are never read."""
         await self.fill(keys)
 
 
@@ -66,7 +66,7 @@ class OttlaStore(Store):
     """A plain write is that of a producer without linger. :meth:`fill` needs Kafka's addresses."""
 
     async def connect(self) -> None:
-        """Only the client that is used connects."""
+        """Create the clients; only the one that is used connects."""
         login = logins.for_ottla(self._login)
         self._keys = Keys(self._topic, bootstrap_servers=self._addresses, **login)
         self._producer = Producer(self._addresses, linger_ms=0, **login)

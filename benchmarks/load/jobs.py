@@ -35,7 +35,7 @@ from ottla.client import Worker, blocking
 RATE: Final = 500
 """Jobs per second while latency is measured."""
 BATCH_JOBS: Final = 100
-"""Of a backlog. Share groups deliver whole batches, so their size matters."""
+"""The number of jobs in a batch of a backlog. It matters, as share groups deliver whole batches."""
 DELAY_S: Final = 1.0
 
 _PROCESSES: Final = 2
@@ -46,7 +46,7 @@ _SAMPLES_MAX: Final = 100_000
 _PATIENCE_S: Final = 60
 _NATS_PULL: Final = 250
 _NATS_PENDING: Final = 2_000
-"""As many as the locks of a share group in one partition."""
+"""The limit of unacknowledged jobs in NATS, equal to a share group's locks in one partition."""
 
 _FORK: Final = multiprocessing.get_context("fork")
 
@@ -202,7 +202,10 @@ class _LibrdkafkaSender:
 
 
 class _NatsSender:
-    """Its loop has a thread, so that a send does not wait for the server, as with the others."""
+    """A NATS sender whose event loop has its own thread.
+
+    So a send does not wait for the server, as with the other systems.
+    """
 
     def __init__(self, options: argparse.Namespace) -> None:
         self._subject = f"{options.topic}.0"

@@ -24,7 +24,7 @@ _EAGER: Final = AT_ONCE | {
 
 
 def measure(bench: Bench, **options: str) -> None:
-    """Before a round, the victim of the last one is started again."""
+    """Measure each system's outage. Before a round, the last round's victim is started again."""
     for system in bench.turns([each for each in bench.systems(3, **options) if each.is_product]):
         with bench.attempt(system.name):
             system.start()

@@ -197,9 +197,9 @@ WORKS: Final[Mapping[str, Callable[[Bench], None]]] = {
         _applications, 3, {"action": "commit", "seconds": 2}, warm_clients=16, has_variants=False
     ),
 }
-"""By the name of the scenario."""
+"""The function that measures each work, by the name of its scenario."""
 SECURED_WORKS: Final[Mapping[str, Callable[[Bench], None]]] = {
     f"secured-{name}": partial(WORKS[name], security="SASL_SSL")
     for name in ("waiting", "lone", "many", "java", "tasks")
 }
-"""The same with TLS on every connection, SCRAM and access rules."""
+"""Some of :data:`WORKS`, with TLS on every connection, SCRAM and access rules."""

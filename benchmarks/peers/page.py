@@ -216,7 +216,7 @@ PARTS: Final = (
     KEYS,
     BULK,
 )
-"""In the order of the report."""
+"""The parts of the report, in their order."""
 
 _MARKS: Final = f"""\
 † Rounds are left out in which other processes took over {DISTURBED_SHARE * 100:.0f} % of the cores,

@@ -43,7 +43,7 @@ _WORKS_OF_FIGURE: Final = {
     **dict.fromkeys(_CURVE, tuple(map(work_at, RATES))),
     **dict.fromkeys(_COST, tuple(map(brokers.work_of, brokers.SIZES))),
 }
-"""These panels show one figure of several works. Every other panel shows one work."""
+"""The works of each panel that shows one figure of several. Every other panel shows one work."""
 
 
 def draw(rounds: Sequence[Round], directory: Path) -> dict[str, str]:

@@ -22,7 +22,7 @@ from benchmarks.systems.system import System, addresses_of, with_variants
 
 _SECONDS: Final = 1.5
 _KAFKA_JOINS_S: Final = 6
-"""Its members get their assignments with their second heartbeat."""
+"""The time for Kafka's members to join: they get their assignments with their second heartbeat."""
 _WARM_UP_PART: Final = 1.2
 
 

@@ -21,7 +21,8 @@ from benchmarks.peers import (
 from benchmarks.sharing import neighbours, overload
 
 ON_HOSTS: Final = {"degraded": degraded.measure, **distance.SCENARIOS}
-"""These need root and take hours together, so a full run includes them only on request."""
+"""The scenarios that need root and take hours together. A full run includes them only on
+request."""
 SCENARIOS: Final = {
     **ordinary.WORKS,
     **ordinary.SECURED_WORKS,

@@ -23,12 +23,12 @@ _SMALL_BATCHES: Final = {
 
 
 def one_broker(bench: Bench) -> None:
-    """Without replication."""
+    """Measure the throughput of one broker, without replication."""
     _compare(bench, bench.systems(1), (100, 1_000, 10_000))
 
 
 def three_brokers(bench: Bench, **options: str) -> None:
-    """With three replicas; Ottla also without syncing, as the others are."""
+    """Measure throughput with three replicas; Ottla also runs without syncing, as the others do."""
     _compare(bench, bench.systems(3, **options), (100, 1_000))
 
 

@@ -87,7 +87,7 @@ class KafkaProtocolSystem(System):
         _wait(self._admin.create_acls([rule]))
 
     def configure_group(self, group: str, configs: Mapping[str, str]) -> None:
-        """Set settings of one group."""
+        """Change the settings of one group."""
         changes = [
             admin.ConfigEntry(key, value, incremental_operation=admin.AlterConfigOpType.SET)
             for key, value in configs.items()

@@ -50,8 +50,8 @@ from ottla.storage.chunks.chunk import Chunk, LastBatch
 from ottla.storage.chunks.writer import ChunkWriter, identity_of
 
 SMALL_CHUNK_RATIO: Final = 1 / 8
-"""Of a full chunk. Smaller ones at the end are copied again with the new records, so that chunks do
-not multiply."""
+"""The fraction of a full chunk below which a chunk is small. Small chunks at the end are copied
+again with the new records, so that chunks do not multiply."""
 
 
 class Wanted(Struct, frozen=True, kw_only=True):

@@ -112,7 +112,7 @@ class Leaders:
         return is_known and found.rewritten_end <= offsets.start
 
     async def explain_unknown(self, topic: str) -> None:
-        """To a user without rights, a topic looks missing; raise the error that names the right."""
+        """Raise the error that names a missing right, without which a topic looks missing."""
         await self._admin.describe_topics([topic])
 
     async def _list(

@@ -136,7 +136,7 @@ class Repetition:
             self._last_success.set(newest.time_ms / 1000)
 
     def _recall(self) -> None:
-        """So that a restart neither raises nor clears an alert."""
+        """Note the latest stored backups, so that a restart neither raises nor clears an alert."""
         store = self._store
         with suppress(OttlaError):  # the first backup creates the location, or reports the problem
             for manifest in filter(None, (store.last_complete(), next(store.newest_first(), None))):

@@ -74,13 +74,14 @@ NOT_DATA: Final = frozenset({".lock", "lost+found"})
 """A directory that has nothing else counts as empty."""
 
 ATTEMPT_DIGITS: Final = 12
-"""In a bucket, a backup's directory has its number followed by so many random digits."""
+"""The number of random digits that follow a backup's number in its directory's name in a bucket."""
 
 REQUESTS_AT_ONCE: Final = 64
-"""More than a command makes, so that requests that hang leave threads for the others."""
+"""The most requests at once. It is more than a command makes, so that requests that hang leave
+threads for the others."""
 
 CHECK_DELAYS_S: Final = (0.2, 0.5, 1)
-"""Between the first requests of a command, which must report a wrong endpoint within seconds."""
+"""The delays between a command's first requests, which must report a wrong endpoint in seconds."""
 
 _MANIFEST: Final = re.compile(r"([0-9]+)\.(?:manifest|spare)")
 _NEWER_FORMAT: Final = re.compile(rb"version=[1-9][0-9]*\n")
@@ -143,7 +144,7 @@ def damage_of(read: Callable[[], object]) -> str:
 
 
 class BackupStore:
-    """See the module. Every method waits for the store."""
+    """The backups in one directory or bucket. Every method waits for the store."""
 
     def __init__(
         self,
@@ -175,7 +176,7 @@ class BackupStore:
 
     @contextmanager
     def interruptible(self) -> Iterator[None]:
-        """After a failure or Ctrl-C in the block, calls on other threads end within seconds."""
+        """End calls on other threads within seconds after a failure or Ctrl-C in the block."""
         with ExitStack() as unless_complete:
             unless_complete.callback(self.calls.interrupt)
             yield
@@ -350,7 +351,7 @@ class BackupStore:
 
     @contextmanager
     def directory_locked(self) -> Iterator[None]:
-        """In a directory, exclude other writers. A bucket has no such lock."""
+        """Exclude other writers if the store is a directory. A bucket has no such lock."""
         with ExitStack() as held:
             if isinstance(self.objects, DirectoryStore):
                 try:

@@ -18,7 +18,7 @@ from ottla.storage.directory.disk_probe import DiskProbe
 
 
 class DegradationParts:
-    """Of one broker."""
+    """The components of one broker that measure delays and demote degraded brokers."""
 
     def __init__(
         self,

@@ -108,9 +108,9 @@ class ShareStateParts(NamedTuple):
     """Both ends of the stored state of share groups."""
 
     store: ShareStateStore
-    """For the partitions that this broker leads."""
+    """The store of share state for the partitions that this broker leads."""
     servicer: ShareStateServicer
-    """For the leaders on other brokers."""
+    """The servicer that offers share state to the leaders on other brokers."""
     ask_unread: AskCoordinator
     unread_servicer: UnreadRecordsServicer
 

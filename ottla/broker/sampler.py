@@ -38,11 +38,11 @@ HISTORY_PARTITIONS_MAX: Final = 1_000
 """Lags per sample of the history, which is taken even if nobody looks at it."""
 
 MEASURING_LAGS_MAX_MS: Final = 1_500
-"""After this, a scrape begins no further page of lags. Prometheus gives it ten seconds."""
+"""The time after which a scrape begins no further page of lags. Prometheus allows ten seconds."""
 
 
 class BrokerSampler:
-    """Of one broker whose logs are open."""
+    """Samples the state of one broker whose logs are open."""
 
     def __init__(
         self, parts: BrokerParts, config: BrokerConfig, delivery: BrokerDeliveryService

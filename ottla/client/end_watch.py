@@ -69,7 +69,8 @@ CLAIM_S: Final = 20
 """A worker saves its cursor after a quarter of this time."""
 
 ATTEMPTS_MAX: Final = 5
-"""After this many, an end only gets its result: its error callback may kill every worker."""
+"""The number of attempts after which an end only gets its result, because its error callback may
+kill every worker."""
 
 _ENDS_AT_ONCE: Final = 100
 _LETTER_BYTES_AT_ONCE: Final = 8 * MIB
@@ -91,7 +92,7 @@ class _Found(NamedTuple):
     offset: int
     end: JobEnd
     address: ResultAddress | None = None
-    """Of a result that may still be unfinished."""
+    """The address of a result that may still be unfinished."""
 
 
 _Batch = tuple[list[_Found], int]
@@ -106,7 +107,7 @@ class _Source(NamedTuple):
 
 
 class EndWatch:
-    """See above.
+    """A worker's thread that handles the jobs which ended without a worker, and sweeps results.
 
     Args:
         store: the results.
@@ -139,7 +140,8 @@ class EndWatch:
         self._letters = LocalClient(partial(_Letters, settings, store.new_client))
         self._letter_ends: LetterEnds | None = None
         self._report_ends: dict[bytes, int] | None = None
-        """Like ``_letter_ends``, it is set while everything before those ends is handled."""
+        """The end offset of each key with reports. Like ``_letter_ends``, it is set while
+        everything before those ends is handled."""
         self._began_s = time.monotonic()
         self._due_s: dict[Callable[[], bool], float] = {}
         self._stopping = threading.Event()
@@ -351,7 +353,7 @@ class _Letters:
     async def wait(
         self, letters: LetterEnds, reports: Mapping[bytes, int], is_over: Callable[[], bool]
     ) -> None:
-        """See :func:`~ottla.client.end_wait.wait_for_ends`."""
+        """Wait for a new letter, a change of the keys in ``reports``, or until ``is_over()``."""
         session = session_of(await self._connected())
         await wait_for_ends(session, letters, self._results, reports, is_over)
 

@@ -65,7 +65,7 @@ EpochBefore = Callable[[int], int | None]
 
 
 class MetadataWithEpochs(ConsumerGroupMetadata):
-    """Also carries a consumer's leader epochs and topic ids; it stays a tuple of three."""
+    """Group metadata that also carries leader epochs and topic ids, yet stays a tuple of three."""
 
     epochs: Mapping[TopicPartition, EpochBefore] = MappingProxyType({})
     topic_ids: Mapping[TopicPartition, bytes] = MappingProxyType({})

@@ -67,7 +67,7 @@ class GrpcioChannel:
         credentials = self._credentials()
         self._current = _Underlying(make(credentials), credentials)
         self._replaced: list[_Underlying] = []
-        """They only finish their calls."""
+        """The channels that were replaced, and only finish their calls."""
         self._is_closed = False
         self._describe = self._starter(
             "unary_unary",
@@ -176,7 +176,10 @@ class GrpcioChannel:
 
 
 class UnprovenChannel(GrpcioChannel):
-    """For a call that needs no proof: brokers that ignore the cluster's id do not have it."""
+    """A channel for a call that needs no proof of the cluster's id.
+
+    Brokers that ignore the cluster's id do not have that call.
+    """
 
     async def connect(self) -> None:
         """Wait until the channel is connected."""

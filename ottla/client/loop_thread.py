@@ -115,7 +115,7 @@ class LoopThread:
 
 
 class _SocketLoopThread(LoopThread):
-    """Its thread is one more caller of the loop, and starts as soon as the process allows that."""
+    """A thread that is one more caller of its loop, and starts as soon as the process allows."""
 
     _loop: CallerLoop
 

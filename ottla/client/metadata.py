@@ -60,8 +60,8 @@ PATIENCE_MS: Final = 1_000
 """How long a broker may take to respond before another is asked too."""
 
 AVOID_MS: Final = 300_000
-"""For how long after a timeout other brokers are preferred. Much longer than a request's default
-timeout, so that a broker that stays slow costs few requests."""
+"""The time after a timeout for which other brokers are preferred. It is much longer than a
+request's default timeout, so that a broker that stays slow costs few requests."""
 
 STORAGE_ERROR_WAIT_MS: Final = 1_000
 """How long the leader's disk may have failed before the reader gets the error: time for another
@@ -106,7 +106,7 @@ class MetadataCache:
         self._bootstrap = parse_addresses(settings.bootstrap_servers)
         self._topics: set[str] = set()
         self._to_create: set[str] = set()
-        """See :meth:`create_if_missing`."""
+        """The topics that brokers are to create at first use; see :meth:`create_if_missing`."""
         self._turn = 0
         self._avoided_until_ms: dict[Address, float] = {}
         self._runs = False

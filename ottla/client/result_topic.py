@@ -50,7 +50,10 @@ _RETRY_DELAY_S: Final = 0.5
 
 
 class ResultTopic:
-    """See above. It belongs to the running event loop, and connects at its first use."""
+    """The asyncio client of a topic of task results.
+
+    It belongs to the running event loop, and connects at its first use.
+    """
 
     def __init__(
         self, name: str, settings: ConnectionSettings, timeout_ms: int, *, may_create: bool
@@ -112,7 +115,7 @@ class ResultTopic:
             await session.stop()
 
     async def _repeat(self, attempt: Callable[[], Awaitable[T]], timeout_ms: float) -> T:
-        """Only after errors with which nothing was written."""
+        """Repeat an attempt, but only after errors with which nothing was written."""
         cause: OttlaError | None = None
         with suppress(TimeoutError):
             async with slow_links.timeout((timeout_ms + LAST_WORD_MS) / 1000):

@@ -62,7 +62,7 @@ _CREATION_POLL_S: Final = 0.2
 """How often a wait checks whether the topic exists."""
 
 _REPEAT_INTERVAL_S: Final = 2
-"""Between the starts of two attempts of :func:`until_stored`."""
+"""The time between the starts of two attempts of :func:`until_stored`."""
 
 _UNFINISHED_MAX: Final = 10_000
 """Running tasks whose last write is remembered. Others take three round trips for their next."""
@@ -97,7 +97,7 @@ def until_stored(
 
 
 class ResultStore:
-    """See above. It is thread-safe, and takes the options of a producer.
+    """Stores task results as the keys of one topic. It is thread-safe, and takes producer options.
 
     A record without a lifetime is kept for ``lifetime_max_s``, but at least for seven days.
     """

@@ -64,7 +64,7 @@ def to_bytes(
 
 
 def key_bytes(key: object, settings: ProducerSettings) -> bytes | None:
-    """Like :func:`to_bytes`; ``plain_keys`` decides about a JSON string's quotes."""
+    """Serialize a key like :func:`to_bytes`; ``plain_keys`` decides on a JSON string's quotes."""
     serializer = settings.key_serializer
     if serializer is None and isinstance(key, str):
         return key.encode()

@@ -44,7 +44,7 @@ CLIENT_ID_BYTES_MAX: Final = 2**15 - 1
 """The longest string in a request header of Kafka's protocol."""
 
 _CLUSTER_ID: Final = re.compile(r"[!-~]{1,255}")
-"""It is sent as a header."""
+"""The form of a valid cluster id, which is sent as a header."""
 
 Serializer = Callable[[Any], bytes | None]
 """Converts an application's value to bytes. It is not called for ``None``, which is sent as null.

@@ -29,7 +29,7 @@ class Target(msgspec.Struct, frozen=True, kw_only=True):
     teams: int = 0
     """The number of quiet topics."""
     records: int = 0
-    """In :data:`HISTORY` and in :data:`ARCHIVED`."""
+    """The number of records in :data:`HISTORY` and in :data:`ARCHIVED`."""
     count: int = 1
     """The number of clients; for a writer, its records per second."""
     topic: str = ""

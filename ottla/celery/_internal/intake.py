@@ -75,12 +75,12 @@ class _Handed:
     source: _Source
     record_id: _RecordId
     delivery: Delivery | None
-    """``None`` while its lock is lost."""
+    """The record's delivery; ``None`` while its lock is lost."""
     is_in_doubt: bool = False
 
 
 class Intake:
-    """See above. It belongs to the running event loop."""
+    """Takes one channel's tasks from its queues. It belongs to the running event loop."""
 
     def __init__(
         self,

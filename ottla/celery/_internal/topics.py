@@ -50,7 +50,7 @@ _BINDINGS_CONFIGS: Final = {"cleanup.policy": "compact", "segment.bytes": str(10
 
 
 class Topics:
-    """See above. It belongs to the running event loop."""
+    """Finds and creates the topics of one layout. It belongs to the running event loop."""
 
     def __init__(self, admin: ShareGroupAdmin, settings: ProducerSettings, layout: Layout) -> None:
         self._admin = admin

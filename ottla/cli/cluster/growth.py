@@ -35,7 +35,8 @@ class Growth:
     defaults: Mapping[str, tuple[int, int]]
     """The broker settings to raise for all brokers: the lowest value now, and the new one."""
     internal_topics: Sequence[str]
-    """These set a lower ``min.insync.replicas`` because they were created with too few replicas."""
+    """The internal topics that were created with too few replicas, and therefore set a lower
+    ``min.insync.replicas``."""
     kept_topics: Sequence[str]
     """A user set a lower ``min.insync.replicas`` for these, which stays."""
 

@@ -37,7 +37,7 @@ _LOOK_EVERY_S: Final = 1.0
 _BROKER_TIMEOUT_S: Final = 3.0
 _PAUSE_MIN_MS: Final = 1_000
 _PAUSE_MAX_MS: Final = 30_000
-"""Before a worker that ended is started again: from the first to the last of many times."""
+"""The pause before a worker that ended is started again grows from the minimum to this maximum."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -345,7 +345,10 @@ class _Installer:
             restart(installation, self._machine)
 
     def _awaits_other_servers(self) -> bool:
-        """After a restore, or once certificates have expired, the first server lacks a majority."""
+        """Return whether this server lacks a majority until other servers are installed.
+
+        That happens to the first server after a restore, or once certificates have expired.
+        """
         if self._without_data or is_ready_soon(self._installation, self._machine):
             return False
         serving = 1 + [*self._problems_of_peers().values()].count(None)

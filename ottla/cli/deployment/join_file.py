@@ -62,7 +62,7 @@ class Server(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     name: str
     number: Annotated[int, Meta(ge=1, le=SERVERS_MAX)]
     brokers: Annotated[int, Meta(ge=1, le=BROKERS_PER_SERVER_MAX)] | None = None
-    """``None``: as many as fit."""
+    """The number of brokers on the server; ``None`` means as many as fit."""
 
     def __post_init__(self) -> None:
         check_host(self.name)
@@ -96,8 +96,8 @@ class Cluster(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omi
     authorities: str
     """The trusted CAs as PEM; two or more while the CA is being replaced."""
     fitting_brokers_max: Annotated[int, Meta(ge=1)] = BROKERS_PER_SERVER_MAX
-    """For a server without a number of its own. Plans of 0.6.0 have the default, which is not
-    written, so that servers of that version can still read them."""
+    """The most brokers on a server without a number of its own. Plans of 0.6.0 have the default,
+    which is not written, so that servers of that version can still read them."""
     backups: Backups | None = None
 
     def __post_init__(self) -> None:
@@ -135,13 +135,14 @@ class JoinFile(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     server_name: str
     written_ms: _Time
     password: Annotated[str, Meta(pattern=r"\A[A-Za-z0-9_-]{16,128}\Z")]
-    """Of the administrator. Servers do not store it."""
+    """The administrator's password. Servers do not store it."""
     credentials: dict[str, str]
     """Certificate and key as one PEM text, by the name in the certificate."""
     keeps_credentials: bool = False
     """Others may not trust the issuer yet, so a server keeps those that are still valid."""
     backup_secrets: BackupSecrets | UnsetType = UNSET
-    """Not written for a plan without backups, so that servers of 0.6.0 can read the file."""
+    """The secrets for backups. A plan without backups omits the field, so that servers of 0.6.0 can
+    read the file."""
 
     def __post_init__(self) -> None:
         if list(self.credentials) != credential_names(self.server, BROKERS_PER_SERVER_MAX):

@@ -45,13 +45,14 @@ GRPC_PORT: Final = 7092
 REPLICATION_PORT: Final = 7292
 HTTP_PORT: Final = 8092
 KAFKA_PORT: Final = 9092
-"""Of a server's first broker. Each further one has the next ports, as with ``ottla up``."""
+"""The Kafka port of a server's first broker. Each further broker has the next ports, as with
+``ottla up``."""
 
 BROKER_CORES_SHARE: Final = 0.75
 """The other cores are for the kernel, compaction, uploads and the console."""
 
 MEMORY_PER_BROKER_BYTES: Final = 1024 * MIB
-"""Twice what a broker needs, so that the kernel can cache logs."""
+"""The memory per broker: twice what a broker needs, so that the kernel can cache logs."""
 
 _EVERY_ADDRESS: Final = "0.0.0.0"  # noqa: S104 -- clients and other servers connect
 _ORIGIN: Final = "the server's installation"

@@ -23,14 +23,14 @@ from ottla.runtime.memory import memory_limit_bytes
 from ottla.security.identity import BROKER_NAME_PREFIX
 
 PROGRAM_TIMEOUT_S: Final = 180.0
-"""Twice as long as the unit may take to stop."""
+"""The timeout of a program, which is twice as long as the unit may take to stop."""
 
 DATA_MODE: Final = 0o750
 
 SYNCS_MEASURED: Final = 9
 _BLOCK: Final = bytes(4096)
 _FOR_ROOT: Final = "/usr/sbin:/sbin"
-"""These have ``useradd``, and are not in the search path after Debian's ``su``."""
+"""The directories that hold ``useradd``. They are not in the search path after Debian's ``su``."""
 _HIDDEN_FROM_THE_UNIT: Final = ("/home/", "/root/")
 
 

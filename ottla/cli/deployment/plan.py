@@ -51,7 +51,8 @@ SWITCHING: Final = 2
 SETTLED: Final = 3
 
 FITTING_BROKERS_MAX: Final = 4
-"""Per server of a new plan, unless the user asks for more; docs/sizing.md has the reasons."""
+"""The most brokers per server in a new plan, unless the user asks for more. The reasons are in
+docs/sizing.md."""
 
 _REVISION_SPREAD: Final = 100
 
@@ -66,7 +67,7 @@ class Plan(Struct, frozen=True, kw_only=True):
     ancestry: Ancestry = Ancestry()
     ca_round: Round = SETTLED
     brokers: int | None = None
-    """For servers that are added."""
+    """The number of brokers on servers that are added later."""
     backup_variables: dict[str, str] | None = None
     """The keys of the backups' bucket; ``None`` without backups, and in a recovered plan."""
 

@@ -152,7 +152,10 @@ def _changed(plan: Plan, wanted: Wanted, now_ms: int) -> Plan:
 
 
 def _with_backups(plan: Plan, wanted: Wanted) -> Plan:
-    """Only ``--backups`` reads keys, so those of an unrelated shell never replace the plan's."""
+    """Return the plan with the wanted backup settings.
+
+    Only ``--backups`` reads keys, so those of an unrelated shell never replace the plan's.
+    """
     backups = changed_backups(plan.cluster.backups, wanted.backups)
     if wanted.restored_id not in {None, plan.cluster.cluster_id}:
         check_location_after_restore(plan.cluster.backups, backups)
@@ -163,7 +166,11 @@ def _with_backups(plan: Plan, wanted: Wanted) -> Plan:
 
 
 def _check_round_is_complete(plan: Plan, directory: Path, now_ms: int, patience_s: float) -> None:
-    """After round 1 every broker accepts the new CA's clients, and after round 2 it is its own."""
+    """Check that the current round of replacing the CA is installed on every server.
+
+    After round 1 every broker accepts the new CA's clients, and after round 2 it presents a
+    certificate of the new CA.
+    """
     trusted = plan.cluster.authorities if plan.ca_round == TRUSTING else plan.authority_certificate
     deadline_s = time.monotonic() + patience_s
     with tempfile.TemporaryDirectory() as temporary:

@@ -29,10 +29,10 @@ class _Scope(NamedTuple):
     """What a command covers of one source."""
 
     address: str
-    """As the copies store it; empty if there are none."""
+    """The source's address as the copies store it; empty if there are no copies."""
     copies: Sequence[Copy]
     others: Sequence[str] | None
-    """See :func:`~ottla.mirror.survey.survey`."""
+    """The topics to judge that are not copies; ``None`` stands for all topics of the source."""
 
 
 async def _scopes(target: Target, names: Sequence[str], address: str | None) -> list[_Scope]:

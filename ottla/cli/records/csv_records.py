@@ -124,17 +124,17 @@ class CsvRecords(LineRecords):
 
     @property
     def are_values(self) -> bool:
-        """See :class:`LineRecords`."""
+        """Always false, because rows are never sent unchanged as values."""
         return False
 
     @property
     def lines_done(self) -> int:
-        """See :class:`LineRecords`."""
+        """The number of lines whose records have been returned."""
         return self.lines_read - len(self._pending)
 
     @property
     def description(self) -> str:
-        """See :class:`LineRecords`."""
+        """The detected format, for the user to check; empty if nothing was detected."""
         layout = self._layout
         if layout is None:
             return ""
@@ -179,7 +179,7 @@ class CsvRecords(LineRecords):
         return ". ".join(sentences)
 
     def records(self, lines: Sequence[bytes]) -> list[InputRecord]:
-        """See :class:`LineRecords`."""
+        """Return the records that these lines complete; raises :exc:`BadLineError`."""
         for line in lines:
             self.lines_read += 1
             text = self._decoder.decode(line, self.lines_read)
@@ -189,7 +189,7 @@ class CsvRecords(LineRecords):
         return self._take(is_end=False)
 
     def end(self) -> list[InputRecord]:
-        """See :class:`LineRecords`."""
+        """Return the records that were held back until the end; raises :exc:`BadLineError`."""
         return self._take(is_end=True)
 
     def _sample_lines(self) -> int:

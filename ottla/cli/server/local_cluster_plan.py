@@ -45,7 +45,8 @@ UP_DEFAULTS: Final[tuple[Found, ...]] = (
     Found("group.initial.rebalance.delay.ms", "0", _DEFAULTS),
     Found("group.consumer.assignment.interval.ms", "0", _DEFAULTS),
 )
-"""Of one broker and of several: who tries something out should not wait for other members."""
+"""The defaults for one broker and for several. Someone who tries things out should not have to wait
+for other members of a group."""
 
 _OF_ONE_BROKER: Final[Mapping[str, str]] = {
     "node.id": "the brokers are numbered from 0",
@@ -67,7 +68,7 @@ class PlannedBroker:
     grpc: Address
     http: Address
     kafka: Mapping[str, Address]
-    """By the name of the listener, the first one first."""
+    """The address of each Kafka listener by its name, in the order of the listeners."""
     log_dir: Path
     settings: Mapping[str, str]
     """Everything above, and what the brokers have in common, by key."""

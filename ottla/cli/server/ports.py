@@ -22,7 +22,7 @@ ALTERNATIVES_MAX: Final = 100
 """Ports above the wanted one that are tried; with more taken, the system's choice will do."""
 
 RESERVATION_TIMEOUT_S: Final = 0.1
-"""For a connection within this machine, which only a firewall holds up."""
+"""The timeout of a connection within this machine, which only a firewall holds up."""
 
 
 class Endpoint(NamedTuple):
@@ -31,7 +31,7 @@ class Endpoint(NamedTuple):
     what: str
     """``gRPC``, ``gRPC replication``, ``Kafka``, ``HTTP`` or ``schema registry``."""
     address: Address
-    """Of the first broker; port 0 is any."""
+    """The address of the first broker; port 0 stands for any port."""
     brokers: int = 1
     """How many brokers there are, each with the port after that of the one before."""
     by_flags: bool = True

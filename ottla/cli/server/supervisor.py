@@ -47,7 +47,8 @@ FAILURES_MAX: Final = 3
 """A child keeps failing if this many of its runs in a row were shorter than :data:`STEADY_S`."""
 
 STOP_GRACE_S: Final = 30.0
-"""Longer than a broker takes to end what is under way and to write everything down."""
+"""The time that a child gets to stop. It is longer than a broker takes to end what is under way and
+to write everything down."""
 
 LINE_BYTES_MAX: Final = 64 << 10
 """A longer line is shown in pieces."""
@@ -67,7 +68,7 @@ class Child:
     name: str
     command: Sequence[str]
     forked: ForkedChild | None = None
-    """Its first process, if that runs already."""
+    """The child's first process, if that is already running."""
 
 
 @dataclass(slots=True)
@@ -105,13 +106,13 @@ class Supervisor:
         self._steady_s = steady_s
         self._stop_grace_s = stop_grace_s
         self._runs: dict[str, _Run] = {}
-        """Those that run now."""
+        """The current run of each child that is running."""
         self._latest: dict[str, _Run] = {}
-        """Also those that have ended."""
+        """The latest run of each child, even if it has ended."""
         self._stopping = asyncio.Event()
         self._failed = False
         self._failures = dict.fromkeys(self._children, 0)
-        """For each child, the runs in a row that were not steady."""
+        """The number of each child's consecutive runs that were not steady."""
         self._gives_up = False
 
     @property

@@ -52,7 +52,7 @@ if TYPE_CHECKING:
 _log = logging.getLogger("ottla.client.results")
 
 _JOBS_AT_ONCE: Final = 200
-"""Their keys fit into one request."""
+"""The most jobs that are ended at once, so that their keys fit into one request."""
 
 _BYTES_AT_ONCE: Final = 4 * MIB
 

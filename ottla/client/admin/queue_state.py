@@ -59,10 +59,10 @@ from ottla.runtime.bounded_map import for_each
 QUEUES_AT_ONCE: Final = 16
 
 QUEUE_TIMEOUT_S: Final = 8.0
-"""In a list, a queue whose coordinator takes longer is unavailable."""
+"""The time that a list waits for a queue's coordinator before it shows the queue as unavailable."""
 
 SCHEDULED_TIMEOUT_S: Final = 2.0
-"""After this, a description leaves out the number of scheduled records."""
+"""The time after which a description leaves out the number of scheduled records."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,7 +119,10 @@ class QueueDescription:
 
     @property
     def dead_letter_topic(self) -> str:
-        """Empty if failed records are dropped, or if the user may not describe the settings."""
+        """The name of the topic that receives the queue's dead letters.
+
+        It is empty if failed records are dropped, or if the user may not describe the settings.
+        """
         return self.configs.get(DEAD_LETTER_TOPIC, "")
 
     @property
@@ -145,7 +148,7 @@ class QueueDescription:
 
 class _Found(NamedTuple):
     group: GroupDescription | None
-    """``None`` until a member has joined."""
+    """The queue's group; ``None`` until a member has joined."""
     configs: Mapping[str, str]
     is_queue: bool
 
@@ -168,7 +171,10 @@ async def list_queues(
 
 
 async def describe_queue(admin: ShareGroupAdmin, name: str) -> QueueDescription:
-    """See :meth:`ottla.client.Admin.describe_queue`."""
+    """Return the members, settings and counts of a queue.
+
+    See :meth:`ottla.client.Admin.describe_queue`.
+    """
     found = await _find(admin, name)
     members, configs = found.group.members if found.group else (), found.configs
     topics = await _topics(admin, name, found)
@@ -272,7 +278,10 @@ async def own_topics(admin: ShareGroupAdmin, name: str) -> list[str]:
 
 
 async def delete_queue(admin: ShareGroupAdmin, name: str, *, keep_topic: bool) -> None:
-    """See :meth:`ottla.client.Admin.delete_queue`. The settings go last: they identify a queue."""
+    """Delete a queue, for :meth:`ottla.client.Admin.delete_queue`.
+
+    The settings go last, because they identify a queue.
+    """
     group = ConfigResource.group(name)
     found, topics = await _find(admin, name), await own_topics(admin, name)
     unset = [

@@ -30,7 +30,7 @@ it within moments; one that has just taken over gives producers a few more secon
 TRANSACTIONS_AT_ONCE: Final = 16
 
 TRANSACTION_TIMEOUT_S: Final = 5.0
-"""In a list, a transaction whose coordinator takes longer is unavailable."""
+"""The time that a list waits for a transaction's coordinator before it shows it as unavailable."""
 
 
 @dataclass(frozen=True, slots=True)

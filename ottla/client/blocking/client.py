@@ -14,7 +14,8 @@ from ottla.client.loop_thread import LoopThread
 Result = TypeVar("Result")
 
 CONNECTS_MAX: Final = 5
-"""For one call. It keeps its client connected, so only a fork that began earlier costs another."""
+"""The most times that one call connects. A call keeps its client connected, so only a fork that
+began earlier costs another connection."""
 
 
 def connection_attempts() -> Iterator[int]:

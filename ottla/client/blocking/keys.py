@@ -32,7 +32,7 @@ T = TypeVar("T")
 
 
 class _InCaller(AsyncKeys):
-    """Its coroutines block, and never suspend."""
+    """A client for keys whose coroutines block, and never suspend."""
 
     def __init__(self, topic: str, servers: str | Iterable[str], options: KeysOptions) -> None:
         super().__init__(topic, servers, **options)

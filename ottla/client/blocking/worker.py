@@ -121,7 +121,7 @@ class Worker(BlockingClient):
             super().stop()
 
     async def _run_in_background(self) -> asyncio.Task[None]:
-        """Its error is raised by the asyncio worker's ``stop``."""
+        """Run the asyncio worker as a task, whose error is raised by that worker's ``stop``."""
         return may_go_unretrieved(asyncio.create_task(self._worker.run(handle_signals=False)))
 
     async def _open(self) -> None:

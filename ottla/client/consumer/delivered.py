@@ -23,7 +23,7 @@ from ottla.client.consumer.record import ConsumerRecord
 from ottla.model.ids import TopicPartition
 
 LOOK_INTERVAL_S: Final = 0.02
-"""Between two looks at what another thread is doing, while a partition is to be given up."""
+"""The time between two looks at what another thread does, while a partition is to be given up."""
 
 
 class DeliveredRecords:
@@ -140,7 +140,7 @@ class DeliveredRecords:
 
 
 class DeliveredToThread(DeliveredRecords):
-    """The same for an application in another thread, which is given records in pieces.
+    """Tracks the records of an application in another thread, which is given them in pieces.
 
     The lock is held for moments only, by either thread. A signal can interrupt the application's
     thread at any line, so a record is in hand before it stops waiting.
@@ -204,7 +204,10 @@ class DeliveredToThread(DeliveredRecords):
             self._in_hand = {}
 
     def thread_stopping(self, *, is_strict: bool) -> None:
-        """See :meth:`DeliveredRecords.stopping`."""
+        """Note, in the application's thread, that the application stops reading.
+
+        It is done with its records, unless something shows otherwise.
+        """
         super().stopping(is_strict=is_strict)
 
     def _take(
@@ -243,46 +246,46 @@ class DeliveredToThread(DeliveredRecords):
         """Nothing: they are not in the application's hands yet."""
 
     def pause(self, partitions: Iterable[TopicPartition]) -> None:
-        """See :meth:`DeliveredRecords.pause`."""
+        """Hand out none of the waiting records of these partitions."""
         with self._lock:
             self._paused.update(partitions)
 
     def resume(self, partitions: Iterable[TopicPartition]) -> None:
-        """See :meth:`DeliveredRecords.resume`."""
+        """Hand out the records of these partitions again."""
         with self._lock:
             self._paused.difference_update(partitions)
 
     def drop(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
-        """See :meth:`DeliveredRecords.drop`."""
+        """Forget the waiting records of these partitions; return the first offset of each."""
         with self._lock:
             dropped = ((each, self._waiting.pop(each, None)) for each in partitions)
             return {partition: records[0].offset for partition, records in dropped if records}
 
     def gone(self, partitions: Iterable[TopicPartition]) -> None:
-        """See :meth:`DeliveredRecords.gone`."""
+        """Forget these partitions, which are no longer read."""
         with self._lock:
             for partition in partitions:
                 self._waiting.pop(partition, None)
                 self._paused.discard(partition)
 
     def lost(self) -> None:
-        """See :meth:`DeliveredRecords.lost`."""
+        """Note that others may by now be processing what the application has in hand."""
         with self._lock:
             self._has_lost = bool(self._in_hand)
 
     @property
     def busy_since_s(self) -> float | None:
-        """See :attr:`DeliveredRecords.busy_since_s`."""
+        """The time when the application got the records in its hand; ``None`` if it has none."""
         with self._lock:
             return self._handed_at_s if self._in_hand else None
 
     def unsettled(self) -> dict[TopicPartition, int]:
-        """See :meth:`DeliveredRecords.unsettled`."""
+        """Return the offset of each partition's first record that may not be processed yet."""
         with self._lock:
             return {**self._first_waiting(), **self._in_hand}
 
     def waiting(self) -> dict[TopicPartition, int]:
-        """See :meth:`DeliveredRecords.waiting`."""
+        """Return the offset of each partition's first record that waits to be handed out."""
         with self._lock:
             return self._first_waiting()
 

@@ -58,13 +58,14 @@ from ottla.v1 import groups_pb2
 _log = logging.getLogger(__name__)
 
 LEAVE_TIMEOUT_MS: Final = 3_000
-"""For the coordinator to take note, unless a request may take less; without it the group waits for
-the session to end."""
+"""The time for the coordinator to note that a member leaves, unless the request timeout is shorter.
+If the coordinator does not note it, the group waits for the session to end."""
 
 HEARTBEAT_TIMEOUT_MS: Final = 10_000
-"""Beyond the time that a coordinator may hold a heartbeat; a third of ``request_timeout_ms`` if
-that is less, so that one lost answer keeps no member from joining. Twice this and the look-up of
-another coordinator fit into the shortest session that brokers grant by default (45 s)."""
+"""The timeout of a heartbeat, beyond the time that a coordinator may hold it. A third of
+``request_timeout_ms`` applies if that is less, so that one lost answer keeps no member from
+joining. Twice this and the look-up of another coordinator fit into the shortest session that
+brokers grant by default (45 s)."""
 
 INSTANCE_RELEASE_MAX_MS: Final = 120_000
 """How long to wait for a static member of the same name to go: one that died does when its session
@@ -242,11 +243,14 @@ class GroupSession:
         self._speak.set()
 
     async def commit(self, offsets: Mapping[TopicPartition, OffsetAndMetadata] | None) -> None:
-        """See :meth:`GroupCommits.by_hand`."""
+        """Commit the given offsets, or the application's position in every partition (``None``)."""
         await self._commits.by_hand(offsets)
 
     def metadata(self) -> MetadataWithEpochs:
-        """See :meth:`GroupCommits.metadata`."""
+        """Return the metadata of the member that has processed the records in hand.
+
+        See :meth:`GroupCommits.metadata`.
+        """
         return self._commits.metadata()
 
     async def _commit_regularly(self) -> None:

@@ -29,7 +29,7 @@ class ConsumerRecord(NamedTuple, Generic[Key, Value]):
     """``bytes`` or ``None``, or as ``value_type`` or ``value_deserializer`` specifies."""
 
     headers: tuple[tuple[str, bytes | None], ...]
-    """In the producer's order; names may repeat."""
+    """The record's headers in the producer's order; names may repeat."""
 
     @property
     def topic_partition(self) -> TopicPartition:

@@ -42,7 +42,7 @@ SLOW_PROBE_MS: Final = 500
 
 
 class FetchStream:
-    """See above. Run :meth:`run` as a task.
+    """One stream that fetches records from one broker. Run :meth:`run` as a task.
 
     Args:
         connection: to the broker.

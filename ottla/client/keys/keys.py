@@ -261,8 +261,9 @@ class Keys(Generic[Key, Value]):
         timeout: float | None = None,  # noqa: ASYNC109 -- the broker waits
         incarnation: str | None = None,
     ) -> dict[Any, KeyRecord[Key, Value] | None]:
-        """Like :meth:`wait`, for the first change among keys; a mapping has the ``after`` of each.
+        """Wait for the first change among several keys, as :meth:`wait` does for one.
 
+        A mapping gives the ``after`` of each key.
         Returns the keys that have changed, as far as they fit one response.
         """
         if not isinstance(keys, Mapping):
@@ -348,13 +349,13 @@ class Keys(Generic[Key, Value]):
         headers: GivenHeaders = (),
         incarnation: str | None = None,
     ) -> Appended:
-        """Like :meth:`append`, for one value."""
+        """Append one value, as :meth:`append` does for several."""
         return await self._append([(key, value, headers)], [(key, if_offset)], incarnation)
 
     async def delete(
         self, key: object, *, if_offset: int | AnyOffset = ANY, incarnation: str | None = None
     ) -> Appended:
-        """Like :meth:`append`, for a tombstone. The key is then ``ABSENT``, and has no offset."""
+        """Append a tombstone, as in :meth:`append`. The key is then ``ABSENT``, with no offset."""
         return await self._append([(key, None, ())], [(key, if_offset)], incarnation)
 
     async def append_many(
@@ -364,7 +365,7 @@ class Keys(Generic[Key, Value]):
         if_offsets: Conditions = (),
         incarnation: str | None = None,
     ) -> Appended:
-        """Like :meth:`append`, for several keys of one partition.
+        """Append records for several keys of one partition, as :meth:`append` does for one key.
 
         Args:
             records: tuples of a key, a value, and optionally headers.

@@ -19,7 +19,7 @@ class AnyOffset(Enum):
 
 
 ANY: Final = AnyOffset.ANY
-"""As ``if_offset``: write without a condition."""
+"""The value of ``if_offset`` that writes without a condition."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,11 +27,14 @@ Finished = tuple[Delivery, Outcome, float]
 current_slots: Final[contextvars.ContextVar[Slots | None]] = contextvars.ContextVar(
     "ottla_current_slots", default=None
 )
-"""Set while a job runs."""
+"""The slots that run the current job; ``None`` outside a job."""
 
 
 class Slots(ABC):
-    """See above. ``report`` is called on the event loop when :attr:`finished` has entries."""
+    """Runs jobs in a fixed number of slots.
+
+    ``report`` is called on the event loop when :attr:`finished` has entries.
+    """
 
     def __init__(self, count: int, handler: Handler, report: Callable[[], None]) -> None:
         self.waiting: deque[Delivery] = deque()

@@ -72,7 +72,7 @@ class Authorizer:
         super_users: Collection[str],
         allow_without_rule: bool,
     ) -> None:
-        """See :class:`~ottla.security.access.AccessRules`."""
+        """``super_users`` are principals; ``allow_without_rule`` opens resources without rules."""
         self._metadata = metadata
         self._super_users = super_users
         self._allow_without_rule = allow_without_rule

@@ -54,7 +54,10 @@ Answer = TypeVar("Answer")
 
 
 class BrokerAccessService:
-    """See :class:`~ottla.cluster.api.access.AccessService`."""
+    """A broker's service for ACLs and passwords.
+
+    See :class:`~ottla.cluster.api.access.AccessService`.
+    """
 
     def __init__(
         self, controller: ControllerClient, metadata: MetadataCache, authorizer: Authorizer | None

@@ -23,7 +23,10 @@ PRECISION_MS: Final = 1_000
 
 
 class ClusterClock:
-    """See :class:`~ottla.runtime.clock.BrokerClock`. Any thread may read :meth:`wall_ms`."""
+    """A broker's clock, which follows the confirmed time. Any thread may read :meth:`wall_ms`.
+
+    See :class:`~ottla.runtime.clock.BrokerClock`.
+    """
 
     def __init__(self, machine: Clock, agreed: AgreedTime) -> None:
         self.machine: Final = machine
@@ -85,7 +88,7 @@ class ClusterClock:
 
     @property
     def postponed_ms(self) -> int:
-        """For how much longer deletions go by the time before a jump."""
+        """Return how much longer deletions go by the time from before a jump of the clock."""
         return self._agreed.postponed_ms(self.now_ms())
 
     @property

@@ -51,9 +51,9 @@ class ViewExchange:
         self._older_controller: dict[BrokerId, int] = {}
         """The last controller of 0.5.0 or earlier, and its wall clock less our monotonic clock."""
         self.heard: Final = asyncio.Event()
-        """Set once enough peers have been heard for both the time and the settings."""
+        """An event that is set once enough peers have been heard for both time and settings."""
         self.confirmed: Final = asyncio.Event()
-        """Set once their clocks also leave no doubt about the time."""
+        """An event that is set once the peers' clocks also leave no doubt about the time."""
 
     def confirmation(self) -> Confirmation:
         """Describe what peers have confirmed."""

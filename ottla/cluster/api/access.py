@@ -32,7 +32,7 @@ class Caller(NamedTuple):
 NOBODY: Final = Caller(ANONYMOUS, "")
 
 CALLER: ContextVar[Caller] = ContextVar("caller", default=NOBODY)
-"""Of the request that is being handled."""
+"""The caller of the request that is being handled."""
 
 CLIENT_ID: ContextVar[str] = ContextVar("client_id", default="")
 """What a gRPC client calls itself; requests of Kafka's protocol carry it themselves."""
@@ -55,7 +55,7 @@ class AccessService(Protocol):
         """Raise if the record is a dead letter for a topic that the caller may not write to."""
 
     async def check_batches(self, topic: str, batches: Sequence[RecordBatch]) -> None:
-        """Like :meth:`check_record`, for all records of some batches."""
+        """Check all records of these batches, as :meth:`check_record` does for one."""
 
     def whole_image(self, operation: Operation) -> ClusterImage:
         """Return the cluster with all topics, to a caller who may do this with the cluster."""

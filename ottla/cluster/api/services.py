@@ -123,7 +123,7 @@ class PartitionAppended(Struct, frozen=True, gc=False):
     log_append_time_ms: int
     log_start_offset: Offset
     is_repeat: bool = False
-    """Only for a publisher's batch: the partition already had one with its number."""
+    """Whether the partition already had a batch with this number; only for a publisher's batch."""
 
 
 class PendingProduce(Protocol):
@@ -197,7 +197,7 @@ class PartitionToFetch(Struct, frozen=True):
     without_aborted: bool = False
     """Leave out the records of aborted transactions, instead of listing these."""
     last_fetched_epoch: LeaderEpoch | None = None
-    """Of the last record before ``offset`` that the reader has, to be compared with the log."""
+    """The epoch of the reader's last record before ``offset``, to be compared with the log."""
     topic_id: TopicId | None = None
     """The topic must be this one, and not another that has its name by now."""
     refusal: OttlaError | None = None
@@ -221,13 +221,14 @@ class PartitionFetched(Struct, frozen=True):
     diverging: EpochEnd | None = None
     """Where the reader's records part from the log, if they do; then nothing was read."""
     aborted: Sequence[AbortedTransaction] = ()
-    """For readers of committed records: those in :attr:`records`, by their first offsets."""
+    """The aborted transactions in :attr:`records`, by their first offsets. Only readers of
+    committed records get them."""
     has_empty_batches: bool = False
     """False if all batches that were read have records."""
     is_downloading: bool = False
     """The next records are on their way from the archive; their arrival wakes the reader."""
     encodings: Encodings | None = None
-    """Set if other readers may get this very result."""
+    """The encodings of this result, if other readers may get the very same result."""
 
 
 class FetchFailed(Struct, frozen=True):
@@ -317,7 +318,7 @@ class FetchSession(Protocol):
     async def fetch(
         self, limits: FetchLimits, order: RequestOrder | None = None
     ) -> list[PartitionFetched | FetchFailed]:
-        """Like :meth:`FetchService.fetch`, but leaves out partitions with nothing new.
+        """Fetch as :meth:`FetchService.fetch` does, but leave out partitions with nothing new.
 
         Those have no records and no error, and the offsets that the last result for them had.
         Partitions that gave records are read last the next time, so that none starves.
@@ -372,7 +373,7 @@ class FirstFrom(Struct, frozen=True):
 
     offset: Offset
     count_until: Offset | None = None
-    """Also count the records below this offset. The first record is then one that counts."""
+    """The offset below which records are also counted. The first record is then one that counts."""
     with_aborted: bool = False
     counts_exactly: bool = False
     """Never estimate the count from a sample."""
@@ -402,7 +403,8 @@ class OffsetFound(Struct, frozen=True):
     uncompacted_bytes: int | None = None
     """The size that :class:`FirstFrom` requested, unless the log is or was compacted."""
     rewritten_end: int | None = None
-    """With that request: under this leader, compaction has changed nothing from this offset on."""
+    """The offset from which compaction has changed nothing under this leader. It is reported if
+    :class:`FirstFrom` requested the size."""
 
 
 class EpochToFind(Struct, frozen=True):
@@ -489,7 +491,7 @@ class TopicDescription(Struct, frozen=True):
     internal: bool
     partitions: Sequence[PartitionDescription]
     max_message_bytes: int = 0
-    """As this broker resolves it; 0 for an internal topic."""
+    """The topic's ``max.message.bytes`` as this broker resolves it; 0 for an internal topic."""
 
 
 class TopicsService(Protocol):
@@ -528,7 +530,7 @@ class MetadataChange(Struct, frozen=True):
 
     image: ClusterImage
     topics: Sequence[tuple[str, Result[TopicDescription]]]
-    """Those that changed. Figures of the moment, such as high watermarks, are not known here."""
+    """The topics that changed. Momentary figures, such as high watermarks, are not known here."""
     deleted_topics: Sequence[str]
 
 
@@ -633,11 +635,11 @@ class ClientRate(Protocol):
         """Take note of what got through, or will at once."""
 
     def wait_ms(self) -> int:
-        """For how long nothing more should get through; 0: it may."""
+        """Return how long nothing more should get through; 0 if more may pass now."""
 
 
 class ClientByteRate(Protocol):
-    """The same of records, which count for quotas of the client and of their topics."""
+    """How many bytes of records a client may get through, under its quotas and their topics'."""
 
     @property
     def portion_bytes(self) -> int:
@@ -647,13 +649,13 @@ class ClientByteRate(Protocol):
         """Take note of bytes, each with its topic."""
 
     async def wait_turn(self, sizes: Iterable[tuple[str, int]]) -> None:
-        """Instead of :meth:`spend`, wait until these bytes and all earlier ones are paid for.
+        """Wait until these bytes and all earlier ones are paid for; this replaces :meth:`spend`.
 
         Raises :exc:`ThrottlingQuotaExceededError` if the earlier ones take more than all windows.
         """
 
     def wait_ms(self) -> int:
-        """See :meth:`ClientRate.wait_ms`."""
+        """Return how long nothing more should get through; 0 if more may pass now."""
 
 
 class QuotasService(Protocol):
@@ -674,21 +676,21 @@ class QuotasService(Protocol):
     def producer_rate(
         self, user: str, client_id: str, topics: Iterable[str]
     ) -> ClientByteRate | None:
-        """For records that the client sends to these topics."""
+        """Return the rate for the records that the client sends to these topics."""
 
     def consumer_rate(
         self, user: str, client_id: str, topics: Iterable[str]
     ) -> ClientByteRate | None:
-        """For records of these topics that it is sent."""
+        """Return the rate for the records of these topics that the client is sent."""
 
     def time_rate(self, user: str, client_id: str) -> ClientRate | None:
-        """For microseconds in which its requests keep the broker busy."""
+        """Return the rate for the microseconds in which the client keeps the broker busy."""
 
     def mutation_rate(self, user: str, client_id: str) -> ClientRate | None:
-        """For partitions that it creates and deletes."""
+        """Return the rate for the partitions that the client creates and deletes."""
 
     def connection_rate(self, host: str) -> ClientRate | None:
-        """For connections that an address opens."""
+        """Return the rate for the connections that an address opens."""
 
     def connections_max(self, user: str) -> int | None:
         """Return how many connections a user may have at a time."""

@@ -56,7 +56,7 @@ from ottla.storage.compaction.rules import SegmentToCompact
 from ottla.storage.segment.damage import DamagedLogError
 
 ROUND_INTERVAL_MS: Final = 500
-"""Between rounds that had nothing to do."""
+"""The pause between rounds that had nothing to do."""
 
 RETRY_MAX_MS: Final = 10_000
 """The delay after a failure doubles up to this."""
@@ -95,7 +95,7 @@ class Backlog(NamedTuple):
     since_ms: int | None = None
     """The wall time at which the oldest was closed."""
     error: str = ""
-    """Of the last attempt."""
+    """The error of the last attempt."""
 
 
 class _Led(Struct, eq=False):
@@ -122,7 +122,7 @@ class _Led(Struct, eq=False):
 
 
 class Archiver:
-    """Used on one event loop."""
+    """Keeps the archives of this broker's leaders up to date. It is used on one event loop."""
 
     def __init__(
         self,

@@ -49,7 +49,7 @@ DOWNLOADS_AT_ONCE: Final = 4
 """Each holds one chunk in memory."""
 
 IN_MEMORY_BYTES_MAX: Final = 48 * MIB
-"""For one sequential reader's chunk, and those that are read ahead."""
+"""The memory for one sequential reader's chunk, and for the chunks that are read ahead."""
 
 CACHE_THREADS: Final = 2
 
@@ -123,7 +123,7 @@ class Cached:
         self.copy: ChunkCopy | None = None
         self.is_in_memory = False
         self.claim: Claim | None = None
-        """Its space on the disk, until it is written."""
+        """The claim to the chunk's space on the disk, until the chunk is written."""
         self.failure = ""
         self.changed_at_ms = self.used_at_ms = 0
         self.is_finished = False
@@ -144,7 +144,7 @@ class Cached:
 
 
 class ChunkCache:
-    """For all readers of a broker. Used on the event loop."""
+    """The cache of chunks that all readers of a broker share. It is used on the event loop."""
 
     def __init__(
         self,
@@ -162,7 +162,7 @@ class ChunkCache:
         self.objects: Final = objects
         self.failures: Final = ReadFailures()
         self.size_bytes = 0
-        """Of the chunks that are here or on their way."""
+        """The size of the chunks that are here or on their way."""
         self._directory = directory
         self._path = directory.path / CACHE_DIRECTORY
         self._file_system = file_system
@@ -177,7 +177,7 @@ class ChunkCache:
         self._wanted: OrderedDict[Cached, None] = OrderedDict()
         self._ahead: OrderedDict[Cached, None] = OrderedDict()
         self._held: OrderedDict[Cached, None] = OrderedDict()
-        """Those that are here or on their way, least recently used first."""
+        """The chunks that are here or on their way, least recently used first."""
         self._failed: dict[Cached, None] = {}
         self._obsolete: list[ChunkCopy] = []
         self._serials = count()

@@ -51,7 +51,7 @@ ROUNDS_PER_DELAY: Final = 5
 """Claims are renewed in each round, so those of a copy are seen well within the delay."""
 
 DELAYS_PER_SWEEP: Final = 288
-"""Between the sweeps of a partition without failures: a day, by default."""
+"""The number of delays between the sweeps of a partition without failures: a day, by default."""
 
 WAITING_MAX: Final = 100_000
 """Objects that wait for their deletion. Further ones are left to a later sweep."""
@@ -77,7 +77,7 @@ class _Garbage(NamedTuple):
     owner: _Owner
     name: str
     page: ArchiveEntry | None
-    """If everything below it is garbage too."""
+    """The object's entry as a page, if everything below it is garbage too."""
 
 
 class _KeptTopicError(StoreError):
@@ -99,7 +99,7 @@ async def _each_despite_faults(steps: Iterable[Callable[[], Awaitable[None]]]) -
 
 
 class Collector:
-    """Used on one event loop."""
+    """Deletes the objects that no manifest names. It is used on one event loop."""
 
     def __init__(
         self,
@@ -123,11 +123,11 @@ class Collector:
         self._delay_ms = delay_ms
         self._waiting: deque[_Garbage] = deque()
         self._sweeps: dict[_Owner, int] = {}
-        """When they are due."""
+        """The time when each partition's sweep is due."""
         self._led: dict[_Owner, int] = {}
         """The leader epochs of the archived partitions that this broker leads."""
         self._deleted_topics: dict[str, int] = {}
-        """Their directories, and when they are due."""
+        """The directory of each deleted topic, and the time when its deletion is due."""
 
     def discard(
         self,

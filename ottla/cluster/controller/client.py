@@ -112,12 +112,12 @@ answer means the same both times. What a leader proposes for its partitions is n
 one copy is under way, that another one was refused is not the end of it."""
 
 RETRY_PAUSE_MS: Final = 50
-"""Until the controller is asked again that was none yet, or not reached. When this broker learns
-meanwhile that another one was elected, it asks that at once."""
+"""The pause before a broker that was not the controller yet, or was not reached, is asked again. If
+this broker learns meanwhile that another one was elected, it asks that one at once."""
 
 DEPOSED_PATIENCE_MS: Final = 1_000
-"""For the answer of a controller once another one is known: one that runs answers within moments
-that it was deposed, one that hangs does not answer."""
+"""The time to wait for a controller's response once another controller is known. One that runs
+responds within moments that it was deposed; one that hangs does not respond."""
 
 REDIRECTIONS_MAX: Final = 3
 """Followed without a pause. Brokers that each name another one are in the middle of an election."""
@@ -142,7 +142,7 @@ class RemoteControllers(Protocol):
 
 
 class _NotServedError(Exception):
-    """It is certain that nothing was done, nor will be."""
+    """The request was not served: it is certain that nothing was done, nor will be."""
 
     def __init__(self, reason: OttlaError, redirect_to: BrokerId | None = None) -> None:
         super().__init__(str(reason))

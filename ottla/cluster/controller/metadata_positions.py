@@ -17,7 +17,7 @@ from ottla.model.ids import BrokerId, MetadataOffset
 from ottla.model.image import ClusterImage
 
 NEVER_MS = -1
-"""In place of a time: it has not been so in this term."""
+"""The value that stands for the time of something that has not happened in this term."""
 
 
 class _Report(Struct):

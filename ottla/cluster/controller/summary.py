@@ -23,10 +23,10 @@ from ottla.model.ids import BrokerId
 from ottla.model.limits import BROKERS_MAX
 
 CLOCKS_APART_MAX_MS: Final = 250
-"""In one group. That is less than a slow response can add."""
+"""The largest difference between clocks in one group. It is less than a slow response can add."""
 
 HEARTBEATS_APART_MAX_MS: Final = 1_000
-"""In one group: twice their default interval."""
+"""The most time between the heartbeats of one group, which is twice their default interval."""
 
 Report = TypeVar("Report", BrokerView, MetadataPosition)
 
@@ -37,7 +37,7 @@ class ViewGroup(Struct, frozen=True):
     id_ranges: tuple[int, ...]
     """The first and the last id of each run of consecutive ids."""
     view: BrokerView
-    """That of the broker with the earliest clock, which all of the group have passed."""
+    """The view of the broker with the earliest clock, a time that the whole group has passed."""
 
 
 class PositionGroup(Struct, frozen=True):

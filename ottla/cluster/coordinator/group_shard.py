@@ -41,7 +41,8 @@ from ottla.model.missed_records import Loss
 T = TypeVar("T")
 
 _OF_CONNECTIONS: Final = (ConnectionOpened, ConnectionClosed)
-"""They only set and cancel deadlines, and are served whenever the machine is there."""
+"""The events of connections. They only set and cancel deadlines, and are served whenever the state
+machine is there."""
 
 _NEEDS_NO_RECORDS: Final = (
     *_OF_CONNECTIONS,
@@ -137,7 +138,10 @@ class HostedGroups(HostedShard[GroupMachine]):
         )
 
     async def wait_for_updates(self, group_id: str, member_id: str, *, timeout_ms: int) -> bool:
-        """See :class:`ottla.cluster.api.services.GroupsService`."""
+        """Wait until a member's next heartbeat would return something new; return whether it would.
+
+        See :class:`ottla.cluster.api.services.GroupsService`.
+        """
         machine = self._usable(needs_records=False)
         if machine.has_updates(group_id, member_id):
             return True

@@ -62,7 +62,7 @@ class LogContents(Struct):
     latest: LatestValues = field(default_factory=dict)
     record_count: int = 0
     transactions: OpenTransactions = field(default_factory=dict)
-    """Those that have not ended, of which nothing is in :attr:`latest`."""
+    """The transactions that have not ended. None of their records are in :attr:`latest`."""
 
 
 class GroupLogContext(NamedTuple):
@@ -70,7 +70,7 @@ class GroupLogContext(NamedTuple):
 
     commits: CommitWaiters
     readers: Executor
-    """For reads that wait for the disk, and for decoding."""
+    """The executor for reads that wait for the disk, and for decoding."""
     clock: BrokerClock
     remove_later: RemoveLater
 

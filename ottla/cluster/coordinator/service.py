@@ -56,7 +56,7 @@ Outcomes = Sequence[OttlaError | None]
 
 
 class BrokerGroupsService:
-    """See :class:`~ottla.cluster.api.services.GroupsService`."""
+    """A broker's service for groups (:class:`~ottla.cluster.api.services.GroupsService`)."""
 
     def __init__(
         self,

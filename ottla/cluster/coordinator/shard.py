@@ -91,7 +91,7 @@ GRACE_MS: Final = 1_000
 
 
 class HeldLease(Protocol):
-    """See :class:`~ottla.cluster.controller.lease.Lease`."""
+    """The leadership lease as a shard uses it; see :mod:`ottla.cluster.controller.lease`."""
 
     @property
     def is_held(self) -> bool:
@@ -116,9 +116,9 @@ class ShardContext(Struct, Generic[Machine], frozen=True, kw_only=True):
     may_read: asyncio.Semaphore
     """Bounds how many logs are read at once."""
     may_shorten: asyncio.Semaphore
-    """And how many are rewritten."""
+    """Bounds how many logs are rewritten at once."""
     commit_timeout_ms: int
-    """For answers that wait for records to be committed."""
+    """The time that a response waits for its records to be committed."""
     log_records_min: int = GROUP_LOG_RECORDS_MIN
     """A log of fewer records is not rewritten."""
     coordinated: str = "group"

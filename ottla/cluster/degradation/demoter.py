@@ -31,13 +31,13 @@ REINSTATED: Final = Event("controller.broker_reinstated")
 RESIGNED: Final = Event("controller.resigned")
 
 CHANGE_TIMEOUT_MS: Final = 5_000
-"""For one attempt; the next response to a heartbeat begins another."""
+"""The timeout of one attempt at a change; the next response to a heartbeat begins another."""
 
 RESIGN_INTERVAL_MS: Final = 30_000
 
 
 class Demoter:
-    """Used on one event loop."""
+    """Carries out the judge's decisions as the controller. It is used on one event loop."""
 
     def __init__(
         self,

@@ -39,10 +39,12 @@ from ottla.runtime.intervals import until_next_beat_s
 
 TICK_MS: Final = 250
 RARE_INTERVAL_MS: Final = 1_500
-"""For the disk and one link. These probes begin with a heartbeat, to delay the same write."""
+"""The interval of the probes of the disk and of one link. These probes begin with a heartbeat, to
+delay the same write."""
 
 LINKS_PER_CLOSE_TICK: Final = 4
-"""In a large cluster, the links take turns. Slow ones are probed in addition."""
+"""The number of links that a tick of close probes covers. In a large cluster the links take turns,
+and slow ones are probed in addition."""
 
 SAMPLED_PEERS: Final = 12
 """Up to this many peers, all are probed."""
@@ -51,10 +53,12 @@ ACTIVE_MS: Final = 10_000
 """How long probes continue after the last reason for them."""
 
 CLOSE_MS: Final = 10_000
-"""The same for close probes: they must last from one short delay to the next."""
+"""How long close probes continue after the last reason for them. They must last from one short
+delay to the next."""
 
 FIRST_PROBES: Final = 4
-"""Of a link, before its shortest round trip is believed. The first also makes the connection."""
+"""The number of probes of a link before its shortest round trip is believed. The first probe also
+makes the connection."""
 
 REPORTED_MIN_MS: Final = 5
 
@@ -72,7 +76,7 @@ class _Link(Struct):
     probes: int = 0
     shortest_ms: int = 0
     delay_ms: int = 0
-    """As last reported."""
+    """The link's delay as it was last reported."""
 
 
 class _Totals(Struct, frozen=True):
@@ -82,7 +86,7 @@ class _Totals(Struct, frozen=True):
 
 
 class Prober:
-    """Used on one event loop."""
+    """Measures this broker's event loop, disk and links. It is used on one event loop."""
 
     def __init__(
         self,

@@ -31,7 +31,7 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
     metadata: MetadataCache
     partitions: ReplicaManager
     holds_lease: Callable[[], bool]
-    """See :mod:`ottla.cluster.controller.lease`."""
+    """Returns whether this broker holds its lease; see :mod:`ottla.cluster.controller.lease`."""
     reads: Readers
     reader: ConsumerReader
     offsets: OffsetsService
@@ -43,9 +43,10 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
     confirmed: Callable[[str], int] | None = None
     """Returns a setting that peers must confirm, which replaces that of :attr:`settings`."""
     copy_refusal: Callable[[Mapping[str, str], str, str], OttlaError | None] | None = None
-    """See :func:`ottla.cluster.access.dead_letters.copy_refusal`; ``None`` without ACLs."""
+    """Returns why a group may not write dead letters for a topic; the field is ``None`` without
+    ACLs. See :func:`ottla.cluster.access.dead_letters.copy_refusal`."""
     dead_letter_retries: dict[asyncio.Event, None] = field(default_factory=dict)
     """One for each partition that is writing dead letters; set to end its pause after a failure."""
     unfinished_bytes_max: int = sys.maxsize
-    """For the delivery state of all partitions together."""
+    """The limit for the delivery state of all partitions together."""
     machine: type[DeliveryMachine] = DeliveryMachine

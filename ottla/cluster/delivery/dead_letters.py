@@ -49,13 +49,14 @@ DEAD_LETTER_FAILED: Final = Event("share.dead_letter_failed", Severity.WARNING)
 """A dead letter could not be written; its record stays unfinished until a retry succeeds."""
 
 DEAD_LETTER_BATCH_BYTES_MAX: Final = 256 * KIB
-"""Well below the default of ``max.message.bytes``. A single dead letter may be larger."""
+"""The size limit of a batch of dead letters, well below the default of ``max.message.bytes``. A
+single dead letter may be larger."""
 
 DEAD_LETTERS_AT_ONCE_MAX: Final = 200
 """Records that are decoded, or encoded, without serving other requests."""
 
 DEAD_LETTER_TIMEOUT_MS: Final = 30_000
-"""For one append. It outlasts a change of leader, because a retry may write a duplicate."""
+"""The timeout of one append. It outlasts a change of leader, as a retry may write a duplicate."""
 
 DEAD_LETTER_RETRY_MIN_MS: Final = 100
 DEAD_LETTER_RETRY_MAX_MS: Final = 30_000

@@ -56,7 +56,7 @@ its offsets may have been reset.
 
 
 class BrokerDeliveryService:
-    """See :class:`ottla.cluster.api.share.DeliveryService`."""
+    """A broker's service for share groups (:class:`ottla.cluster.api.share.DeliveryService`)."""
 
     def __init__(self, context: DeliveryContext, gate: Gate) -> None:
         self.context: Final = context

@@ -44,7 +44,7 @@ _RENEW: Final = AcknowledgeType.RENEW
 
 
 class BrokerShareSession(Member):
-    """See the module."""
+    """The session of one member of a share group on this broker."""
 
     def __init__(
         self,

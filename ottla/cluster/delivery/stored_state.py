@@ -53,7 +53,7 @@ STATE_NOT_STORED: Final = Event("share.state_unavailable", Severity.WARNING)
 """A share group's state could not be read or written; delivery pauses until a retry succeeds."""
 
 Stored = Callable[[OttlaError | None], None]
-"""Called once, with the outcome of a call to the store."""
+"""A function that is called once, with the outcome of a call to the store."""
 
 
 class StateOwner(Protocol):
@@ -70,7 +70,7 @@ class StateOwner(Protocol):
         """A call to the store has succeeded."""
 
     def wait_for(self, members: Sequence[str] | None) -> None:
-        """These members, or unknown ones, may hold records that they acquired earlier."""
+        """Wait for these members, or unknown ones, which may hold records acquired earlier."""
 
     def discarded(self, machine: DeliveryMachine | None) -> None:
         """The state was reset or deleted, and is read again."""
@@ -80,7 +80,7 @@ class StateOwner(Protocol):
 
 
 class StoredState:
-    """See the module."""
+    """Keeps one partition's state machine and the state at the group's coordinator in step."""
 
     def __init__(self, group: DeliveryGroup, partition: Partition, owner: StateOwner) -> None:
         self._group = group

@@ -84,7 +84,7 @@ class _Failure(NamedTuple):
 
 
 class KeyIndex:
-    """See the module. :class:`~ottla.cluster.keys.indexes.KeyIndexes` runs its work.
+    """The key index of one replica. :class:`~ottla.cluster.keys.indexes.KeyIndexes` runs its work.
 
     Requests have no deadline of their own. They raise :exc:`OffsetNotAvailableError` when a rebuild
     begins, :exc:`StorageError` if the index cannot be built, and :exc:`NotLeaderOrFollowerError`
@@ -166,7 +166,10 @@ class KeyIndex:
         return await self._query(lambda store: store.latest(digests))
 
     def latest_now(self, digests: Sequence[bytes], end_offset: int) -> dict[bytes, Entry | None]:
-        """Like :meth:`reach` and :meth:`latest`, for those keys that need no waiting."""
+        """Return the last entries of those keys that need no waiting.
+
+        For them, this does the work of :meth:`reach` and :meth:`latest`.
+        """
         if self.end_offset < end_offset or not self._store.is_open or self._is_closed:
             return {}
         if self._may_miss_tombstones and not self._has_looked_for_removals:
@@ -182,7 +185,7 @@ class KeyIndex:
         )
 
     async def listed(self, start_digest: bytes, *, start_offset: int) -> Listed:
-        """Like :meth:`latest`, for the next few keys; no entry from ``start_offset`` is omitted."""
+        """Return the last entries of the next few keys, omitting none from ``start_offset`` on."""
         listed = await self._query(lambda store: store.listed(start_digest))
         if self._store.start_offset > start_offset:
             raise OffsetNotAvailableError(f"{self} was swept while it was being listed; retry")

@@ -84,10 +84,10 @@ LISTING_MEMORY_BYTES: Final = 4 * KEY_RESPONSE_BYTES_MAX
 """A page in the making: the entries of the index, their keys, and those read ahead."""
 
 LATE_SHARE: Final = 0.25
-"""With this much of its timeout left, a read omits the partitions that have not replied."""
+"""The share of its timeout that is left when a read omits the partitions that have not replied."""
 
 _Replies: TypeAlias = dict[int, calls.KeyRecords]
-"""By partition."""
+"""The reply of each partition."""
 
 
 class _Target(Struct, frozen=True):
@@ -114,7 +114,7 @@ class KeysHost(Struct, frozen=True, kw_only=True):
 
 
 class BrokerKeysService:
-    """See :class:`~ottla.cluster.api.keys.KeysService`."""
+    """A broker's service for requests by key (:class:`~ottla.cluster.api.keys.KeysService`)."""
 
     def __init__(self, host: KeysHost, router: KeyRouter, *, bytes_max: int) -> None:
         self._host = host

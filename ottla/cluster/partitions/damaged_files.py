@@ -18,7 +18,7 @@ FILES_MAX: Final = 1_000
 
 
 class DamagedFiles:
-    """See the module. Any thread may use it."""
+    """Records the files for which a disk returned errors or wrong data. Any thread may use it."""
 
     def __init__(self) -> None:
         self._paths: set[Path] = set()

@@ -45,11 +45,13 @@ class Lag(NamedTuple):
 
     records: int
     seconds: int | None
-    """``None``: the first record could not be read in time."""
+    """The lag in seconds; ``None`` if the first record could not be read in time."""
     valid_offset: int | None = None
-    """For a position with a log epoch: its offset, or the earlier one where the log differs."""
+    """The position's offset, or the earlier one where the log differs. Only a position with a log
+    epoch has it."""
     offsets: range | None = None
-    """From the log's start to its last stable offset; ``None`` from a broker before 0.6.0."""
+    """The offsets from the log's start to its last stable offset. A broker before 0.6.0 reports
+    ``None``."""
 
     @property
     def start_offset(self) -> int:

@@ -25,7 +25,7 @@ PRODUCERS_EVICTED: Final = Event("producers.evicted", Severity.WARNING)
 
 
 class ProducerEviction:
-    """Of one broker."""
+    """Keeps the producer states of one broker within their budget."""
 
     def __init__(
         self,

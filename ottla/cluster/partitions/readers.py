@@ -55,7 +55,7 @@ class Watch:
     offset: Offset
     """Where the next read starts."""
     has_news: bool
-    """Set by every change of the partition, and cleared by :meth:`Watchlist.take`."""
+    """Whether the partition has changed since :meth:`Watchlist.take` last cleared this flag."""
     has_company: bool
     """Whether the last commit that this watch saw was news for other watches too."""
 

@@ -198,7 +198,7 @@ class ReplicaManager:
         return self._logs.known_high_watermark(topic_partition)
 
     def at_clean_stop(self, topic_partition: TopicPartition) -> StoppedLog | None:
-        """See :meth:`LogManager.at_clean_stop`."""
+        """Return what a log that could not be opened held at the clean stop before this start."""
         return self._logs.at_clean_stop(topic_partition)
 
     def led(self, topic_partition: TopicPartition) -> Partition:

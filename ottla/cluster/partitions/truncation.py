@@ -67,7 +67,7 @@ class PlannedTruncation(Struct, frozen=True, kw_only=True):
     done: Callable[[StorageError | None], None]
     """Called on the event loop when it is durable, or has failed."""
     producers: EncodedProducers | None = None
-    """Of a restarted log: those whose batches are only in the archive."""
+    """The producers of a restarted log whose batches are only in the archive."""
 
     @property
     def kept_from(self) -> Offset | None:

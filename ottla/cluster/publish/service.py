@@ -94,7 +94,7 @@ class _Planned(NamedTuple):
 
 
 class BrokerPublishService:
-    """See :class:`~ottla.cluster.api.publish.PublishService`."""
+    """A broker's service for publishing (:class:`~ottla.cluster.api.publish.PublishService`)."""
 
     def __init__(
         self,
@@ -299,7 +299,7 @@ class BrokerPublishService:
 
 
 def _memory_bytes(chunk: PublishChunk) -> int:
-    """Its records are held twice: as objects, and in a batch."""
+    """Return the memory of a chunk, whose records are held twice: as objects, and in a batch."""
     return CHUNK_MEMORY_BYTES + 2 * chunk.size_bytes + RECORD_MEMORY_BYTES * len(chunk.indexes)
 
 

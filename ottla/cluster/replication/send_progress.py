@@ -212,7 +212,7 @@ class SendProgress:
         self.acknowledge(self.fetch.fetch_offset, None, None)
 
     def fetched_again(self) -> bool:
-        """Like :meth:`fetched`, if neither end has anything new; return whether that was so."""
+        """Act as :meth:`fetched` if neither end has anything new; return whether that was so."""
         return (
             self.partition.log.log_start_offset == self._sent_log_start
             and self._replicated_offset() == self._sent_replicated_offset

@@ -23,11 +23,11 @@ class Watcher(Protocol):
 
     @property
     def changes(self) -> Pending[Any]:
-        """For new records outside rounds, a new log start offset, and the end of the leadership."""
+        """The queue for new records outside rounds, a new log start, and the leadership's end."""
 
     @property
     def updates(self) -> Pending[Any]:
-        """For a new high watermark, which is less urgent."""
+        """The queue for a new high watermark, which is less urgent."""
 
     @property
     def fetch(self) -> FollowerFetched:
@@ -72,7 +72,7 @@ class RoundPart(Struct, eq=False):
     missing: int = 0
     """How many replicas have not responded: followers, and the journal if it writes this part."""
     watchers: list[Watcher] = field(default_factory=list)
-    """Those that were sent the part."""
+    """The watchers that were sent the part."""
     responded_at_ms: int = 0
 
     def offer(self) -> None:

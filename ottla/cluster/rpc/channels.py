@@ -47,11 +47,12 @@ READY_TIMEOUT_MS: Final = 3 * CONNECT_TIMEOUT_MS
 """Time for more than one attempt to connect."""
 
 LEFT_CHANNELS_MAX: Final = 16
-"""Those whose names stand for another machine by now, or that were made with an older certificate:
-those beyond this number are closed, once their calls have ended."""
+"""The most channels that are kept although their names now stand for another machine, or they were
+made with an older certificate. Those beyond this number are closed once their calls have ended."""
 
 _CHECKS_THE_CLUSTER: Final = "/ottla.v1.Quorum/Link"
-"""Its first message names the cluster, and its error has a remedy for the broker."""
+"""The method that checks the cluster itself. Its first message names the cluster, and its error has
+a remedy for the broker."""
 
 _OPTIONS: Final = [
     ("grpc.max_receive_message_length", REQUEST_BYTES_MAX),
