@@ -33,6 +33,6 @@ def fake_java(user, tmp_path):
 
 
 @pytest.fixture
-def operator(user, monkeypatch, tmp_path):
+def operator(user, tmp_path):
     with local_servers(tmp_path, 5) as servers:
-        yield Operator(user, servers, monkeypatch, tmp_path)
+        yield Operator(user, servers, tmp_path)

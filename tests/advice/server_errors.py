@@ -1,7 +1,6 @@
 """Finds the errors of ``ottla server`` in its source, and an administrator who runs into them."""
 
 import ast
-import io
 import re
 import shlex
 import shutil
@@ -12,6 +11,7 @@ from typing import NamedTuple
 
 import click
 import pytest
+from click.testing import CliRunner
 
 from ottla.cli.deployment.join_file import JoinFile, decode
 from ottla.cli.deployment.running import server_health
@@ -88,11 +88,11 @@ def site_of(words):
 class Operator:
     """Runs ``ottla server``, reads its errors, and checks that the cluster works in the end."""
 
-    def __init__(self, user, servers, monkeypatch, directory):
+    def __init__(self, user, servers, directory):
         self.user, self.servers = user, servers
         self.message = ""
         """The last error."""
-        self._monkeypatch, self._directory = monkeypatch, directory
+        self._directory = directory
         self.sit_at("first")
 
     def sit_at(self, workstation):
@@ -109,9 +109,8 @@ class Operator:
 
     def run(self, *arguments, stdin=b""):
         """Run a subcommand of ``ottla server``; its errors are not caught."""
-        stream = io.TextIOWrapper(io.BytesIO(stdin)) if isinstance(stdin, bytes) else stdin
-        self._monkeypatch.setattr("sys.stdin", stream)
-        cli.main(["server", *map(str, arguments)], prog_name="ottla", standalone_mode=False)
+        with CliRunner().isolation(input=stdin):
+            cli.main(["server", *map(str, arguments)], prog_name="ottla", standalone_mode=False)
 
     def plan(self, *arguments, **options):
         self.run("plan", "prod", *(getattr(each, "name", each) for each in arguments), **options)
@@ -148,13 +147,6 @@ class Operator:
         self.message = caught.value.format_message()
         assert _comes_from(caught.value, site), f"another error came first: {self.message}"
         assert advice in self.message
-
-    @contextmanager
-    def without_waiting(self, limit):
-        """Let a wait of minutes or hours, given as ``MODULE.CONSTANT``, run out at once."""
-        with self._monkeypatch.context() as shortened:
-            shortened.setattr(f"ottla.cli.deployment.{limit}", 0)
-            yield
 
     def arrives(self, *servers, plan="prod"):
         """Check that exactly these servers form the cluster, and that the profile can use it."""

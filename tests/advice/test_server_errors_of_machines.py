@@ -8,7 +8,6 @@ import shutil
 import site
 import socket
 import subprocess
-import sys
 import sysconfig
 import venv
 from pathlib import Path
@@ -90,7 +89,7 @@ def block_replacement_of(file):
 
 
 @pytest.mark.skipif(not IS_ROOT, reason="needs root")
-def test_command_is_repeated_as_root_on_a_server_with_systemd(operator, user, monkeypatch):
+def test_command_is_repeated_as_root_on_a_server_with_systemd(operator, user):
     a, *_ = operator.servers
     machine, systemctl = Machine(a.layout), a.root / "systemctl"
 
@@ -99,12 +98,9 @@ def test_command_is_repeated_as_root_on_a_server_with_systemd(operator, user, mo
     with operator.fails("systemd is not running", "use a server that has it"):
         machine.check_can_manage()
     (a.root / "run/systemd/system").mkdir(parents=True)
-    with monkeypatch.context() as installed:
-        installed.setattr(sys, "executable", "/home/user/venv/bin/python")
-        with operator.fails("is in a home directory", "install Ottla in /opt/ottla"):
-            machine.check_can_manage()
-        installed.setattr(sys, "executable", "/opt/ottla/bin/python")
-        machine.check_can_manage()
+    with operator.fails("is in a home directory", "install Ottla in /opt/ottla"):
+        Machine(a.layout, python="/home/user/venv/bin/python").check_can_manage()
+    Machine(a.layout, python="/opt/ottla/bin/python").check_can_manage()
     systemctl.write_text("#!/bin/sh\necho the reason >&2; exit 1\n")
     systemctl.chmod(0o755)
     user.set_variable("PATH", f"{a.root}:{os.environ['PATH']}")
@@ -229,7 +225,7 @@ def test_obstacles_on_a_new_server_are_removed(operator):
     other = os.open(a.layout.configuration, os.O_RDONLY)
     fcntl.flock(other, fcntl.LOCK_EX)
     with (
-        operator.without_waiting("install.LOCK_PATIENCE_S"),
+        a.impatient(for_lock_s=0),
         operator.fails("install.py:_locked", "repeat this command when it has ended"),
     ):
         a.install("--new")

@@ -72,13 +72,13 @@ def test_commands_that_ran_out_of_time_are_repeated(operator, user):
     wait_until_counted(c, is_running=False)
 
     with (
-        operator.without_waiting("waiting.SYNCED_WITHIN_S"),
+        a.impatient(for_sync_s=0),
         operator.fails("waiting.py:restart", "repeat this command when it is in sync"),
     ):
         restart_server(a)
     assert a.starts == 1
     with (
-        operator.without_waiting("converge.READMITTED_WITHIN_S"),
+        c.impatient(for_readmission_s=0),
         operator.fails("has not reached the other", "the firewalls, and repeat this command"),
     ):
         c.install("--replace")

@@ -53,7 +53,7 @@ def test_server_that_missed_the_latest_plan_rejects_an_outdated_one_too(operator
     operator.plan()
 
     with operator.fails(
-        "lineage.py:_check_against_cluster $", "If that plan is lost or is rejected too, delete"
+        "lineage.py:check_may_install $", "If that plan is lost or is rejected too, delete"
     ):
         b.install()
     assert configuration_of(b) == before

@@ -82,7 +82,7 @@ def test_damaged_plan_is_recovered(operator):
         operator.plan()
     with (
         os.fdopen((ends := os.openpty())[0]),
-        os.fdopen(ends[1]) as terminal,
+        os.fdopen(ends[1], "rb") as terminal,
         operator.fails("is a terminal", "redirect it from a server's server.json"),
     ):
         operator.plan("--recover", stdin=terminal)

@@ -31,8 +31,6 @@ from ottla.model.metadata_levels import SERVER_PLANS
 from ottla.model.moves import MoveGoal, MoveGoalKind
 from ottla.model.wording import counted, named
 
-READMITTED_WITHIN_S: Final = 120.0
-"""The broker has to start first."""
 READMISSION_POLL_S: Final = 0.2
 
 _AGAIN: Final = "ottla server install"
@@ -76,9 +74,9 @@ async def converge(admin: Admin, cluster: Cluster, *, is_joining: bool) -> bool:
     return True
 
 
-async def readmit(admin: Admin, broker_id: int) -> None:
+async def readmit(admin: Admin, broker_id: int, within_s: float) -> None:
     """If the broker is a voter with a new data directory, have the other voters accept that."""
-    deadline_s = time.monotonic() + READMITTED_WITHIN_S
+    deadline_s = time.monotonic() + within_s
     while time.monotonic() < deadline_s:
         quorum = await leaders_quorum(admin)
         node = next((n for n in quorum.nodes if n.broker_id == broker_id and n.is_voter), None)

@@ -75,9 +75,6 @@ from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY, remember_v
 
 T = TypeVar("T")
 
-LOCK_PATIENCE_S: Final = 600.0
-"""Ctrl-C ends ssh, but not the command on the server, which notices at its next output."""
-
 _ALL_LOST: Final = "If most servers are lost, restore a backup, or make a plan with a new name"
 
 _CONFIGURATION_MODE: Final = 0o755
@@ -114,7 +111,7 @@ def install(join: JoinFile, machine: Machine, mode: Mode) -> None:
     checks.check_time(join, machine.now_ms())
     checks.check_names(join, machine, with_peers=False)
     try:
-        with _locked(machine.layout.configuration):
+        with _locked(machine.layout.configuration, machine.patience.for_lock_s):
             _Installer(join, machine, mode).run()
     except BrokenPipeError:
         raise
@@ -126,7 +123,7 @@ def install(join: JoinFile, machine: Machine, mode: Mode) -> None:
 
 
 @contextmanager
-def _locked(directory: Path) -> Iterator[None]:
+def _locked(directory: Path, within_s: float) -> Iterator[None]:
     _make_directory(directory, _CONFIGURATION_MODE)
     descriptor = os.open(directory, os.O_RDONLY)
 
@@ -138,7 +135,7 @@ def _locked(directory: Path) -> Iterator[None]:
         return None
 
     try:
-        wait_until(lock, LOCK_PATIENCE_S, "repeat this command when it has ended")
+        wait_until(lock, within_s, "repeat this command when it has ended")
         yield
     finally:
         os.close(descriptor)
@@ -363,7 +360,8 @@ class _Installer:
     def _wait_for_brokers(self) -> None:
         installation = self._installation
         if self._mode is Mode.REPLACE:
-            self._with_admin(lambda admin: readmit(admin, installation.broker_ids[0]))
+            within_s = self._machine.patience.for_readmission_s
+            self._with_admin(lambda admin: readmit(admin, installation.broker_ids[0], within_s))
         wait_ready(installation, self._machine)
         wait_until(
             self._why_not_reloaded,

@@ -62,10 +62,13 @@ def check_may_install(
         _check_not_removed(wanted.cluster, name, recorded)
     if installed is not None and is_same_plan(wanted, installed):
         _check_against_server(wanted, installed, recorded)
-    if recorded is not None:
-        _check_against_cluster(wanted, recorded)
+    if recorded is not None and not _replaces(wanted, recorded):
+        raise _outdated(wanted, recorded.revision, recorded.installed_on)
     if witnessed is not None:
         _check_knows_all_servers(wanted, witnessed.hosts)
+    # This comes last: the successor of a removed server would take the number of an unknown one.
+    if recorded is not None:
+        _check_has_no_removed_server(wanted.cluster, recorded)
 
 
 def to_record(wanted: Revision, name: str) -> ServerPlan:
@@ -150,10 +153,7 @@ def _is_better_informed(installed: Installation, recovered: Revision) -> bool:
     return not (is_equal and theirs.authorities.startswith(ours.authorities))
 
 
-def _check_against_cluster(wanted: Revision, recorded: ServerPlan) -> None:
-    cluster = wanted.cluster
-    if not _replaces(wanted, recorded):
-        raise _outdated(wanted, recorded.revision, recorded.installed_on)
+def _check_has_no_removed_server(cluster: Cluster, recorded: ServerPlan) -> None:
     for server in cluster.servers:
         if server.number in recorded.removed_servers:
             raise CommandError(

@@ -41,11 +41,24 @@ class Account(NamedTuple):
     group: int
 
 
-class Machine:
-    """This server."""
+class Patience(NamedTuple):
+    """How long a command waits for what another command or server has to do first."""
 
-    def __init__(self, layout: Layout) -> None:
+    for_lock_s: float = 600.0
+    """Ctrl-C ends ssh, but not the command on the server, which notices at its next output."""
+    for_readmission_s: float = 120.0
+    """A voter that has lost its data has to start before it can be readmitted."""
+    for_sync_s: float = 3_600.0
+    """A server that was replaced copies all its data."""
+
+
+class Machine:
+    """The server on which the command runs. ``python`` is the interpreter of its service."""
+
+    def __init__(self, layout: Layout, *, python: str = sys.executable) -> None:
         self.layout = layout
+        self.patience = Patience()
+        self._python = python
 
     def check_can_manage(self) -> None:
         """Raise :exc:`CommandError` unless this process can install and start the unit."""
@@ -56,9 +69,9 @@ class Machine:
                 "systemd is not running on this machine; use a server that has it, or follow "
                 "docs/operations.md for other service managers"
             )
-        if sys.executable.startswith(_HIDDEN_FROM_THE_UNIT):
+        if self._python.startswith(_HIDDEN_FROM_THE_UNIT):
             raise CommandError(
-                f"the service cannot read {sys.executable}, which is in a home directory; install "
+                f"the service cannot read {self._python}, which is in a home directory; install "
                 "Ottla in /opt/ottla"
             )
 

@@ -22,8 +22,6 @@ REMINDER_S: Final = 10.0
 
 USUALLY_READY_S: Final = 15.0
 READY_WITHIN_S: Final = 180.0
-SYNCED_WITHIN_S: Final = 3_600.0
-"""A server that was replaced copies all its data."""
 
 _LOG: Final = "check 'journalctl -u ottla-server' and the firewalls, and repeat this command"
 
@@ -86,8 +84,8 @@ def wait_ready(
 
 def wait_synced(installation: Installation, machine: Machine) -> None:
     """Wait until another server may be restarted."""
-    layout = machine.layout
-    _wait_for(lambda: server_problem(installation, layout, synced=True), machine, SYNCED_WITHIN_S)
+    layout, within_s = machine.layout, machine.patience.for_sync_s
+    _wait_for(lambda: server_problem(installation, layout, synced=True), machine, within_s)
 
 
 def _wait_for(problem: Callable[[], str | None], machine: Machine, within_s: float) -> None:
@@ -121,7 +119,8 @@ def restart(installation: Installation, machine: Machine) -> None:
         return None
 
     if why_needed() is not None:
-        wait_until(why_needed, SYNCED_WITHIN_S, "or repeat this command when it is in sync")
+        within_s = machine.patience.for_sync_s
+        wait_until(why_needed, within_s, "or repeat this command when it is in sync")
         # The caller's check may be an hour old.
         check_service(machine, f"{installation.server_name} was not restarted")
     machine.restart()

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from ottla.cli.deployment.install import Mode, install
 from ottla.cli.deployment.join_file import JoinFile, decode
 from ottla.cli.deployment.layout import Layout
-from ottla.cli.deployment.machine import Account, Machine
+from ottla.cli.deployment.machine import Account, Machine, Patience
 from ottla.cli.deployment.start_checks import check_can_start
 from ottla.cli.failure import CommandError
 from ottla.client.profile import profile_file
@@ -73,6 +73,13 @@ class LocalServer(Machine):
         self.stop()
         shutil.rmtree(self.root)
         self._prepare()
+
+    @contextmanager
+    def impatient(self, **limits_s):
+        """Let a wait of minutes or hours run out sooner."""
+        self.patience = Patience(**limits_s)
+        yield
+        self.patience = Patience()
 
     @property
     def log(self):

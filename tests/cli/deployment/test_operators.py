@@ -35,7 +35,7 @@ def test_nothing_withdrawn_returns_and_the_advice_leads_to_an_installed_plan():
     assert sum(bool(each.removed) for each in sites) > len(sites) / 20
 
 
-@pytest.mark.parametrize("seed", [812, 4733])
+@pytest.mark.parametrize("seed", [812, 1202, 4733])
 def test_two_copies_that_were_both_installed_are_reunited(seed):
     run_history(seed)
 
