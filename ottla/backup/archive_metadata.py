@@ -31,7 +31,7 @@ UNDESCRIBED_CONFIGS: Final = {"remote.storage.enable": "true", "retention.ms": "
 """The default retention would delete the records that were just restored."""
 
 UNDESCRIBED_REPLICAS: Final = 3
-"""If the new cluster has as many brokers."""
+"""The replicas of a topic without a description, unless the cluster has fewer brokers."""
 
 PRODUCER_IDS_PER_MS: Final = 1_000
 """The source's next producer id is unknown, and its producers may still run. No cluster issues ids

@@ -399,7 +399,7 @@ class ReportedLog(Struct, frozen=True, kw_only=True):
     broker_id: BrokerId
     end_offset: Offset
     high_watermark: Offset
-    """Up to here it knew records to be committed."""
+    """The replica knew that the records before this offset were committed."""
     condition: LogCondition
 
 

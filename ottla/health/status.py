@@ -58,11 +58,11 @@ class BrokerStatus:
     leaders: int
     replicas: int
     metadata: str
-    """Its part in the metadata quorum."""
+    """The broker's role in the metadata quorum."""
     version: str = ""
-    """Of Ottla; empty: 0.1.0, or not known."""
+    """The broker's version of Ottla; empty if it is 0.1.0 or unknown."""
     certificate_ends_at_ms: int = 0
-    """When the first of its certificates ends; 0: it has none, or is an earlier version."""
+    """The earliest expiry of the broker's certificates; 0 if it has none, or reports none."""
 
     def certificate_ends_soon(self, now_ms: int) -> bool:
         """Return whether its certificate wants to be renewed, or has ended."""
@@ -81,7 +81,7 @@ class PartitionStatus:
 
     @property
     def name(self) -> str:
-        """As people write it."""
+        """The partition's name, such as ``orders-0``."""
         return f"{self.topic}-{self.partition}"
 
 
@@ -93,7 +93,7 @@ class CopyStatus:
     broker_id: int
     end_offset: int
     committed: int
-    """Up to here it knew records to be committed."""
+    """The replica knew that the records before this offset were committed."""
     condition: str
 
 
@@ -170,9 +170,9 @@ class ClusterStatus:
     moving: int
     """Partitions that a reassignment is moving to other brokers."""
     copies: tuple[CopyStatus, ...]
-    """Of the partitions that are offline, as far as their brokers are there."""
+    """The replicas of offline partitions, on the brokers that responded."""
     kept_truncations: tuple[KeptStatus, ...]
-    """On the brokers that responded."""
+    """The truncated records that the responding brokers have kept."""
     quorum: QuorumStatus
     metadata_level: int
     latest_metadata_level: int

@@ -110,7 +110,7 @@ class BrokerImage:
     """
 
     certificate_ends_at_ms: int = 0
-    """When the first of its certificates ends; 0: it has none."""
+    """The earliest expiry of the broker's certificates; 0 if it has none."""
     registry_urls: tuple[RegistryUrl, ...] = ()
     """The URLs of the broker's schema registry; empty if it does not serve the registry."""
 

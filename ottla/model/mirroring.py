@@ -21,7 +21,7 @@ PROBLEM_CHARACTERS_MAX: Final = 1_000
 
 
 class MirrorReport(Struct, frozen=True):
-    """See ``MirrorReport`` in ``backups.proto``."""
+    """A mirror's report about the source of one partition; ``backups.proto`` has the details."""
 
     source_end_offset: int
     problem: str = ""

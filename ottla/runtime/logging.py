@@ -154,7 +154,7 @@ class _RateLimit(logging.Filter):
         self._passed: dict[str, int] = {}
         self._suppressed: dict[str, int] = {}
         self._troubles: OrderedDict[Hashable, float] = OrderedDict()
-        """When each was logged."""
+        """The time at which each problem was logged."""
 
     def filter(self, record: logging.LogRecord) -> bool:
         name = _event_of(record).name

@@ -63,7 +63,7 @@ class Format(ABC):
 
 
 class Json(Format):
-    """See :class:`Format`. Arrow always gets the types, because it would infer times from text."""
+    """Reads JSON values. Arrow always gets the types, because it would infer times from text."""
 
     def row(self, body: bytes) -> dict[str, Any]:
         try:

@@ -107,7 +107,7 @@ class DeliveredRecords:
 
     @property
     def busy_since_s(self) -> float | None:
-        """When the application was given what it has; ``None``: it has nothing, or waits."""
+        """The time at which the application got its records; ``None`` if it has none or waits."""
         return self._handed_at_s if self._record or self._records else None
 
     def unsettled(self) -> dict[TopicPartition, int]:

@@ -87,7 +87,7 @@ class MetadataPosition(NamedTuple):
     """The last entry that it has."""
     heard_at_ms: int
     caught_up_at_ms: int
-    """When it was last known to have everything."""
+    """The last time at which the node was known to have every entry."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -131,7 +131,7 @@ class SnapshotStore:
         run_in_background: RunInBackground,
         fatal: Fatal,
     ) -> None:
-        """See what there is. Waits for the disk."""
+        """Find the snapshots in the directory. This waits for the disk."""
         self._directory = directory
         self._file_system = file_system
         self._run_in_background = run_in_background

@@ -51,7 +51,7 @@ class ConsumerGroupState:
         self.subscriptions = Subscriptions(image)
         self.sessions: Timers[str] = Timers()
         self.steps: Timers[str] = Timers()
-        """When members must have revoked partitions; classic ones, also rejoined or synced."""
+        """Each member's deadline to revoke partitions or, if it is classic, to rejoin or sync."""
         self.connections = MemberConnections()
         self.division_due_ms: int | None = None
         self.topics_due_ms: int | None = None
@@ -62,7 +62,7 @@ class ConsumerGroupState:
         self._image = image
         self._metadata_hash = 0
         self._divided_at_ms = 0
-        """When the targets were made; zero: long ago."""
+        """The time at which the target assignment was computed; 0 if that was long ago."""
 
     @property
     def assignor(self) -> str:

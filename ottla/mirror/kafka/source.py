@@ -57,7 +57,7 @@ _Outcomes = Mapping[TopicPartition, Result[T]]
 
 
 class KafkaSource:
-    """See :class:`~ottla.mirror.source.Source`. Call :meth:`close` when it is no longer needed."""
+    """A Kafka cluster as the source of a mirror. Call :meth:`close` when it is no longer needed."""
 
     def __init__(self, access: Access) -> None:
         self.address: Final = SCHEME + ",".join(map(str, access.servers))

@@ -309,7 +309,7 @@ class Invariants:
     def truncated(
         self, broker: BrokerId, topic_partition: TopicPartition, log: PartitionLog
     ) -> None:
-        """See what a log that was cut ends with."""
+        """Check the end of a log that was truncated."""
         self._losses.truncated(broker, log)
         ledger = self.ledger(topic_partition)
         ledger.opened(broker, log)

@@ -50,7 +50,7 @@ SYNCS_TO_STAND_IN: Final = 30
 """The slow broker elects a controller, catches up, rejoins, and loads coordinators."""
 
 RETURN_MAX_MS: Final = 8_000
-"""Beyond the probation: the fault leaves the reports, and connections are made again."""
+"""The time after the probation in which reports forget the fault, and brokers reconnect."""
 
 
 class DegradedWorkload:

@@ -177,7 +177,7 @@ def _is_split(directory: Path, bases: Sequence[int], file_system: FileSystem) ->
 def _verify_beginning(
     data: Path, partition: TopicPartition, known: PartitionOffsets, *, file_system: FileSystem
 ) -> Iterator[Verified]:
-    """See whether the first segment is there: one may go only after the log start was written."""
+    """Check for the first segment, which may be deleted only after the log start is stored."""
     directory = data / str(partition)
     if not file_system.exists(directory):
         return  # deleted meanwhile

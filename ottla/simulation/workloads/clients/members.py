@@ -147,7 +147,7 @@ class Member(CoroutineClient):
         """Whether the next heartbeat says everything: the first does, and one after a silence."""
         self._owned_as_said: dict[Any, list[int]] = {}
         self._heard_ms = 0
-        """When the last heartbeat was sent that was answered."""
+        """The send time of the last heartbeat that got a response."""
         group.members.append(self)
         self._coordinator = Coordinator(
             self, lambda services: services.groups.coordinator_of(group.group_id)
