@@ -159,6 +159,20 @@ class Operator:
         self.user.run("topic", "create", "arrived")
 
 
+def wait_until_counted(server, *, is_running):
+    def is_counted():
+        brokers = with_admin(lambda admin: admin.describe_cluster()).brokers
+        return all(b.is_fenced != is_running for b in brokers if b.address.host == server.name)
+
+    eventually(is_counted)
+
+
+def lose(server):
+    """Wipe a server, and wait until the others notice, which takes less time than typing."""
+    server.wipe()
+    wait_until_counted(server, is_running=False)
+
+
 def _comes_from(error, site):
     if isinstance(error, PrintedError):
         return all(each in error.message for each in site.parts)

@@ -6,18 +6,9 @@ import pytest
 
 from ottla.cli.deployment.running import restart_server
 from ottla.cli.deployment.waiting import wait_ready
-from tests.advice.holdings import with_admin
-from tests.advice.user import eventually
+from tests.advice.server_errors import lose, wait_until_counted
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(300)]
-
-
-def wait_until_counted(server, *, is_running):
-    def is_counted():
-        brokers = with_admin(lambda admin: admin.describe_cluster()).brokers
-        return all(b.is_fenced != is_running for b in brokers if b.address.host == server.name)
-
-    eventually(is_counted)
 
 
 def stop(server):
@@ -68,8 +59,7 @@ def test_commands_that_ran_out_of_time_are_repeated(operator, user):
     a, b, c, *_ = operator.servers
     operator.found(a, b, c)
     user.run("topic", "create", "orders")
-    c.wipe()
-    wait_until_counted(c, is_running=False)
+    lose(c)
 
     with (
         a.impatient(for_sync_s=0),

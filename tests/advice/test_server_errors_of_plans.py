@@ -8,6 +8,7 @@ from ottla.cli.deployment.lineage import to_record
 from ottla.model.replacing import replace
 from ottla.security.expiry import DAY_MS
 from tests.advice.holdings import with_admin
+from tests.advice.server_errors import lose
 from tests.advice.user import eventually
 from tests.cli.deployment.servers import plan_directory
 
@@ -174,7 +175,7 @@ def test_first_join_file_founds_no_twin_after_the_ca_was_replaced(operator):
     for ca_round in (1, 2, 3):
         operator.plan("--new-ca", ca_round)
         operator.install(a, b, c)
-    a.wipe()
+    lose(a)
 
     with operator.fails("is already running on", "use --replace instead of --new"):
         a.install("--new", join=first)

@@ -7,6 +7,7 @@ import re
 import pytest
 
 from ottla.cli.deployment.backup_plan import OFF
+from tests.advice.server_errors import lose
 from tests.cli.deployment.servers import plan_directory
 from tests.stores.conftest import bucket  # noqa: F401
 
@@ -45,7 +46,7 @@ def test_typos_in_a_removal_are_corrected(operator):
         operator.plan("--remove", b)
     operator.plan(c, "--remove", b)
     operator.install(a, c)
-    c.wipe()
+    lose(c)
     with operator.fails("both added and removed", "install its join file with --replace"):
         operator.plan(c, "--remove", c)
     c.install("--replace")

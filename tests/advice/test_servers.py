@@ -19,6 +19,7 @@ from ottla.cli.deployment.running import restart_server, server_health
 from ottla.cli.failure import CommandError
 from ottla.client.profile import load_profile, profile_file
 from tests.advice.holdings import with_admin
+from tests.advice.server_errors import lose
 from tests.cli.deployment.servers import local_servers, plan_directory
 from tests.commands import run_ottla
 from tests.polling import wait_until
@@ -116,7 +117,7 @@ def test_lost_and_running_servers_are_replaced(user, servers):
     found(user, [a, b, c])
     held = user.holdings()
 
-    a.wipe()
+    lose(a)
     with pytest.raises(CommandError, match="already running on"):
         a.install("--new")
     with pytest.raises(CommandError, match="repeat this command with --replace"):
@@ -125,7 +126,7 @@ def test_lost_and_running_servers_are_replaced(user, servers):
     a.install("--replace")
     a.install("--replace")
 
-    b.wipe()
+    lose(b)
     plan(user, d.name, "--remove", b.name)
     install_all([a, c, d])
     assert describe() == (names(a, c, d), {tuple(names(a, c, d))})
