@@ -150,8 +150,10 @@ def test_uninstalling_leaves_nothing_but_the_mount_point(admin):
     admin.site.type_on(D, pages.blocks("servers.md", "Uninstall")[0])
 
     server = admin.site.servers.pop(D)
+    # A server starts with the files of this machine, whose container engine may hold Ottla's image.
     left = server.run(
-        "find /etc /opt /usr/bin /usr/local/bin /var/lib -path '*ottla*';"
+        "find /etc /opt /usr/bin /usr/local/bin /var/lib"
+        " -regex '/var/lib/\\(docker\\|container.*\\)' -prune -o -path '*ottla*' -print;"
         "grep -h ottla /etc/passwd /etc/group || true;"
         "systemctl list-units --all --no-legend 'ottla*'"
     )
