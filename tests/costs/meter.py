@@ -32,6 +32,8 @@ PERIODIC = {
     "ProbesServicer.ProbeLink",
 }
 """These run by the clock, and would fall into most attempts on a slow machine."""
+RESUMES_TASKS = "runtime/scheduler.py:_Turn._resume"
+"""It stands in for the event loop when the machine is busy, so its bytes are those of libraries."""
 
 
 class Cost(NamedTuple):
@@ -128,6 +130,7 @@ def growth(usual, large, added):
     """Return the functions that take half a line, or most of a pointer, for each thing added."""
     lines = large.lines - usual.lines
     allocated = large.allocated_bytes - usual.allocated_bytes
+    del allocated[RESUMES_TASKS]
     bytes_max = max(6 * added, 6000)  # more than a page of the journal
     return [
         *(f"{name}: {count} lines" for name, count in lines.items() if count > added / 2),

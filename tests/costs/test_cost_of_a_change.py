@@ -2,13 +2,14 @@
 
 import asyncio
 import itertools
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from functools import partial
 
 import pytest
 
 from ottla.client import Admin, NewTopic, Producer
 from ottla.model.administration import ConfigChange, ConfigResource
+from ottla.model.errors import ElectionNotNeededError
 from ottla.model.ids import TopicPartition
 from ottla.testing.broker_process import free_port
 from tests.costs.meter import Meter, growing_costs
@@ -41,7 +42,8 @@ async def life_of_a_replicated_topic(brokers, admin):
     async def change_leader():
         (topic,) = await admin.describe_topics([name])
         await admin.reassign({first: topic.partitions[0].replicas[::-1]})
-        await admin.elect_leaders([first])
+        with suppress(ElectionNotNeededError):  # The controller may have done it by itself.
+            await admin.elect_leaders([first])
 
     setting = {ConfigResource.topic(name): [ConfigChange("retention.ms", "60000")]}
     for step in (

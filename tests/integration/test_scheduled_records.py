@@ -1,6 +1,6 @@
 """Scheduled records on real brokers: by kcat and the command line, and what they cost.
 
-``OTTLA_PENDING=1000000 pytest -s`` prints the figures for a million pending records.
+``PENDING_RECORDS=1000000 pytest -s`` prints the figures for a million pending records.
 """
 
 import asyncio
@@ -21,7 +21,8 @@ from ottla.testing.cluster_processes import ClusterProcesses
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(600)]
 
-PENDING = int(os.environ.get("OTTLA_PENDING", "200000"))
+PENDING = int(os.environ.get("PENDING_RECORDS", "500000"))
+"""So many that the broker's buffers, about 20 MB on a busy machine, count little per record."""
 
 
 async def read(address, topic, count):

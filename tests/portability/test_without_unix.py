@@ -33,7 +33,8 @@ def run(program, *arguments, directory=None, first=""):
 def test_every_module_of_the_client_and_its_commands_loads():
     unix_only = ("server", "archive", "backup", "mirror")
     unix_only += ("tools.log", "tools.simulate", "connect.up")
-    on_servers = ("checks", "converge", "install", "machine", "membership", "running", "waiting")
+    on_servers = ("admission", "backup_service", "checks", "converge", "install", "machine")
+    on_servers += ("membership", "running", "start_checks", "waiting")
     unix_only += tuple(f"deployment.{each}" for each in on_servers)
     files = [
         file for each in ("client", "cli") for file in (ROOT / "ottla" / each).rglob("[!_]*.py")

@@ -11,7 +11,7 @@ from ottla.cluster.scheduling.jobs import PURGED_MAX
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(900)]
 
-COUNT = int(os.environ.get("OTTLA_SCHEDULED_JOBS", 2 * PURGED_MAX + 1))
+COUNT = int(os.environ.get("SCHEDULED_JOBS", 2 * PURGED_MAX + 1))
 
 
 async def test_pages_have_the_earliest_jobs_and_a_purge_counts_all(ottla_broker):

@@ -631,7 +631,8 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             members=0.0,
             services=((1.0, partial(PairWorkload, pairs=(("steady slow syncs", "crash"),))),),
         ),
-        found_by=frozenset({"PairIsSurvived"}),
+        # A client may give up before the workload does.
+        found_by=frozenset({"PairIsSurvived", "NothingUnexpected"}),
     ),
     "unscheduled": PlantedFault(
         what="requests and heartbeats are served in order of arrival",

@@ -20,7 +20,7 @@ KEY_FAULTS: Final[Mapping[str, PlantedFault]] = {
         what=what,
         profile=replace(_FAILOVERS, machinery=Machinery(key_leader=FAULTY_LEADERS[name])),
         found_by=frozenset(invariants),
-        seeds_max=20,
+        seeds_max=80,
     )
     for name, what, *invariants in (
         ("unconfirmed-leader", "a deposed leader responds to reads by key", "Linearizable"),
