@@ -26,7 +26,7 @@ DIFFERENCES = {
         Seen("tasks.times", "inspect scheduled", [["tomorrow"]], []),
         Seen("routing.length_and_purge", "length with a scheduled task", 3, 2),
     ],
-    "a task that no queue is bound for": [
+    "a task whose routing key matches no queue": [
         Seen(
             "routing.bindings_of_another_process",
             "error of an unroutable task",
