@@ -34,6 +34,8 @@ class ClusterClock:
         self._agreed = agreed
         self._is_precise = True
         """Whether the machine's clock showed the confirmed time when a majority was last heard."""
+        self._step_max_ms = CLOCK_TOLERANCE_MS
+        """If the machine's clock is set further from that time, it is not followed even briefly."""
         self._latest_heard_ms: int | None = None
         """The offset of the clock that is furthest ahead, if that is a peer's."""
         self._was_in_doubt = self._was_wrong = self._was_postponing = False
@@ -50,7 +52,7 @@ class ClusterClock:
 
     def _time_ms(self, offset_ms: int) -> int:
         wall_ms, agreed_ms = self.machine.wall_ms(), self.now_ms() + offset_ms
-        is_shown = self._is_precise and abs(wall_ms - agreed_ms) <= CLOCK_TOLERANCE_MS
+        is_shown = self._is_precise and abs(wall_ms - agreed_ms) <= self._step_max_ms
         return wall_ms if is_shown else agreed_ms
 
     def expiry_ms(self) -> int:
@@ -137,6 +139,7 @@ class ClusterClock:
             # The limits differ, so that a clock near one does not make the time jump to and fro.
             limit_ms = PRECISION_MS if self._is_precise else PRECISION_MS // 2
             self._is_precise = self._is_within(limit_ms + error_ms)
+            self._step_max_ms = min(PRECISION_MS + error_ms, CLOCK_TOLERANCE_MS)
         self._log_doubt()
         self._log_wrong_clock()
         self._log_postponement()

@@ -6,6 +6,7 @@ That none expires early is ``NothingGoesEarly``, and that none returns is ``Line
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import accumulate
 
 from ottla.record.batch import RecordBatch
 from ottla.simulation.checks.key_history import (
@@ -27,10 +28,11 @@ from ottla.simulation.world import Violation
 def check_expired_on_time(
     history: PartitionHistory, batches: Sequence[RecordBatch], ttl_ms: int
 ) -> None:
-    """Raise :exc:`Violation` for a late expiry. All clocks must have been right."""
+    """Raise :exc:`Violation` for a late expiry. A record may stay while an earlier one does."""
+    stamps_ms = accumulate((batch.header.max_timestamp for batch in batches), max)
     written_us = {
-        offset: 1000 * (batch.header.max_timestamp - WALL_START_MS)
-        for batch in batches
+        offset: 1000 * (stamp_ms - WALL_START_MS)
+        for batch, stamp_ms in zip(batches, stamps_ms, strict=True)
         for offset in range(batch.header.base_offset, batch.header.next_offset)
     }
     for operation in history.operations:

@@ -50,11 +50,12 @@ def test_a_broker_that_starts_with_a_wrong_clock_gets_the_true_time(wrong, by_ms
     assert with_cluster(scenario) == [0, 0, 0]
 
 
+@pytest.mark.parametrize("by_ms", [YEAR_MS, 3_000, -3_000])
 @pytest.mark.parametrize("wrong", [CONTROLLER, 1])
-def test_a_jump_of_one_clock_is_never_seen(wrong):
+def test_a_jump_of_one_clock_is_never_seen(wrong, by_ms):
     async def scenario(cluster):
         await started(cluster)
-        cluster[wrong].clock.wall_set_by_ms = YEAR_MS
+        cluster[wrong].clock.wall_set_by_ms = by_ms
         errors = set()
         for _ in range(100):
             errors |= {error_ms(node.cluster_clock.wall_ms()) for node in cluster.nodes.values()}

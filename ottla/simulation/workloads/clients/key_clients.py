@@ -218,7 +218,8 @@ class TransactionalWriter(RecordedClient):
 
     def __init__(self, site: Site, recorder: Recorder, history: History, name: str) -> None:
         super().__init__(site, recorder)
-        self._updates = _RecordedUpdates(tombstones=0, producers_expire=False)
+        # A replica that starts after all of a producer's batches have expired does not know it.
+        self._updates = _RecordedUpdates(tombstones=0, producers_expire=True)
         self._producer = TransactionalProducer(
             self,
             name,
