@@ -42,6 +42,7 @@ SIZES = {
     "closed": 1,
     "upgraded": 2,
     "clocks": 3,
+    "demoted": 3,
 }
 
 

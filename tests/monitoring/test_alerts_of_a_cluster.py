@@ -126,3 +126,14 @@ class TestTwoReplicas:
         with job.causing("OttlaNoController"), job.causing("OttlaBrokerNotReady"):
             cluster.brokers[0].kill()
             cluster.brokers[1].kill()
+
+
+def test_demoted_broker_fires_no_alert_about_its_replicas(jobs):
+    job = jobs["demoted"]
+    with cluster_of(job) as cluster, Admin(cluster.bootstrap) as admin:
+        admin.create_topics([NewTopic("web", 3, 3)])
+        with job.causing("OttlaBrokerDemoted", 'broker="1", cause="operator"'):
+            admin.set_demoted(1, demoted=True)
+
+        job.wait_for('sum(ottla_partitions_under_replicated{job="$job"}) == 3')
+        job.wait_quiet("OttlaPartitions.*")

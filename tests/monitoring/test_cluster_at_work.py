@@ -18,7 +18,7 @@ from tests.monitoring.prometheus import FILES, program, wait_until
 
 pytestmark = [pytest.mark.monitoring, pytest.mark.timeout(120)]
 
-WITH_OWN_TESTS = re.compile(r"-\$job|ottla_mirror_")
+WITH_OWN_TESTS = re.compile(r"-\$job|ottla_mirror_|ottla_producer_eviction_idle")
 PANELS = [
     each
     for each in json.loads((FILES / "dashboard.json").read_text())["panels"]
