@@ -24,6 +24,7 @@ from uuid import UUID
 from ottla.backup.batches import runs
 from ottla.backup.restore_topic import send_in_order
 from ottla.mirror.batches import continuation
+from ottla.mirror.errors import MirrorError
 from ottla.mirror.origin import Stop
 from ottla.mirror.source import Bounds, Fetched, Place, Source
 from ottla.mirror.target import Append, Target, append_of
@@ -111,6 +112,7 @@ class Copier:
         tasks: asyncio.TaskGroup,
         *,
         on_failure: Callable[[Cursor, OttlaError | Stop], None],
+        needs_warning: Callable[[Cursor], bool],
         advance: Callable[[int, int], None],
     ) -> None:
         self._source = source
@@ -118,6 +120,7 @@ class Copier:
         self._tasks = tasks
         self._wall_ms = target.connections.wall_ms
         self._on_failure = on_failure
+        self._needs_warning = needs_warning
         self._advance = advance
         self.cursors: Final[dict[TopicPartition, Cursor]] = {}
         self._lanes: dict[tuple[int, int], _Lane] = {}
@@ -215,6 +218,10 @@ class Copier:
         # An empty or emptied copy has no old values that a removed tombstone should have deleted.
         if found.is_thinned and cursor.queued_end and not cursor.is_overtaken:
             cursor.thinned_ms = self._wall_ms()
+            # Once these batches are appended, no other mirror can tell what they lack.
+            if self._needs_warning(cursor):
+                self._fail(cursor, MirrorError("a warning about its tombstones is being stored"))
+                return
         cursor.queued_end, cursor.offset = found.end, max(found.end, cursor.offset)
         batches = found.batches
         if cursor.is_overtaken and batches:

@@ -126,7 +126,12 @@ class Follower:
         self.has_failure: Final = asyncio.Event()
         """This event is set when a partition waits for the next step."""
         self.copier: Final = Copier(
-            source, target, tasks, on_failure=self._on_failure, advance=advance
+            source,
+            target,
+            tasks,
+            on_failure=self._on_failure,
+            needs_warning=self._needs_warning,
+            advance=advance,
         )
 
     async def step(self) -> None:
@@ -395,6 +400,12 @@ class Follower:
             if cursor := self.copier.cursors.get(partition):
                 self.copier.drop(cursor)
                 self.topics[partition.topic].observe(cursor)
+
+    def _needs_warning(self, cursor: Cursor) -> bool:
+        """Return whether the copy may lack tombstones, and its topic does not say so yet."""
+        topic = self.topics[cursor.place.partition.topic]
+        topic.observe(cursor)
+        return topic.copy.origin.may_lack_tombstones and not topic.saved.may_lack_tombstones
 
     def _on_failure(self, cursor: Cursor, cause: OttlaError | Stop) -> None:
         name, number = cursor.place.partition

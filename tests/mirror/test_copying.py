@@ -154,7 +154,7 @@ async def test_fetching_pauses_while_the_copy_accepts_nothing(move):
 
 
 @pytest.mark.parametrize(("lasts_ms", "is_stated"), [("0", True), ("3600000", False)])
-async def test_missed_tombstones_are_stated(move, lasts_ms, is_stated):
+async def test_missed_tombstones_are_stated_before_the_copy_goes_on(move, lasts_ms, is_stated):
     log = move.old.create("web", cleanup_policy="compact", delete_retention_ms=lasts_ms)
     log.write(b"a", key=b"k")
     await move.copy("web")
@@ -162,9 +162,7 @@ async def test_missed_tombstones_are_stated(move, lasts_ms, is_stated):
     log.write(b"b", key=b"other")
     del log.batches[:2]
 
-    async with move.mirror() as mirror:
-        await move.caught_up("web")
-        await mirror.follower.step()
+    await move.copy("web")
 
     assert bool((await move.status("web")).warnings) == is_stated
 
