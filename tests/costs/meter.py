@@ -32,8 +32,8 @@ PERIODIC = {
     "ProbesServicer.ProbeLink",
 }
 """These run by the clock, and would fall into most attempts on a slow machine."""
-RESUMES_TASKS = "runtime/scheduler.py:_Turn._resume"
-"""It stands in for the event loop when the machine is busy, so its bytes are those of libraries."""
+GIVE_TURNS = ("runtime/scheduler.py", "runtime/fair_queue.py")
+"""Like the event loop, these also resume periodic work. What runs in a turn counts by itself."""
 
 
 class Cost(NamedTuple):
@@ -67,7 +67,7 @@ def _by_name(counts):
     named = Counter()
     for code, count in counts.items():
         named[f"{_module_of(code.co_filename)}:{code.co_qualname}"] += count
-    return named
+    return Counter({name: n for name, n in named.items() if not name.startswith(GIVE_TURNS)})
 
 
 class Meter:
@@ -101,9 +101,12 @@ class Meter:
         return Cost(_by_name(self._lines.copy()), _by_name(self._bytes.copy()))
 
     def _on_call(self, frame, _event, _argument):
-        if self._is_counting and _module_of(frame.f_code.co_filename) and not _is_periodic(frame):
-            return self._on_line
-        return None
+        if not self._is_counting or not _module_of(frame.f_code.co_filename):
+            return None
+        if _is_periodic(frame):
+            self._running[threading.get_ident()] = None  # or its caller would get its bytes
+            return None
+        return self._on_line
 
     def _on_line(self, frame, event, _argument):
         if not self._is_counting:
@@ -130,7 +133,6 @@ def growth(usual, large, added):
     """Return the functions that take half a line, or most of a pointer, for each thing added."""
     lines = large.lines - usual.lines
     allocated = large.allocated_bytes - usual.allocated_bytes
-    del allocated[RESUMES_TASKS]
     bytes_max = max(6 * added, 6000)  # more than a page of the journal
     return [
         *(f"{name}: {count} lines" for name, count in lines.items() if count > added / 2),

@@ -59,8 +59,11 @@ async def life_of_a_replicated_topic(brokers, admin):
 
 
 async def add_topics(brokers, admin, numbers):
-    await admin.create_topics([NewTopic(f"other-{number}", 1, 3) for number in numbers])
-    await applied_everywhere(brokers)
+    """Add a few at a time: brokers that share an event loop would lose their controller."""
+    topics = [NewTopic(f"other-{number}", 1, 3) for number in numbers]
+    for first in range(0, len(topics), 50):
+        await admin.create_topics(topics[first : first + 50])
+        await applied_everywhere(brokers)
 
 
 async def test_cost_of_a_change_does_not_grow_with_other_topics_on_three_brokers():
