@@ -28,6 +28,9 @@ PERIODIC = {
     "BrokerDeliveryService.run",
     "BrokerSampler.keep_history",
     "FollowerStream._fetched_all",
+    "Prober.run",
+    "Prober._measure",
+    "Prober._measure_disk",
     "LinkProbes.probe",
     "ProbesServicer.ProbeLink",
 }
