@@ -168,7 +168,7 @@ def wait_until_counted(server, *, is_running):
 
 
 def lose(server):
-    """Wipe a server, and wait until the others notice, which takes less time than typing."""
+    """Wipe a server, and wait until the controller has fenced its brokers."""
     server.wipe()
     wait_until_counted(server, is_running=False)
 

@@ -36,7 +36,7 @@ PERIODIC = {
 }
 """These run by the clock, and would fall into most attempts on a slow machine."""
 GIVE_TURNS = ("runtime/scheduler.py", "runtime/fair_queue.py")
-"""Like the event loop, these also resume periodic work. What runs in a turn counts by itself."""
+"""The scheduler also resumes periodic tasks, so only the functions that it calls are counted."""
 
 
 class Cost(NamedTuple):

@@ -42,7 +42,8 @@ async def life_of_a_replicated_topic(brokers, admin):
     async def change_leader():
         (topic,) = await admin.describe_topics([name])
         await admin.reassign({first: topic.partitions[0].replicas[::-1]})
-        with suppress(ElectionNotNeededError):  # The controller may have done it by itself.
+        # The controller may already have elected the preferred leader.
+        with suppress(ElectionNotNeededError):
             await admin.elect_leaders([first])
 
     setting = {ConfigResource.topic(name): [ConfigChange("retention.ms", "60000")]}

@@ -22,7 +22,7 @@ from ottla.testing.cluster_processes import ClusterProcesses
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(600)]
 
 PENDING = int(os.environ.get("PENDING_RECORDS", "500000"))
-"""So many that the broker's buffers, about 20 MB on a busy machine, count little per record."""
+"""With fewer records, the broker's buffers (about 20 MB) would distort the memory per record."""
 
 
 async def read(address, topic, count):

@@ -35,7 +35,7 @@ class ClusterClock:
         self._is_precise = True
         """Whether the machine's clock showed the confirmed time when a majority was last heard."""
         self._step_max_ms = CLOCK_TOLERANCE_MS
-        """If the machine's clock is set further from that time, it is not followed even briefly."""
+        """The machine's clock is ignored while it differs from the confirmed time by more."""
         self._latest_heard_ms: int | None = None
         """The offset of the clock that is furthest ahead, if that is a peer's."""
         self._was_in_doubt = self._was_wrong = self._was_postponing = False
