@@ -172,5 +172,6 @@ RELEASES: Final = (
     Release("0.4.0", "fe8199876c9d8e904693b904a55a693c78d1576a", 4),
     Release("0.5.0", "23a2dabb2e432fbfbcf6c6b0ffe884e25f125a8f", 5),
     Release("0.6.0", "eeb5e4d5e055992b1d1786bc4933b11e48be3adf", 6),
+    Release("0.7.0", "f0f082cba03e719f4d6fcdaab12177d5a11a382a", 7),
 )
 """Oldest first. The working tree must work with each."""
