@@ -19,8 +19,8 @@ from confluent_kafka import Producer as KafkaProducer
 from benchmarks.report import Figure
 from ottla.client.admin.values import NewTopic
 from ottla.client.blocking import Admin, Producer
-from ottla.cluster.compaction.messages import CompactionJob, JobFinished
-from ottla.cluster.compaction.worker import work
+from ottla.cluster.replicas.compaction.messages import CompactionJob, JobFinished
+from ottla.cluster.replicas.compaction.worker import work
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.record.batch import RecordBatch, restamped
 from ottla.record.builder import BatchBuilder

@@ -24,7 +24,7 @@ from benchmarks.report import percentile
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
 from benchmarks.systems.ottla_brokers import Ottla
 from benchmarks.systems.system import PATIENCE_S, with_variants
-from ottla.cluster.degradation.demoter import DEMOTED
+from ottla.cluster.quorum.degradation.demoter import DEMOTED
 
 _UNFINISHED_WAIT_S: Final = 30.0
 _WARM_UP: Final = {"clients": 16, "seconds": 4}

@@ -21,9 +21,9 @@ from typing import Final
 
 from ottla.__main__ import main
 from ottla.broker import wiring
-from ottla.cluster.access.authorizer import Authorizer
-from ottla.cluster.access.service import authorized
 from ottla.cluster.api.services import PartitionToAppend, PendingProduce, ProduceService, Services
+from ottla.cluster.serving.access.authorizer import Authorizer
+from ottla.cluster.serving.access.service import authorized
 from ottla.model.replacing import replace
 
 COUNTERS: Final = struct.Struct("4q")

@@ -24,7 +24,7 @@ from benchmarks.sharing import cores
 from benchmarks.sharing.catalogue import SHAPES, Shape, overload_work
 from benchmarks.sharing.choices import PROBES
 from benchmarks.sharing.site import Site, kinds_for, started
-from ottla.cluster.controller.broker_sessions import SESSION_EXPIRED
+from ottla.cluster.quorum.controller.broker_sessions import SESSION_EXPIRED
 
 RATE: Final = 20
 """Records per second of all writers together."""

@@ -12,7 +12,7 @@ from typing import Any, Final, Self
 import confluent_kafka
 from confluent_kafka import TopicPartition
 
-from ottla.cluster.coordinator.group_partitions import partition_number
+from ottla.cluster.coordination.coordinator.group_partitions import partition_number
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.wire.group_records import (
     OffsetCommitKey,

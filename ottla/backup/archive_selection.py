@@ -22,7 +22,7 @@ from ottla.backup.errors import BackupError, DamagedBackupError
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.selection import Selection
-from ottla.cluster.archive.survey import OBJECT_FAULTS
+from ottla.cluster.replicas.archive.survey import OBJECT_FAULTS
 from ottla.config.topic_settings import canonical_values
 from ottla.model.archive import ArchiveEntry
 from ottla.model.ids import TopicId

@@ -19,7 +19,7 @@ from msgspec import Struct
 from ottla.backup.errors import BackupError, WrongLocationError
 from ottla.backup.metadata import decode_metadata
 from ottla.backup.store import FORMAT_FILE, BackupStore
-from ottla.cluster.archive.survey import OBJECT_FAULTS, DamagedObjectError, Survey
+from ottla.cluster.replicas.archive.survey import OBJECT_FAULTS, DamagedObjectError, Survey
 from ottla.model.archive import Archive, ArchiveEntry
 from ottla.model.ids import TopicId
 from ottla.model.registry import Registry

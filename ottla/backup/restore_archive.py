@@ -25,9 +25,9 @@ from ottla.backup.errors import BackupError
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import PartitionBackup, TopicBackup
 from ottla.backup.selection import Selection
-from ottla.cluster.archive.cutting import PUTS_AT_ONCE, GatheredChunks
-from ottla.cluster.archive.describing import described_cluster, schema_pieces, topic_lines
-from ottla.cluster.archive.objects import IDENTITY
+from ottla.cluster.replicas.archive.cutting import PUTS_AT_ONCE, GatheredChunks
+from ottla.cluster.replicas.archive.describing import described_cluster, schema_pieces, topic_lines
+from ottla.cluster.replicas.archive.objects import IDENTITY
 from ottla.model.archive import (
     ARCHIVED_EPOCHS_MAX,
     Archive,

@@ -27,7 +27,7 @@ from ottla.backup.metadata import Layout, restored_metadata
 from ottla.backup.restore_archive import ArchiveWriter, local_part
 from ottla.backup.selection import Selection
 from ottla.backup.store import NOT_DATA
-from ottla.cluster.partitions.settings import PartitionSettings
+from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.controller.raft.engine import JOURNAL_FILE, SNAPSHOT_DIRECTORY
 from ottla.controller.raft.journal import Journal
 from ottla.controller.raft.snapshots import Snapshot, SnapshotId

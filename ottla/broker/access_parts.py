@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ottla.cluster.access.authorizer import Authorizer
-from ottla.cluster.access.markers import AbortOnlyMarkersService
+from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import QuotasService, Services
 from ottla.cluster.api.transactions import TransactionMarkersService
-from ottla.cluster.metadata_cache import MetadataCache
-from ottla.cluster.services.throttled_records import ThrottledFetchService, ThrottledProduceService
+from ottla.cluster.serving.access.authorizer import Authorizer
+from ottla.cluster.serving.access.markers import AbortOnlyMarkersService
+from ottla.cluster.serving.services.throttled_records import (
+    ThrottledFetchService,
+    ThrottledProduceService,
+)
 from ottla.config.broker_config import BrokerConfig
 from ottla.grpc_api.callers import Callers
 from ottla.grpc_api.calls import Calls

@@ -8,18 +8,18 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from ottla.broker.control_wiring import ControlParts
-from ottla.cluster.archive.archiver import Archiver
-from ottla.cluster.archive.cache import CACHE_THREADS, ChunkCache
-from ottla.cluster.archive.claims import Claims
-from ottla.cluster.archive.collector import ROUNDS_PER_DELAY, Collector
-from ottla.cluster.archive.describer import Describer
-from ottla.cluster.archive.objects import ArchiveObjects
-from ottla.cluster.archive.reader import ArchiveReader
-from ottla.cluster.archive.repairer import Repairer
-from ottla.cluster.partitions.data_directory import DataDirectory
-from ottla.cluster.partitions.maintenance import Maintenance
-from ottla.cluster.partitions.partition import Partition
-from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.cluster.replicas.archive.archiver import Archiver
+from ottla.cluster.replicas.archive.cache import CACHE_THREADS, ChunkCache
+from ottla.cluster.replicas.archive.claims import Claims
+from ottla.cluster.replicas.archive.collector import ROUNDS_PER_DELAY, Collector
+from ottla.cluster.replicas.archive.describer import Describer
+from ottla.cluster.replicas.archive.objects import ArchiveObjects
+from ottla.cluster.replicas.archive.reader import ArchiveReader
+from ottla.cluster.replicas.archive.repairer import Repairer
+from ottla.cluster.replicas.partitions.data_directory import DataDirectory
+from ottla.cluster.replicas.partitions.maintenance import Maintenance
+from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.config.archive_settings import (
     ARCHIVE_CACHE_BYTES,
     ARCHIVE_DELETE_DELAY,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from ottla.broker.certificate_watch import CertificateWatch, read_validities
-from ottla.cluster.controller.registration import Membership
+from ottla.cluster.quorum.controller.registration import Membership
 from ottla.metrics.registry import BrokerMetrics
 from ottla.runtime.clock import Clock
 from ottla.security.certificate_files import CertificateFiles

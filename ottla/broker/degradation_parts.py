@@ -6,11 +6,11 @@ import asyncio
 
 from ottla.broker.control_wiring import ControlParts
 from ottla.broker.wiring import address_of
-from ottla.cluster.degradation.demoter import Demoter
-from ottla.cluster.degradation.prober import Prober
-from ottla.cluster.partitions.data_directory import DataDirectory
-from ottla.cluster.replication.replica_fetcher import ReplicaFetcher
-from ottla.cluster.rounds.commit_waiters import CommitWaiters
+from ottla.cluster.quorum.degradation.demoter import Demoter
+from ottla.cluster.quorum.degradation.prober import Prober
+from ottla.cluster.replicas.partitions.data_directory import DataDirectory
+from ottla.cluster.replicas.replication.replica_fetcher import ReplicaFetcher
+from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
 from ottla.cluster.rpc.probes import LinkProbes
 from ottla.config.broker_config import BrokerConfig
 from ottla.config.demotion_settings import demotes_automatically

@@ -6,16 +6,16 @@ from functools import partial
 
 from ottla.broker.access_parts import authorizer_of
 from ottla.broker.wiring import BrokerParts, address_of
-from ottla.cluster.access.dead_letters import copy_refusal
 from ottla.cluster.api.gate import Gate
-from ottla.cluster.delivery.backlogs import QueueBacklogs
-from ottla.cluster.delivery.context import DeliveryContext
-from ottla.cluster.delivery.retention import QueueRetention
-from ottla.cluster.delivery.service import BrokerDeliveryService
-from ottla.cluster.delivery.windows import WindowCache
+from ottla.cluster.coordination.delivery.backlogs import QueueBacklogs
+from ottla.cluster.coordination.delivery.context import DeliveryContext
+from ottla.cluster.coordination.delivery.retention import QueueRetention
+from ottla.cluster.coordination.delivery.service import BrokerDeliveryService
+from ottla.cluster.coordination.delivery.windows import WindowCache
 from ottla.cluster.rpc.disks import measure_disk
-from ottla.cluster.services.offsets import BrokerOffsetsService
-from ottla.cluster.services.reading import ConsumerReader
+from ottla.cluster.serving.access.dead_letters import copy_refusal
+from ottla.cluster.serving.services.offsets import BrokerOffsetsService
+from ottla.cluster.serving.services.reading import ConsumerReader
 from ottla.config.broker_config import BrokerConfig
 from ottla.runtime.memory import memory_budget
 

@@ -1,7 +1,8 @@
 """Sends clients to other brokers while this one's metadata would keep them here in vain.
 
 That is so while the metadata is stale (:mod:`ottla.controller.staleness`), and while the disk is
-stalled (:mod:`ottla.cluster.controller.stall_handoff`), which also suspends all other requests.
+stalled (:mod:`ottla.cluster.quorum.controller.stall_handoff`), which also suspends all other
+requests.
 
 * Writes fail with a retriable error, unless the partition has no other in-sync replica.
 * Calls that depend on the current leaders end (:mod:`ottla.grpc_api.calls`).
@@ -20,8 +21,8 @@ from collections.abc import Callable
 from typing import Final
 
 from ottla.broker.control_wiring import ControlParts
-from ottla.cluster.controller.stale_watch import StaleWatch
-from ottla.cluster.partitions.shared import Waiters
+from ottla.cluster.quorum.controller.stale_watch import StaleWatch
+from ottla.cluster.replicas.partitions.shared import Waiters
 from ottla.cluster.rpc.probes import get_standing
 from ottla.config.broker_config import BrokerConfig
 from ottla.controller.staleness import NoResponse, Staleness, Standing

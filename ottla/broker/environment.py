@@ -14,19 +14,19 @@ from uuid import UUID
 import grpc
 from msgspec import Struct, field
 
-from ottla.cluster.agreement.clock import ClusterClock
-from ottla.cluster.archive.archiver import ArchiveSizes
-from ottla.cluster.archive.process import UploadProcess, UploadRunner
-from ottla.cluster.compaction.process import CompactionProcess, CompactionRunner
-from ottla.cluster.controller.catch_up import MetadataCatchUp
-from ottla.cluster.controller.log_reporter import DueReports
-from ottla.cluster.keys.sizes import KeyIndexSizes
-from ottla.cluster.partitions.maintenance import PRODUCER_EXPIRY_INTERVAL_MS
-from ottla.cluster.partitions.partition import Partition
-from ottla.cluster.rounds.log_syncs import SYNC_THREADS
+from ottla.cluster.quorum.agreement.clock import ClusterClock
+from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
+from ottla.cluster.quorum.controller.log_reporter import DueReports
+from ottla.cluster.replicas.archive.archiver import ArchiveSizes
+from ottla.cluster.replicas.archive.process import UploadProcess, UploadRunner
+from ottla.cluster.replicas.compaction.process import CompactionProcess, CompactionRunner
+from ottla.cluster.replicas.partitions.maintenance import PRODUCER_EXPIRY_INTERVAL_MS
+from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.cluster.replicas.rounds.log_syncs import SYNC_THREADS
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.follow.dialing import LeaderDialer
 from ottla.cluster.rpc.signing import Sign
+from ottla.cluster.serving.keys.sizes import KeyIndexSizes
 from ottla.controller.degradation import Degradation
 from ottla.controller.raft.engine import RaftEngine
 from ottla.coordinator.shard import GroupShard
@@ -45,7 +45,7 @@ from ottla.security.certificate_files import CertificateFiles, Current
 if TYPE_CHECKING:
     import sqlite3
 
-    from ottla.cluster.keys.leader import LocalKeys
+    from ottla.cluster.serving.keys.leader import LocalKeys
 
 READER_THREADS: Final = 4
 """Reads that wait for the disk at the same time: enough for a disk to sort them."""
@@ -66,13 +66,13 @@ def _processor_times() -> ThreadTimes:
 
 
 def _schema_checker() -> SchemaChecker:
-    from ottla.cluster.schemas.checker import ProcessSchemaChecker  # noqa: PLC0415
+    from ottla.cluster.serving.schemas.checker import ProcessSchemaChecker  # noqa: PLC0415
 
     return ProcessSchemaChecker()
 
 
 def _key_leader() -> type[LocalKeys]:
-    from ottla.cluster.keys.leader import LocalKeys  # noqa: PLC0415 -- only for indexed topics
+    from ottla.cluster.serving.keys.leader import LocalKeys  # noqa: PLC0415 -- only for indexed topics
 
     return LocalKeys
 

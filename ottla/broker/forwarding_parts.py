@@ -9,11 +9,11 @@ from concurrent.futures import Executor
 from msgspec import Struct
 
 from ottla.broker.control_wiring import ControlParts
-from ottla.cluster.forwarding.forwarder import BrokerForwarder
-from ottla.cluster.forwarding.leader import LocalLeader
-from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.rpc.forwarding import ForwardingServicer, RemoteLeaders
-from ottla.cluster.services.produce import BrokerProduceService
+from ottla.cluster.serving.forwarding.forwarder import BrokerForwarder
+from ottla.cluster.serving.forwarding.leader import LocalLeader
+from ottla.cluster.serving.services.produce import BrokerProduceService
 from ottla.config.addresses import Address
 from ottla.model.ids import BrokerId
 from ottla.model.image import BrokerImage

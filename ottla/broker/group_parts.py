@@ -9,28 +9,31 @@ from typing import Final, NamedTuple
 from uuid import uuid4
 
 from ottla.broker.control_wiring import ControlParts
-from ottla.cluster.agreement.settings import ConfirmedSettings
+from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import TopicsService
 from ottla.cluster.api.share_state import ShareStateStore
-from ottla.cluster.controller.catch_up import MetadataCatchUp
-from ottla.cluster.controller.lease import Lease
-from ottla.cluster.coordinator.coordinator_topic import CoordinatorTopic, CoordinatorTopicConfig
-from ottla.cluster.coordinator.lags import Measure
-from ottla.cluster.coordinator.log import GroupLogContext
-from ottla.cluster.coordinator.loss_watch import LossWatch
-from ottla.cluster.coordinator.pending import WaitingRequests
-from ottla.cluster.coordinator.service import BrokerGroupsService
-from ottla.cluster.coordinator.shard import ShardContext
-from ottla.cluster.coordinator.shards import GroupShards
-from ottla.cluster.coordinator.share_state import BrokerShareStateStore
-from ottla.cluster.coordinator.unread import AskCoordinator, Unread, unread_here
-from ottla.cluster.metadata_cache import MetadataCache
-from ottla.cluster.partitions.lag_meter import Lag, LagMeter, Position
-from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.cluster.coordination.coordinator.coordinator_topic import (
+    CoordinatorTopic,
+    CoordinatorTopicConfig,
+)
+from ottla.cluster.coordination.coordinator.lags import Measure
+from ottla.cluster.coordination.coordinator.log import GroupLogContext
+from ottla.cluster.coordination.coordinator.loss_watch import LossWatch
+from ottla.cluster.coordination.coordinator.pending import WaitingRequests
+from ottla.cluster.coordination.coordinator.service import BrokerGroupsService
+from ottla.cluster.coordination.coordinator.shard import ShardContext
+from ottla.cluster.coordination.coordinator.shards import GroupShards
+from ottla.cluster.coordination.coordinator.share_state import BrokerShareStateStore
+from ottla.cluster.coordination.coordinator.unread import AskCoordinator, Unread, unread_here
+from ottla.cluster.quorum.agreement.settings import ConfirmedSettings
+from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
+from ottla.cluster.quorum.controller.lease import Lease
+from ottla.cluster.replicas.partitions.lag_meter import Lag, LagMeter, Position
+from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.rpc.lags import measure_remotely
 from ottla.cluster.rpc.share_state import RemoteShareState, ShareStateServicer
 from ottla.cluster.rpc.unread import UnreadRecordsServicer, find_unread_remotely
-from ottla.cluster.services.transaction_verification import TransactionVerifier
+from ottla.cluster.serving.services.transaction_verification import TransactionVerifier
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.coordinator.memory import CoordinatorMemory

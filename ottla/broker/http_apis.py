@@ -11,8 +11,8 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from ottla.broker.http_login import HttpLogin
+from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import Services
-from ottla.cluster.metadata_cache import MetadataCache
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.grpc_api.calls import Calls

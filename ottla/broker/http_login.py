@@ -23,7 +23,7 @@ from ottla.broker.access_parts import callers_of
 from ottla.broker.metrics_login import AsCall
 from ottla.cluster.api.access import CALLER, CLIENT_ID
 from ottla.cluster.api.gate import SessionGate, StreamEnd
-from ottla.cluster.metadata_cache import MetadataCache
+from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.config.http_api_settings import ENABLE

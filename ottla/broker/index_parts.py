@@ -9,12 +9,12 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from ottla.broker.control_wiring import ControlParts
-from ottla.cluster.partitions.partition import Partition
-from ottla.cluster.partitions.replica_manager import ReplicaManager
-from ottla.cluster.replication.replica_fetcher import ReplicaFetcher
+from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
+from ottla.cluster.replicas.replication.replica_fetcher import ReplicaFetcher
 
 if TYPE_CHECKING:
-    from ottla.cluster.keys.indexes import KeyIndexes
+    from ottla.cluster.serving.keys.indexes import KeyIndexes
 
 CLOSE_MAX_MS: Final = 2_000
 """How long a stop waits for the files to be closed. They are also valid if they are not."""
@@ -63,8 +63,8 @@ class IndexParts:
             raise
 
     def _wire(self, thread: Executor) -> KeyIndexes:
-        from ottla.cluster.keys.index import IndexContext  # noqa: PLC0415
-        from ottla.cluster.keys.indexes import KeyIndexes  # noqa: PLC0415
+        from ottla.cluster.serving.keys.index import IndexContext  # noqa: PLC0415
+        from ottla.cluster.serving.keys.indexes import KeyIndexes  # noqa: PLC0415
         from ottla.storage.keys.index_file import Connections, IndexFile  # noqa: PLC0415
 
         surroundings, hosted = self._control.surroundings, self._replicas.partitions

@@ -9,19 +9,19 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from ottla.broker.control_wiring import ControlParts
-from ottla.cluster.partitions.maintenance import Maintenance
-from ottla.cluster.partitions.partition import Partition
-from ottla.cluster.partitions.replica_manager import ReplicaManager
-from ottla.cluster.partitions.shared import Waiters
-from ottla.cluster.replication.follower_streams import FollowerStreams
-from ottla.cluster.services.produce import BrokerProduceService
+from ottla.cluster.replicas.partitions.maintenance import Maintenance
+from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
+from ottla.cluster.replicas.partitions.shared import Waiters
+from ottla.cluster.replicas.replication.follower_streams import FollowerStreams
+from ottla.cluster.serving.services.produce import BrokerProduceService
 from ottla.record.validation import RecordCheck
 from ottla.runtime.tasks import TaskSupervisor
 
 if TYPE_CHECKING:
-    from ottla.cluster.keys.admission import KeyAdmission
-    from ottla.cluster.keys.indexes import KeyIndexes
-    from ottla.cluster.keys.leader import LocalKeys
+    from ottla.cluster.serving.keys.admission import KeyAdmission
+    from ottla.cluster.serving.keys.indexes import KeyIndexes
+    from ottla.cluster.serving.keys.leader import LocalKeys
 
 
 class KeyLeaderParts:
@@ -75,12 +75,12 @@ class KeyLeaderParts:
 
     @cached_property
     def _admission(self) -> KeyAdmission:
-        from ottla.cluster.keys.admission import KeyAdmission  # noqa: PLC0415 -- see the module
+        from ottla.cluster.serving.keys.admission import KeyAdmission  # noqa: PLC0415 -- see the module
 
         return KeyAdmission(self._indexes(), self._control.metadata)
 
     async def admit(self, partition: Partition, other: RecordCheck | None) -> RecordCheck:
-        """See :data:`~ottla.cluster.services.produce.AdmitKeys`."""
+        """See :data:`~ottla.cluster.serving.services.produce.AdmitKeys`."""
         return await self._admission.admit(partition, other)
 
     async def run(self) -> None:

@@ -9,10 +9,10 @@ from ottla.broker.subscribe_parts import SubscribeParts
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.keys import KeyLeader
 from ottla.cluster.api.services import Services
-from ottla.cluster.keys.routing import KeyRouter, LeaderCalls
-from ottla.cluster.keys.service import BrokerKeysService, KeysHost
-from ottla.cluster.partitions.settings import PartitionSettings
-from ottla.cluster.publish.targets import Targets
+from ottla.cluster.replicas.partitions.settings import PartitionSettings
+from ottla.cluster.serving.keys.routing import KeyRouter, LeaderCalls
+from ottla.cluster.serving.keys.service import BrokerKeysService, KeysHost
+from ottla.cluster.serving.publish.targets import Targets
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
 from ottla.runtime.memory import memory_budget

@@ -10,8 +10,8 @@ So a thread watches the event loop. Once the loop has been blocked for the sessi
 thread drops the connections to all ports at every check, until the loop runs again.
 
 * The stuck operation may be any thread's, because the loop may wait for a lock that it holds.
-* Time is counted in checks, as in :mod:`ottla.cluster.partitions.disk_watch`, so a pause of the
-  whole process does not count.
+* Time is counted in checks, as in :mod:`ottla.cluster.replicas.partitions.disk_watch`, so a pause
+  of the whole process does not count.
 """
 
 from __future__ import annotations

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, cast
 from msgspec import Struct
 
 from ottla.broker.access_parts import authorizer_of, callers_of
-from ottla.cluster.access.authorizer import Authorizer
 from ottla.cluster.api.access import CALLER
-from ottla.cluster.metadata_cache import MetadataCache
+from ottla.cluster.api.metadata_cache import MetadataCache
+from ottla.cluster.serving.access.authorizer import Authorizer
 from ottla.config.access_settings import AccessConfig
 from ottla.config.broker_config import BrokerConfig
 from ottla.grpc_api.callers import Callers

@@ -7,9 +7,9 @@ from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import Executor
 
 from ottla.broker.control_wiring import ControlParts
-from ottla.cluster.controller.replica_moves import MeasureDisks, ReplicaMoves
+from ottla.cluster.quorum.controller.replica_moves import MeasureDisks, ReplicaMoves
 from ottla.cluster.rpc.disks import measure_disk
-from ottla.cluster.services.replica_description import ReplicaDescription
+from ottla.cluster.serving.services.replica_description import ReplicaDescription
 from ottla.config.addresses import Address
 from ottla.config.broker_config import catch_up_rate
 from ottla.config.fill_settings import fill_config

@@ -7,8 +7,8 @@ from collections.abc import Callable, Collection
 
 from ottla.broker.certificates import BrokerCertificates
 from ottla.cluster.api.gate import Gate, GateState
-from ottla.cluster.partitions.data_directory import DataDirectory
-from ottla.cluster.raft.majority import Majority
+from ottla.cluster.quorum.raft.majority import Majority
+from ottla.cluster.replicas.partitions.data_directory import DataDirectory
 from ottla.controller.staleness import Staleness
 from ottla.model.ids import BrokerId
 

@@ -7,9 +7,9 @@ from collections.abc import Callable, Mapping
 from ottla.broker.control_wiring import ControlParts
 from ottla.cluster.api.forwarding import Forwarder
 from ottla.cluster.api.services import Services
-from ottla.cluster.partitions.settings import PartitionSettings
-from ottla.cluster.publish.service import BrokerPublishService
-from ottla.cluster.publish.targets import Targets
+from ottla.cluster.replicas.partitions.settings import PartitionSettings
+from ottla.cluster.serving.publish.service import BrokerPublishService
+from ottla.cluster.serving.publish.targets import Targets
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
 from ottla.runtime.memory import memory_budget

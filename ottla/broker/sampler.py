@@ -11,11 +11,11 @@ from typing import Final
 
 from ottla.broker.group_parts import lag_measure
 from ottla.broker.wiring import BrokerParts, address_of
-from ottla.cluster.coordinator.lag_selection import Sweep
-from ottla.cluster.coordinator.lags import lags_for_history, sample_groups
-from ottla.cluster.delivery.description import sample_delivery
-from ottla.cluster.delivery.service import BrokerDeliveryService
-from ottla.cluster.partitions.lag_meter import LagMeter
+from ottla.cluster.coordination.coordinator.lag_selection import Sweep
+from ottla.cluster.coordination.coordinator.lags import lags_for_history, sample_groups
+from ottla.cluster.coordination.delivery.description import sample_delivery
+from ottla.cluster.coordination.delivery.service import BrokerDeliveryService
+from ottla.cluster.replicas.partitions.lag_meter import LagMeter
 from ottla.config.broker_config import BrokerConfig
 from ottla.coordinator.transactions.metadata import TransactionMetadata
 from ottla.metrics.history import LAG_INTERVAL_MS, TRAFFIC_INTERVAL_MS, History

@@ -6,20 +6,20 @@ from functools import partial
 from typing import Final
 
 from ottla.broker.control_wiring import ControlParts
-from ottla.cluster.access.authorizer import Authorizer
-from ottla.cluster.access.dead_letters import record_refusal
 from ottla.cluster.api.forwarding import Forwarder
-from ottla.cluster.coordinator.coordinator_topic import (
+from ottla.cluster.coordination.coordinator.coordinator_topic import (
     CoordinatorTopic,
     CoordinatorTopicConfig,
     TopicCreator,
 )
-from ottla.cluster.coordinator.log import GroupLogContext
-from ottla.cluster.partitions.replica_manager import ReplicaManager
-from ottla.cluster.partitions.settings import SettingsOf
-from ottla.cluster.scheduling.intake import Intake
-from ottla.cluster.scheduling.schedule import ScheduleContext
-from ottla.cluster.scheduling.scheduler import Scheduler, Targets
+from ottla.cluster.coordination.coordinator.log import GroupLogContext
+from ottla.cluster.coordination.scheduling.intake import Intake
+from ottla.cluster.coordination.scheduling.schedule import ScheduleContext
+from ottla.cluster.coordination.scheduling.scheduler import Scheduler, Targets
+from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
+from ottla.cluster.replicas.partitions.settings import SettingsOf
+from ottla.cluster.serving.access.authorizer import Authorizer
+from ottla.cluster.serving.access.dead_letters import record_refusal
 from ottla.config.broker_config import BrokerConfig
 from ottla.model.acls import Operation
 from ottla.model.errors import OttlaError

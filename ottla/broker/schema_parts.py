@@ -49,8 +49,8 @@ class SchemaParts:
     @cached_property
     def service(self) -> SchemaService:
         """The service, which enforces the broker's ACLs."""
-        from ottla.cluster.schemas.rights import SubjectRights  # noqa: PLC0415
-        from ottla.cluster.schemas.service import BrokerSchemaService  # noqa: PLC0415
+        from ottla.cluster.serving.schemas.rights import SubjectRights  # noqa: PLC0415
+        from ottla.cluster.serving.schemas.service import BrokerSchemaService  # noqa: PLC0415
 
         control = self._control
         assert control is not None, "not started"

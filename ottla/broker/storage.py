@@ -12,8 +12,8 @@ from functools import partial
 from ottla.broker.wiring import (
     BrokerParts,
 )
-from ottla.cluster.partitions.data_directory import DataDirectory
-from ottla.cluster.partitions.opened_logs import report_directory, report_log
+from ottla.cluster.replicas.partitions.data_directory import DataDirectory
+from ottla.cluster.replicas.partitions.opened_logs import report_directory, report_log
 from ottla.model.errors import (
     DiskStalledError,
     StorageError,

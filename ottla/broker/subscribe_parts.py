@@ -10,16 +10,16 @@ from ottla.broker.control_wiring import ControlParts
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.services import Services
 from ottla.cluster.rpc.subscription_relay import RelayLinks
-from ottla.cluster.subscribe.decoding import Decoder
-from ottla.cluster.subscribe.feeds import Feeds
-from ottla.cluster.subscribe.leaves import LeaveForwarding
-from ottla.cluster.subscribe.ledger import LedgerBudget
-from ottla.cluster.subscribe.peers import Peers
-from ottla.cluster.subscribe.queue_setup import QueueSetup
-from ottla.cluster.subscribe.relay import Handlers, RelaySession
-from ottla.cluster.subscribe.relay_groups import GroupRelay
-from ottla.cluster.subscribe.service import BrokerSubscribeService, Host
-from ottla.cluster.subscribe.subscription import Shared
+from ottla.cluster.serving.subscribe.decoding import Decoder
+from ottla.cluster.serving.subscribe.feeds import Feeds
+from ottla.cluster.serving.subscribe.leaves import LeaveForwarding
+from ottla.cluster.serving.subscribe.ledger import LedgerBudget
+from ottla.cluster.serving.subscribe.peers import Peers
+from ottla.cluster.serving.subscribe.queue_setup import QueueSetup
+from ottla.cluster.serving.subscribe.relay import Handlers, RelaySession
+from ottla.cluster.serving.subscribe.relay_groups import GroupRelay
+from ottla.cluster.serving.subscribe.service import BrokerSubscribeService, Host
+from ottla.cluster.serving.subscribe.subscription import Shared
 from ottla.config.addresses import Address
 from ottla.config.group_settings import GroupSettings
 from ottla.model.image import BrokerImage

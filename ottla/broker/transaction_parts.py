@@ -14,31 +14,31 @@ from msgspec import Struct
 
 from ottla.broker.control_wiring import ControlParts
 from ottla.broker.group_parts import SHORTENED_AT_ONCE_MAX, offsets_topic
+from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import ProducerIdsService, TopicsService
 from ottla.cluster.api.transactions import TransactionMarkersService
-from ottla.cluster.coordinator.coordinator_topic import (
+from ottla.cluster.coordination.coordinator.coordinator_topic import (
     TRANSACTION_TOPIC_CREATED,
     TRANSACTION_TOPIC_NOT_CREATED,
     CoordinatorTopic,
     CoordinatorTopicConfig,
 )
-from ottla.cluster.coordinator.log import GroupLog, GroupLogContext
-from ottla.cluster.coordinator.pending import WaitingRequests
-from ottla.cluster.coordinator.shard import ShardContext
-from ottla.cluster.coordinator.shards import CoordinatorShards
-from ottla.cluster.metadata_cache import MetadataCache
-from ottla.cluster.partitions.partition import Partition
-from ottla.cluster.partitions.replica_manager import ReplicaManager
+from ottla.cluster.coordination.coordinator.log import GroupLog, GroupLogContext
+from ottla.cluster.coordination.coordinator.pending import WaitingRequests
+from ottla.cluster.coordination.coordinator.shard import ShardContext
+from ottla.cluster.coordination.coordinator.shards import CoordinatorShards
+from ottla.cluster.coordination.transactions.markers import MarkerWriter
+from ottla.cluster.coordination.transactions.service import BrokerTransactionsService
+from ottla.cluster.coordination.transactions.shard import HostedTransactions
+from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.rpc.transaction_markers import BrokerTransactionCoordinators, RemoteMarkers
 from ottla.cluster.rpc.transaction_markers_servicer import TransactionMarkersServicer
-from ottla.cluster.services.transaction_markers import (
+from ottla.cluster.serving.services.transaction_markers import (
     BrokerTransactionMarkersService,
     GroupTransactions,
 )
-from ottla.cluster.services.transaction_verification import TransactionVerifier
-from ottla.cluster.transactions.markers import MarkerWriter
-from ottla.cluster.transactions.service import BrokerTransactionsService
-from ottla.cluster.transactions.shard import HostedTransactions
+from ottla.cluster.serving.services.transaction_verification import TransactionVerifier
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.coordinator.memory import CoordinatorMemory

@@ -6,7 +6,7 @@ counted last, so that a gap counts once however often it is reported.
 
 A loss ends with its committed offset, with a reset, or a day after it last grew if the group has
 moved on. Until the upgrade to :data:`MISSED_RECORDS` is finished, it is kept only in memory.
-:mod:`ottla.cluster.coordinator.loss_watch` finds the gaps.
+:mod:`ottla.cluster.coordination.coordinator.loss_watch` finds the gaps.
 """
 
 from __future__ import annotations

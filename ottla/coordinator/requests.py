@@ -316,7 +316,7 @@ class CommittedOffset(Struct, frozen=True, kw_only=True):
     error: OttlaError | None = None
     log_epoch: LeaderEpoch = NO_LEADER_EPOCH
     """The partition's leader epoch at the time of a commit that has none; see
-    :mod:`ottla.cluster.coordinator.diverged_offsets`."""
+    :mod:`ottla.cluster.coordination.coordinator.diverged_offsets`."""
     resume_offset: Offset | None = None
     """The log's start, at which a consumer resumes if the committed offset was deleted."""
     is_out_of_range: bool = False

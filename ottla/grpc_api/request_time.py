@@ -1,7 +1,7 @@
 """Delays gRPC responses to enforce the client's request time quota (``request_percentage``).
 
 ``Publish`` and the calls of ``Log`` and ``Keys`` are left out: the services behind them count each
-request, also on a stream (:mod:`ottla.cluster.services.throttled_records`).
+request, also on a stream (:mod:`ottla.cluster.serving.services.throttled_records`).
 """
 
 from __future__ import annotations

@@ -90,7 +90,7 @@ class Archive(Struct, frozen=True, kw_only=True):
 
 
 class ClusterArchive(Struct, frozen=True, kw_only=True):
-    """The cluster's place in its store; :mod:`ottla.cluster.archive.claims` explains the claims."""
+    """The cluster's place in its store; see :mod:`ottla.cluster.replicas.archive.claims`."""
 
     prefix: str
     """The directory of all its objects."""

@@ -59,7 +59,7 @@ Only what survives a crash: the durable end or, for a topic with write caching, 
 The leader relies on nothing else. The acknowledgement also carries our durable log start offset,
 because a request to delete records completes only when they are gone from every replica.
 
-A *round* (:mod:`ottla.cluster.rounds.incoming`) is acknowledged from the journal, before
+A *round* (:mod:`ottla.cluster.replicas.rounds.incoming`) is acknowledged from the journal, before
 its batches are in the log. :meth:`PartitionFollower.on_round` decides whether a part of it is
 accepted, and :meth:`PartitionFollower.on_applied` takes note when the log has it.
 

@@ -40,12 +40,12 @@ Who is in sync
 --------------
 A follower acknowledges by fetching: a fetch *at* offset ``n`` proves that it holds every record
 below ``n``. (It acknowledges pushed batches the same way; see
-:mod:`ottla.cluster.replication.follower_streams`.) It *was caught up at* time ``t`` if it now holds
-every record that we held at ``t``. (Comparing with our current end would evict a healthy follower
-of a busy partition, which is always slightly behind.) A follower that has not been caught up for
-``replica.lag.time.max.ms`` must leave the set; one that is serving and holds everything that is or
-may be committed must join it. The controller decides, because only it can order ISR changes and
-elections; until then, the larger set counts. The progress of a follower that left the set or
+:mod:`ottla.cluster.replicas.replication.follower_streams`.) It *was caught up at* time ``t`` if it
+now holds every record that we held at ``t``. (Comparing with our current end would evict a healthy
+follower of a busy partition, which is always slightly behind.) A follower that has not been caught
+up for ``replica.lag.time.max.ms`` must leave the set; one that is serving and holds everything that
+is or may be committed must join it. The controller decides, because only it can order ISR changes
+and elections; until then, the larger set counts. The progress of a follower that left the set or
 stopped serving is unknown until it fetches again.
 
 A reassignment adds and removes followers while we lead. An added one joins like any other. A

@@ -1,6 +1,6 @@
 """Rules and a stand-in for the service behind a check, for tests without a broker."""
 
-from ottla.cluster.access.authorizer import Authorizer
+from ottla.cluster.serving.access.authorizer import Authorizer
 from ottla.model.acls import Permission
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage, TopicImage

@@ -5,13 +5,13 @@ from typing import get_args
 
 import pytest
 
-from ottla.cluster.access.administration import AuthorizedAdministrationService
-from ottla.cluster.services.administration import BrokerAdministrationService
+from ottla.cluster.serving.access.administration import AuthorizedAdministrationService
+from ottla.cluster.serving.services.administration import BrokerAdministrationService
 from ottla.controller.requests import Request
 from ottla.model.errors import ClusterAuthorizationError, UnsupportedVersionError
 from ottla.model.metadata_levels import DEMOTIONS, FIRST_LEVEL, LATEST_LEVEL, MOVE_GOALS
 from tests.access.checked_services import Cluster, Service
-from tests.cluster.services.test_authorized_produce import ann  # noqa: F401
+from tests.cluster.serving.services.test_authorized_produce import ann  # noqa: F401
 
 pytestmark = pytest.mark.usefixtures("ann")
 

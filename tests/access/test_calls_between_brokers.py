@@ -36,7 +36,7 @@ from ottla.wire.messages.write_txn_markers import (
 from tests.access.grpc_rows import GRPC_ROWS, METHODS
 from tests.access.key_rows import KEY_ROWS
 from tests.access.secured_broker import exchange
-from tests.cluster.partitions.test_verifier import AtOnce
+from tests.cluster.replicas.partitions.test_verifier import AtOnce
 from tests.earlier_directories import as_of_0_2_0, as_of_0_6_0
 from tests.kafka.network.servers import Client
 

@@ -4,11 +4,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from ottla.cluster.access.administration import AuthorizedConfigsService
-from ottla.cluster.access.dead_letters import copy_refusal
-from ottla.cluster.access.records import AuthorizedProduceService
-from ottla.cluster.access.service import BrokerAccessService
 from ottla.cluster.api.services import PartitionToAppend, WritingTransaction
+from ottla.cluster.serving.access.administration import AuthorizedConfigsService
+from ottla.cluster.serving.access.dead_letters import copy_refusal
+from ottla.cluster.serving.access.records import AuthorizedProduceService
+from ottla.cluster.serving.access.service import BrokerAccessService
 from ottla.model.acls import PatternType
 from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource
 from ottla.model.dead_letters import AUTHOR_KEYS, COPY_SETTING, TOPIC, TOPIC_SETTING
@@ -21,7 +21,7 @@ from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
 from tests.access.checked_services import Cluster, Service, outcome, rule_of
 from tests.batches import batch
-from tests.cluster.services.test_authorized_produce import ann  # noqa: F401
+from tests.cluster.serving.services.test_authorized_produce import ann  # noqa: F401
 
 FORBIDDEN = TopicAuthorizationError
 GROUP = ConfigResource.group("pay")

@@ -4,11 +4,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from ottla.cluster.access.administration import AuthorizedClusterService
-from ottla.cluster.access.authorizer import Authorizer
-from ottla.cluster.access.coordination import AuthorizedGroupsService
-from ottla.cluster.access.records import AuthorizedFetchStream
 from ottla.cluster.api.access import CALLER, Caller
+from ottla.cluster.serving.access.administration import AuthorizedClusterService
+from ottla.cluster.serving.access.authorizer import Authorizer
+from ottla.cluster.serving.access.coordination import AuthorizedGroupsService
+from ottla.cluster.serving.access.records import AuthorizedFetchStream
 from ottla.coordinator.requests import ConsumerHeartbeat, DescribeConsumerGroup
 from ottla.model.administration import BrokerDescription, ChangeKind, RecentChange
 from ottla.model.errors import (

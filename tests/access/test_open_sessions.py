@@ -2,21 +2,21 @@
 
 import pytest
 
-from ottla.cluster.access.delivery import AuthorizedDeliveryService
-from ottla.cluster.access.records import (
+from ottla.cluster.api.services import FetchFailed, FetchLimits, PartitionToFetch
+from ottla.cluster.api.share import PartitionAcquired, PartitionToAcknowledge, PartitionToShare
+from ottla.cluster.serving.access.delivery import AuthorizedDeliveryService
+from ottla.cluster.serving.access.records import (
     AuthorizedFetchService,
     AuthorizedFetchSession,
     AuthorizedFetchStream,
 )
-from ottla.cluster.api.services import FetchFailed, FetchLimits, PartitionToFetch
-from ottla.cluster.api.share import PartitionAcquired, PartitionToAcknowledge, PartitionToShare
 from ottla.model.errors import (
     GroupAuthorizationError,
     InvalidGroupIdError,
     TopicAuthorizationError,
 )
 from tests.access.checked_services import OPEN, SECRET, Cluster, Service, outcome
-from tests.cluster.services.test_authorized_produce import ann  # noqa: F401
+from tests.cluster.serving.services.test_authorized_produce import ann  # noqa: F401
 
 BOTH = ("read topic open", "read topic secret")
 LIMITS = FetchLimits(max_wait_ms=500, min_bytes=1, max_bytes=100)

@@ -4,14 +4,20 @@ from types import SimpleNamespace
 
 import pytest
 
-from ottla.cluster.access.administration import AuthorizedClusterService, AuthorizedTopicsService
-from ottla.cluster.access.coordination import AuthorizedGroupsService, AuthorizedTransactionsService
-from ottla.cluster.access.jobs import AuthorizedJobsService
-from ottla.cluster.access.markers import AbortOnlyMarkersService
-from ottla.cluster.access.records import AuthorizedProducerIdsService
-from ottla.cluster.access.service import BrokerAccessService
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.cluster.api.lists import Listed
+from ottla.cluster.serving.access.administration import (
+    AuthorizedClusterService,
+    AuthorizedTopicsService,
+)
+from ottla.cluster.serving.access.coordination import (
+    AuthorizedGroupsService,
+    AuthorizedTransactionsService,
+)
+from ottla.cluster.serving.access.jobs import AuthorizedJobsService
+from ottla.cluster.serving.access.markers import AbortOnlyMarkersService
+from ottla.cluster.serving.access.records import AuthorizedProducerIdsService
+from ottla.cluster.serving.access.service import BrokerAccessService
 from ottla.controller.requests import AclResult
 from ottla.coordinator.requests import (
     CommitOffsets,
@@ -35,7 +41,7 @@ from ottla.model.errors import (
 from ottla.model.jobs import JobAction
 from ottla.model.topic_names import SCHEDULED_RECORDS
 from tests.access.checked_services import OPEN, SECRET, Cluster, Service, outcome, rule_of
-from tests.cluster.services.test_authorized_produce import ann  # noqa: F401
+from tests.cluster.serving.services.test_authorized_produce import ann  # noqa: F401
 from tests.events import events  # noqa: F401
 
 FORBIDDEN = TopicAuthorizationError

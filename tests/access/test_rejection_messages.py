@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from ottla.cluster.access.authorizer import Authorizer
+from ottla.cluster.serving.access.authorizer import Authorizer
 from ottla.model.acls import CLUSTER, Operation, Resource, ResourceType
 from ottla.model.image import ClusterImage
 

@@ -5,20 +5,20 @@ from uuid import UUID
 
 import pytest
 
-from ottla.cluster.access.administration import AuthorizedTopicsService
-from ottla.cluster.access.authorizer import Authorizer
-from ottla.cluster.access.dead_letters import RESEND_TARGETS_MAX, batches_refusal
-from ottla.cluster.access.delivery import AuthorizedShareSession
-from ottla.cluster.access.records import AuthorizedFetchSession
 from ottla.cluster.api.access import CALLER
 from ottla.cluster.api.services import FetchLimits, PartitionToFetch
+from ottla.cluster.serving.access.administration import AuthorizedTopicsService
+from ottla.cluster.serving.access.authorizer import Authorizer
+from ottla.cluster.serving.access.dead_letters import RESEND_TARGETS_MAX, batches_refusal
+from ottla.cluster.serving.access.delivery import AuthorizedShareSession
+from ottla.cluster.serving.access.records import AuthorizedFetchSession
 from ottla.model import dead_letters
 from ottla.model.acls import Resource, ResourceType
 from ottla.model.errors import GroupAuthorizationError, InvalidRecordError, UnknownTopicIdError
 from ottla.model.ids import TopicPartition
 from ottla.record.batch import split_batches
 from ottla.record.builder import BatchBuilder
-from tests.cluster.services.test_authorized_produce import Metadata, ann  # noqa: F401
+from tests.cluster.serving.services.test_authorized_produce import Metadata, ann  # noqa: F401
 
 WEB = TopicPartition("web", 0)
 

@@ -59,7 +59,9 @@ def test_lost_objects_are_rebuilt_taken_from_a_backup_or_given_up(user, tmp_path
         eventually(lambda: user.finding("offsets 0 to 19 of events-0"))
         archive(cluster, range(30, 40))
         user.run("archive", "repair", status=1)
-        user.follow("cluster/archive/objects.py", "archive repair", read(cluster, 39), status=1)
+        user.follow(
+            "cluster/replicas/archive/objects.py", "archive repair", read(cluster, 39), status=1
+        )
         damaged = user.run("archive", "verify", "--quick", status=1)
         advice = user.follow("cli/archive/run.py", "archive repair", damaged, status=1)
 

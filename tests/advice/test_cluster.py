@@ -154,7 +154,7 @@ def test_follower_with_committed_records_that_the_leader_lost_is_elected(user, c
     logged = eventually(lambda: "committed_differs" in (text := follower.stderr()) and text)
 
     user.follow(
-        "cluster/partitions/follower.py",
+        "cluster/replicas/partitions/follower.py",
         "cluster elect-leaders --unclean --topic --leader",
         logged,
         "--yes",
@@ -184,7 +184,7 @@ def test_voter_that_lost_its_directory_is_readmitted(user, cluster):
     )
     assert command == user.copy("console/templates/brokers.html", "cluster readmit-voter", brokers)
     logs = "\n".join(broker.stderr() for broker in cluster.brokers)
-    assert command == user.copy("cluster/raft/handshake.py", "cluster readmit-voter", logs)
+    assert command == user.copy("cluster/quorum/raft/handshake.py", "cluster readmit-voter", logs)
     assert "its votes are in" not in logs  # the controller's rejection, which has no command
     user.run(*command, "--yes")
 

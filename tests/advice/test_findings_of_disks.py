@@ -153,7 +153,9 @@ def test_other_files_and_exhausted_inodes_are_named_and_no_topic_is_blamed(user,
         held = user.holdings()
         disk.fill(leave_bytes=5 * MIB)
         error = eventually(lambda: admin.describe_broker(0).log_directories[0].error)
-        shown = user.follow("cluster/partitions/data_directory.py", "doctor", str(error), status=1)
+        shown = user.follow(
+            "cluster/replicas/partitions/data_directory.py", "doctor", str(error), status=1
+        )
         assert SHORT in shown
         (finding,) = user.findings(SHORT)
         assert "Space used: files that are not the broker's" in finding["problem"]

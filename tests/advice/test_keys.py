@@ -34,7 +34,7 @@ def topic(user, broker, request):
 def test_one_partition_is_indexed_in_place(user, topic):
     name = topic(partitions=1)
     user.follow(
-        "cluster/keys/service.py",
+        "cluster/serving/keys/service.py",
         "topic alter --config",
         user.run("key", "get", name, "a", status=1),
     )
@@ -45,7 +45,9 @@ def test_several_partitions_are_copied_to_an_index(user, topic):
     name = topic()
     unread = user.run("key", "get", name, "a", status=1)
     unaltered = user.run("topic", "alter", name, *INDEX, status=1)
-    user.follow("cluster/keys/service.py", "topic copy --key-index", unread, NEW_TOPIC="first")
+    user.follow(
+        "cluster/serving/keys/service.py", "topic copy --key-index", unread, NEW_TOPIC="first"
+    )
     user.follow(
         "config/key_index_rules.py", "topic copy --key-index", unaltered, NEW_TOPIC="second"
     )

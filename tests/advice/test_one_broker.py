@@ -96,7 +96,7 @@ def test_unknown_names_lead_to_the_lists(user, address):
     group = user.run("group", "describe", "raeders", status=1)
     setting = user.run("cluster", "config", "set", "zzz=1", status=1)
 
-    assert "known" in user.follow("cluster/services/topics.py", "topic list", topic)
+    assert "known" in user.follow("cluster/serving/services/topics.py", "topic list", topic)
     assert "readers" in user.follow("coordinator/group_table.py", "group list", group)
     assert "log.retention.ms" in user.follow("controller/configs.py", "settings", setting)
 
@@ -188,12 +188,12 @@ def test_denied_access_is_allowed(user, address):
         noted = user.run("acl", "add", "bob", "read", "--topic", "private")
         hidden = user.run("group", "describe", "team", status=1)
         rule = ("ANONYMOUS", "read", "--topic", "private")
-        user.follow("cluster/access/coordination.py", "acl add", hidden, *rule)
+        user.follow("cluster/serving/access/coordination.py", "acl add", hidden, *rule)
         user.run("group", "describe", "team")
 
     denied = user.run("topic", "delete", "private", status=1)
     rule = ("ANONYMOUS", "delete", "--topic", "private")
-    user.follow("cluster/access/authorizer.py", "acl add", denied, *rule)
+    user.follow("cluster/serving/access/authorizer.py", "acl add", denied, *rule)
     user.run("topic", "delete", "private")
 
     user.set_variable("OTTLA_NEW_PASSWORD", "secret")
@@ -213,7 +213,9 @@ def test_denied_deletion_by_topic_id_is_allowed(user, address, shared):
         (denied,) = kafka.ask(ApiKey.DELETE_TOPICS, 6, request).responses
 
         rule = ("ANONYMOUS", "delete", "--topic", "hidden")
-        user.follow("cluster/access/administration.py", "acl add", denied.error_message, *rule)
+        user.follow(
+            "cluster/serving/access/administration.py", "acl add", denied.error_message, *rule
+        )
 
         (deleted,) = kafka.ask(ApiKey.DELETE_TOPICS, 6, request).responses
     assert (deleted.name, deleted.error_code) == ("hidden", 0)

@@ -8,7 +8,7 @@ from ottla.backup.archive_source import ArchiveSource
 from ottla.backup.restore_cluster import restore_cluster
 from ottla.backup.store import BackupStore
 from ottla.client import Admin
-from ottla.cluster.archive.archiver import ArchiveSizes
+from ottla.cluster.replicas.archive.archiver import ArchiveSizes
 from ottla.config.broker_config import broker_config
 from ottla.model.errors import OffsetNotAvailableError
 from ottla.model.ids import TopicPartition

@@ -3,7 +3,7 @@
 import pytest
 
 from ottla.backup.archive_metadata import source_metadata
-from ottla.cluster.archive.describing import described_cluster
+from ottla.cluster.replicas.archive.describing import described_cluster
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.registry import EMPTY_REGISTRY

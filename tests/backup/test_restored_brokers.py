@@ -10,7 +10,7 @@ from ottla.backup.manifest import encode_manifest
 from ottla.backup.restore_archive import ArchiveWriter
 from ottla.backup.restore_cluster import restore_cluster
 from ottla.backup.store import BackupStore
-from ottla.cluster.archive.cutting import PUTS_AT_ONCE
+from ottla.cluster.replicas.archive.cutting import PUTS_AT_ONCE
 from ottla.model.replacing import replace
 from ottla.record.batch import with_header
 from ottla.simulation.machines.disk import SimulatedDisk

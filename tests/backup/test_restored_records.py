@@ -9,7 +9,7 @@ from ottla.backup.calls import Calls
 from ottla.backup.errors import BackupError
 from ottla.backup.metadata import SCHEMA_IDS_SKIPPED, restored_metadata
 from ottla.backup.restore_archive import ArchiveWriter, archived_topics, local_part
-from ottla.cluster.archive.objects import IDENTITY
+from ottla.cluster.replicas.archive.objects import IDENTITY
 from ottla.model.archive import Archive
 from ottla.model.limits import RESTORED_OFFSETS_PER_REQUEST_MAX
 from ottla.model.metadata_levels import SCHEMAS

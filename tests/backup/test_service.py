@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from ottla.cluster.metadata_cache import MetadataCache
-from ottla.cluster.services.backups import BACKUP_WAIT_MAX_MS, BrokerBackupsService
-from ottla.cluster.services.produce import PRODUCE_TIMEOUT_DEFAULT_MS
+from ottla.cluster.api.metadata_cache import MetadataCache
+from ottla.cluster.serving.services.backups import BACKUP_WAIT_MAX_MS, BrokerBackupsService
+from ottla.cluster.serving.services.produce import PRODUCE_TIMEOUT_DEFAULT_MS
 from ottla.controller.state import MetadataState
 from ottla.model.acls import Operation
 from ottla.model.errors import (

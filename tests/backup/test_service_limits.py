@@ -4,9 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from ottla.cluster.partitions.settings import PartitionSettings
-from ottla.cluster.rounds.commit_waiters import CommitWaiters
-from ottla.cluster.services.backups import UNARCHIVED_SEGMENTS_MAX
+from ottla.cluster.replicas.partitions.settings import PartitionSettings
+from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
+from ottla.cluster.serving.services.backups import UNARCHIVED_SEGMENTS_MAX
 from ottla.controller.state import MetadataState
 from ottla.model.errors import (
     CorruptMessageError,
@@ -22,8 +22,8 @@ from ottla.simulation.loop import let_pass
 from tests.backup.scripted import Scripted
 from tests.backup.test_batches import data
 from tests.backup.test_service import leader, service_with  # noqa: F401
-from tests.cluster.archive.archived import WEB, Archived
 from tests.cluster.no_quotas import NoQuotas
+from tests.cluster.replicas.archive.archived import WEB, Archived
 from tests.cluster.world import START_MS
 from tests.virtual_time import in_virtual_time
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Callable
 from pathlib import Path
 
-from ottla.cluster.compaction.compactor import Compactor
-from ottla.cluster.compaction.messages import (
+from ottla.cluster.replicas.compaction.compactor import Compactor
+from ottla.cluster.replicas.compaction.messages import (
     CompactionJob,
     JobStarved,
     Report,
@@ -15,7 +15,7 @@ from ottla.cluster.compaction.messages import (
     encode_job,
     encode_report,
 )
-from ottla.cluster.compaction.worker import work
+from ottla.cluster.replicas.compaction.worker import work
 from ottla.config.compaction_settings import CompactorConfig
 from ottla.record.batch import RecordBatch, restamped
 from ottla.runtime.files import FileSystem

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from tests.cluster.replication.following import Leading
+from tests.cluster.replicas.replication.following import Leading
 from tests.cluster.world import World
 
 

@@ -1,6 +1,6 @@
 """A :class:`tests.cluster.world.World` whose disk has a reserve, and little free space."""
 
-from ottla.cluster.partitions.data_directory import DISK_RESERVE_SHARE, DataDirectory
+from ottla.cluster.replicas.partitions.data_directory import DISK_RESERVE_SHARE, DataDirectory
 from tests.cluster.world import DIRECTORY, World
 
 RESERVE = 2 << 20

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from ottla.cluster.replication.send_progress import SendProgress
-from ottla.cluster.rounds.commit_waiters import CommitWaiters
+from ottla.cluster.replicas.replication.send_progress import SendProgress
+from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
 from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.classic.group import ClassicGroup
 from ottla.coordinator.consumer.group import ConsumerGroup
@@ -20,7 +20,7 @@ from ottla.runtime.purgatory import Purgatory
 from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.v1.replication_pb2 import FollowPartition
 from tests.batches import batch
-from tests.cluster.coordinator.group_world import GroupWorld
+from tests.cluster.coordination.coordinator.group_world import GroupWorld
 from tests.cluster.world import OTHER, ManualClock
 
 SETTINGS = GroupSettings()

@@ -7,13 +7,13 @@ import sys
 
 import pytest
 
-from ottla.cluster.archive.process import UploadProcess
-from ottla.cluster.archive.worker import JobEnded
-from ottla.cluster.compaction.messages import JobFinished, JobStarved
-from ottla.cluster.compaction.process import CompactionProcess
+from ottla.cluster.replicas.archive.process import UploadProcess
+from ottla.cluster.replicas.archive.worker import JobEnded
+from ottla.cluster.replicas.compaction.messages import JobFinished, JobStarved
+from ottla.cluster.replicas.compaction.process import CompactionProcess
 from tests.batches import batch
-from tests.cluster.archive.test_cutting import job_for
 from tests.cluster.compactions import job_in
+from tests.cluster.replicas.archive.test_cutting import job_for
 
 pytestmark = [
     pytest.mark.slow,

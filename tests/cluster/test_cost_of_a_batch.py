@@ -14,7 +14,7 @@ from operator import and_
 import pytest
 
 from ottla.client import Admin, NewTopic
-from ottla.cluster.rounds.write_behind import WriteBehind
+from ottla.cluster.replicas.rounds.write_behind import WriteBehind
 from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.testing.broker_process import free_port
 from ottla.wire.api_keys import ApiKey

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from ottla.cluster.metadata_cache import MetadataCache
+from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.model.errors import RequestTimedOutError
 from ottla.model.ids import MetadataOffset
 from ottla.model.image import ClusterImage

@@ -10,7 +10,7 @@ import pytest
 
 from ottla.broker.probes import Probes
 from ottla.cluster.api.gate import Gate
-from ottla.cluster.partitions.data_directory import DataDirectory
+from ottla.cluster.replicas.partitions.data_directory import DataDirectory
 from ottla.model.errors import DiskFullError
 
 

@@ -9,7 +9,7 @@ from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.ids import NO_BROKER
 from ottla.model.image import ClusterImage, PartitionImage, TopicImage
 from ottla.model.replacing import replace
-from tests.cluster.services.test_recent_changes import broker as registered
+from tests.cluster.serving.services.test_recent_changes import broker as registered
 
 
 def partition(*, replicas=(0, 1, 2), in_sync=(0, 1), leader=0, adding=()):

@@ -11,26 +11,26 @@ from pathlib import Path
 from uuid import UUID
 
 from ottla.cluster.api.gate import Gate
+from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import PartitionAppended, PartitionToAppend
-from ottla.cluster.metadata_cache import MetadataCache
-from ottla.cluster.partitions.data_directory import DataDirectory
-from ottla.cluster.partitions.follower import PartitionFetcher
-from ottla.cluster.partitions.log_starts import LogStarts
-from ottla.cluster.partitions.maintenance import Intervals, Maintenance
-from ottla.cluster.partitions.partition import (
+from ottla.cluster.replicas.partitions.data_directory import DataDirectory
+from ottla.cluster.replicas.partitions.follower import PartitionFetcher
+from ottla.cluster.replicas.partitions.log_starts import LogStarts
+from ottla.cluster.replicas.partitions.maintenance import Intervals, Maintenance
+from ottla.cluster.replicas.partitions.partition import (
     Partition,
     PartitionContext,
 )
-from ottla.cluster.partitions.replica_manager import ReplicaManager
-from ottla.cluster.partitions.sent import Sent
-from ottla.cluster.partitions.settings import PartitionSettings
-from ottla.cluster.partitions.shared import Waiters
-from ottla.cluster.rounds.flusher import Flusher
-from ottla.cluster.rounds.pending import Pending
-from ottla.cluster.services.fetch import BrokerFetchService
-from ottla.cluster.services.offsets import BrokerOffsetsService
-from ottla.cluster.services.produce import BrokerProduceService, PendingAppend
-from ottla.cluster.services.reading import ReadReplicas
+from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
+from ottla.cluster.replicas.partitions.sent import Sent
+from ottla.cluster.replicas.partitions.settings import PartitionSettings
+from ottla.cluster.replicas.partitions.shared import Waiters
+from ottla.cluster.replicas.rounds.flusher import Flusher
+from ottla.cluster.replicas.rounds.pending import Pending
+from ottla.cluster.serving.services.fetch import BrokerFetchService
+from ottla.cluster.serving.services.offsets import BrokerOffsetsService
+from ottla.cluster.serving.services.produce import BrokerProduceService, PendingAppend
+from ottla.cluster.serving.services.reading import ReadReplicas
 from ottla.metrics.instruments import Instruments
 from ottla.metrics.registry import BrokerMetrics
 from ottla.model.errors import OttlaError, Result

@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-from ottla.cluster.controller.move_loop import take_step
+from ottla.cluster.quorum.controller.move_loop import take_step
 from ottla.controller.disk_usage import DiskUsage, ReplicaSize
 from ottla.controller.move_watch import moves_in_progress
 from ottla.controller.requests import (

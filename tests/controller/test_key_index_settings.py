@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.cluster.partitions.settings import PartitionSettings
+from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.config.key_index_rules import ExistingTopic, check_key_index
 from ottla.controller.export import exported_snapshot
 from ottla.controller.requests import ConfigChanges

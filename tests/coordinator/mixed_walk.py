@@ -6,7 +6,7 @@ from collections.abc import Generator, Iterable
 from typing import Any
 from uuid import UUID
 
-from ottla.cluster.subscribe import classic_assignment
+from ottla.cluster.serving.subscribe import classic_assignment
 from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.requests import (
     ConsumerHeartbeat,

@@ -13,7 +13,6 @@ from collections.abc import (
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
-from ottla.cluster.access.service import BrokerAccessService
 from ottla.cluster.api.admin import DescribedConfig, DescribedQuorum
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.lists import Listed
@@ -30,6 +29,7 @@ from ottla.cluster.api.services import (
     Services,
     TopicDescription,
 )
+from ottla.cluster.serving.access.service import BrokerAccessService
 from ottla.controller.requests import (
     CreatedTopic,
     ListReportedLogs,

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 import grpc
 import pytest
 
-from ottla.cluster.controller.broker_sessions import BrokerSessionsShell, Heartbeat
+from ottla.cluster.quorum.controller.broker_sessions import BrokerSessionsShell, Heartbeat
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.controller import GrpcRemoteControllers
 from ottla.cluster.rpc.controller_messages import decode_answer, decode_refusal, encode_request
@@ -29,7 +29,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerEpoch, BrokerId, MetadataOffset
 from ottla.runtime.system_clock import SystemClock
-from tests.cluster.controller.control_plane import ME, ControlPlane, control_plane
+from tests.cluster.quorum.controller.control_plane import ME, ControlPlane, control_plane
 from tests.polling import until
 
 OTHER = BrokerId(2)

@@ -13,8 +13,8 @@ import pytest
 
 from ottla.cluster.api.access import Caller
 from ottla.cluster.api.gate import Gate
-from ottla.cluster.services.client_rates import QuotaWindows
-from ottla.cluster.services.quotas import BrokerQuotasService
+from ottla.cluster.serving.services.client_rates import QuotaWindows
+from ottla.cluster.serving.services.quotas import BrokerQuotasService
 from ottla.grpc_api.connections import Connections
 from ottla.model.errors import ThrottlingQuotaExceededError
 from ottla.model.image import ClusterImage, QuotaEntity

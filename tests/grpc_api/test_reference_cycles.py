@@ -6,8 +6,8 @@ from collections import Counter
 
 import pytest
 
-from ottla.cluster.partitions.partition import Partition
-from ottla.cluster.subscribe.subscription import BaseSubscription
+from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.cluster.serving.subscribe.subscription import BaseSubscription
 from ottla.controller.state import Replay
 from ottla.grpc_api.admission import Reception
 from ottla.kafka.network.connection import KafkaConnection

@@ -21,7 +21,13 @@ from ottla.v1.replication_pb2 import (
     FollowResponse,
 )
 from tests.batches import batch
-from tests.cluster.replication.following import CLUSTER_ID, CREDIT_BYTES, ORDERS, THIRD, Leading
+from tests.cluster.replicas.replication.following import (
+    CLUSTER_ID,
+    CREDIT_BYTES,
+    ORDERS,
+    THIRD,
+    Leading,
+)
 from tests.cluster.world import ME, OTHER, until
 
 Call = Any

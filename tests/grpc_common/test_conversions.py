@@ -11,8 +11,8 @@ import pytest
 import ottla
 from ottla.client.admin import access, groups, transactions, values
 from ottla.cluster.api.transactions import TransactionListing
-from ottla.cluster.controller.broker_sessions import Heartbeat, SessionAnswer
-from ottla.cluster.subscribe import calls
+from ottla.cluster.quorum.controller.broker_sessions import Heartbeat, SessionAnswer
+from ottla.cluster.serving.subscribe import calls
 from ottla.controller import requests
 from ottla.coordinator.requests import GroupListing
 from ottla.grpc_common.mapping import conversion_of

@@ -12,7 +12,7 @@ from ottla.http.application_process import (
     ApplicationProcess,
     ProcessUnavailableError,
 )
-from tests.cluster.schemas.test_checker import is_running
+from tests.cluster.serving.schemas.test_checker import is_running
 from tests.http import echo_process
 from tests.polling import until
 

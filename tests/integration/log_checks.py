@@ -14,8 +14,8 @@ from uuid import uuid4
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from ottla.client import Admin, Producer
-from ottla.cluster.compaction.compactor import COMPACTED
-from ottla.cluster.partitions.maintenance import SEGMENTS_RETIRED
+from ottla.cluster.replicas.compaction.compactor import COMPACTED
+from ottla.cluster.replicas.partitions.maintenance import SEGMENTS_RETIRED
 from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.polling import until

@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from ottla.client import EARLIEST, Admin, NewTopic, Producer, TopicPartition
-from ottla.cluster.archive.collector import ROUNDS_PER_DELAY
+from ottla.cluster.replicas.archive.collector import ROUNDS_PER_DELAY
 from ottla.config.settings import canonical_pair
 from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import MIB

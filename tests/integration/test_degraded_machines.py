@@ -14,7 +14,7 @@ from benchmarks.hosts.network import connected
 from benchmarks.systems.ottla_brokers import Ottla
 from compat.verdict import NotAvailableError
 from ottla.client import Admin
-from ottla.cluster.degradation.demoter import DEMOTED
+from ottla.cluster.quorum.degradation.demoter import DEMOTED
 from ottla.controller.degradation import REPORTS_KEPT, SUSPECT_MAX_MS
 from ottla.testing.workload import Workload
 from ottla.v1.cluster_pb2 import GetMetadataRequest

@@ -15,28 +15,28 @@ from tests.mutants.trial import Package, run
 
 ROOT = Path(__file__).resolve().parents[2]
 CLUSTER = [
-    f"tests/cluster/{folder}/test_*.py"
+    f"tests/cluster/*/{folder}/test_*.py"
     for folder in ("partitions", "replication", "services", "transactions", "coordinator")
 ] + ["tests/cluster/test_*broker.py"]
 ACCESS = ["tests/security/test_*.py", "tests/access/test_*.py", "tests/console/test_*.py"]
 # The steps of "The write path" in ARCHITECTURE.md.
 WRITE_PATH = [
     "ottla/kafka/data/produce.py",
-    "ottla/cluster/services/produce.py",
-    "ottla/cluster/services/batch_preparation.py",
+    "ottla/cluster/serving/services/produce.py",
+    "ottla/cluster/serving/services/batch_preparation.py",
     "ottla/record/validation.py",
     "ottla/storage/log/appending.py",
     "ottla/storage/log/durability.py",
     "ottla/storage/journal/*.py",
-    "ottla/cluster/partitions/partition.py",
-    "ottla/cluster/partitions/readers.py",
-    "ottla/cluster/rounds/*.py",
+    "ottla/cluster/replicas/partitions/partition.py",
+    "ottla/cluster/replicas/partitions/readers.py",
+    "ottla/cluster/replicas/rounds/*.py",
 ]
 PACKAGES = {
     "transactions": Package(
         [
             "ottla/coordinator/transactions/*.py",
-            "ottla/cluster/transactions/*.py",
+            "ottla/cluster/coordination/transactions/*.py",
             "ottla/storage/log/producer_state.py",
         ],
         [
@@ -44,12 +44,12 @@ PACKAGES = {
             "tests/storage/test_*producer*.py",
             "tests/storage/test_*transaction*.py",
             "tests/storage/test_compaction.py",
-            "tests/cluster/transactions/test_*.py",
+            "tests/cluster/coordination/transactions/test_*.py",
             "tests/cluster/rpc/test_transaction*.py",
         ],
     ),
     "compaction": Package(
-        ["ottla/storage/compaction/*.py", "ottla/cluster/compaction/*.py"],
+        ["ottla/storage/compaction/*.py", "ottla/cluster/replicas/compaction/*.py"],
         [
             "tests/storage/test_compaction.py",
             "tests/storage/test_key_hashes.py",
@@ -59,16 +59,20 @@ PACKAGES = {
     "replication": Package(
         [
             "ottla/replication/*.py",
-            "ottla/cluster/replication/*.py",
-            "ottla/cluster/partitions/*.py",
-            "ottla/cluster/rounds/*.py",
+            "ottla/cluster/replicas/replication/*.py",
+            "ottla/cluster/replicas/partitions/*.py",
+            "ottla/cluster/replicas/rounds/*.py",
             "ottla/cluster/rpc/follow/*.py",
         ],
         ["tests/replication/test_*.py", *CLUSTER],
     ),
     "access": Package(
-        ["ottla/cluster/access/*.py", "ottla/cluster/api/admin_requests.py"],
-        [*ACCESS, "tests/kafka/whole/test_*.py", "tests/cluster/services/test_authorized*.py"],
+        ["ottla/cluster/serving/access/*.py", "ottla/cluster/api/admin_requests.py"],
+        [
+            *ACCESS,
+            "tests/kafka/whole/test_*.py",
+            "tests/cluster/serving/services/test_authorized*.py",
+        ],
         with_slow_tests=True,
     ),
     "security": Package(
@@ -82,24 +86,28 @@ PACKAGES = {
         ],
     ),
     "backup": Package(
-        ["ottla/backup/*.py", "ottla/cluster/services/backups.py", "ottla/controller/export.py"],
+        [
+            "ottla/backup/*.py",
+            "ottla/cluster/serving/services/backups.py",
+            "ottla/controller/export.py",
+        ],
         [
             "tests/backup/test_*.py",
-            "tests/cluster/archive/test_reading.py",
+            "tests/cluster/replicas/archive/test_reading.py",
             "tests/controller/test_export.py",
         ],
         with_slow_tests=True,
     ),
     "archive": Package(
         [
-            "ottla/cluster/archive/*.py",
+            "ottla/cluster/replicas/archive/*.py",
             "ottla/storage/chunks/*.py",
             "ottla/controller/archive*.py",
-            "ottla/cluster/services/archives.py",
+            "ottla/cluster/serving/services/archives.py",
         ],
         [
-            "tests/cluster/archive/test_*.py",
-            "tests/cluster/services/test_archive_*.py",
+            "tests/cluster/replicas/archive/test_*.py",
+            "tests/cluster/serving/services/test_archive_*.py",
             "tests/simulation/test_archive.py",
             "tests/controller/test_archives.py",
             "tests/storage/test_archive_*.py",
@@ -108,12 +116,12 @@ PACKAGES = {
         with_slow_tests=True,
     ),
     "delivery": Package(
-        ["ottla/delivery/*.py", "ottla/cluster/delivery/*.py"],
+        ["ottla/delivery/*.py", "ottla/cluster/coordination/delivery/*.py"],
         [
             "tests/delivery/test_*.py",
-            "tests/cluster/delivery/test_*.py",
-            "tests/cluster/archive/test_reading.py",
-            "tests/cluster/coordinator/test_share_*.py",
+            "tests/cluster/coordination/delivery/test_*.py",
+            "tests/cluster/replicas/archive/test_reading.py",
+            "tests/cluster/coordination/coordinator/test_share_*.py",
             "tests/kafka/*/test_share_*.py",
             "tests/access/test_dead_letters.py",
             "tests/access/test_queue_*.py",
@@ -148,25 +156,25 @@ PACKAGES = {
             "ottla/controller/degradation.py",
             "ottla/controller/demotions.py",
             "ottla/controller/suspects.py",
-            "ottla/cluster/degradation/*.py",
+            "ottla/cluster/quorum/degradation/*.py",
         ],
         [
             "tests/controller/test_degradation.py",
             "tests/controller/test_demotions.py",
-            "tests/cluster/degradation/test_*.py",
+            "tests/cluster/quorum/degradation/test_*.py",
         ],
     ),
     "clocks": Package(
         [
             "ottla/controller/agreement.py",
             "ottla/controller/staleness.py",
-            "ottla/cluster/agreement/*.py",
+            "ottla/cluster/quorum/agreement/*.py",
             "ottla/coordinator/stored_time.py",
         ],
         [
             "tests/controller/test_agreement.py",
             "tests/controller/test_staleness.py",
-            "tests/cluster/agreement/test_*.py",
+            "tests/cluster/quorum/agreement/test_*.py",
             "tests/coordinator/**/test_clock_jumps.py",
             "tests/coordinator/test_stored_time.py",
         ],
@@ -194,25 +202,25 @@ PACKAGES = {
             "tests/coordinator/test_converted_members.py",
             "tests/coordinator/test_group_kinds.py",
             "tests/coordinator/test_losses.py",
-            "tests/cluster/coordinator/test_missed_records.py",
+            "tests/cluster/coordination/coordinator/test_missed_records.py",
         ],
     ),
     "space": Package(
         [
-            "ottla/cluster/partitions/reclaiming.py",
-            "ottla/cluster/partitions/size_limits.py",
-            "ottla/cluster/partitions/spare_space.py",
-            "ottla/cluster/compaction/space.py",
+            "ottla/cluster/replicas/partitions/reclaiming.py",
+            "ottla/cluster/replicas/partitions/size_limits.py",
+            "ottla/cluster/replicas/partitions/spare_space.py",
+            "ottla/cluster/replicas/compaction/space.py",
             "ottla/storage/log/exact_retention.py",
             "ottla/storage/log/split*.py",
         ],
         [
-            "tests/cluster/partitions/test_reclaiming.py",
-            "tests/cluster/partitions/test_size_limits.py",
+            "tests/cluster/replicas/partitions/test_reclaiming.py",
+            "tests/cluster/replicas/partitions/test_size_limits.py",
             "tests/cluster/*/test_*space.py",
-            "tests/cluster/compaction/test_size_limit.py",
-            "tests/cluster/delivery/test_backlogs.py",
-            "tests/cluster/delivery/test_finished_jobs.py",
+            "tests/cluster/replicas/compaction/test_size_limit.py",
+            "tests/cluster/coordination/delivery/test_backlogs.py",
+            "tests/cluster/coordination/delivery/test_finished_jobs.py",
             "tests/storage/test_splitting.py",
             "tests/storage/test_*retention.py",
         ],

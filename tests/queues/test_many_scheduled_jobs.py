@@ -7,7 +7,7 @@ import time
 import pytest
 
 from ottla.client import Admin, Producer
-from ottla.cluster.scheduling.jobs import PURGED_MAX
+from ottla.cluster.coordination.scheduling.jobs import PURGED_MAX
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(900)]
 

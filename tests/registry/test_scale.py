@@ -92,5 +92,11 @@ def test_broker_imports_no_part_of_an_unused_registry():
     program = "import sys, ottla.cli.server.run_broker; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", program], text=True).split()
 
-    unused = ("avro", "jsonschema", "grpc_tools.", "ottla.cluster.schemas", "ottla.http_api")
+    unused = (
+        "avro",
+        "jsonschema",
+        "grpc_tools.",
+        "ottla.cluster.serving.schemas",
+        "ottla.http_api",
+    )
     assert [name for name in loaded if name.startswith(unused)] == []

@@ -13,7 +13,7 @@ from typing import cast
 
 import pytest
 
-from ottla.cluster.replication.divergence import divergence
+from ottla.cluster.replicas.replication.divergence import divergence
 from ottla.model.errors import OffsetOutOfRangeError
 from ottla.model.ids import BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch
 from ottla.replication import follower as following

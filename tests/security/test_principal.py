@@ -8,7 +8,7 @@ import pytest
 from cryptography import x509
 from cryptography.x509.name import _ASN1Type as Type
 
-from ottla.cluster.services.quotas import quota_for
+from ottla.cluster.serving.services.quotas import quota_for
 from ottla.model.acls import Operation, Permission
 from ottla.model.errors import AuthenticationError
 from ottla.model.image import QuotaEntity

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from ottla.cluster.archive.cutting import GatheredChunks
+from ottla.cluster.replicas.archive.cutting import GatheredChunks
 from ottla.record.batch import split_batches
 from ottla.record.records import record_bytes
 from ottla.record.rewriting import with_records

@@ -2,8 +2,8 @@
 
 import pytest
 
-from ottla.cluster.archive.building import empty_chunk
-from ottla.cluster.archive.cutting import GatheredChunks
+from ottla.cluster.replicas.archive.building import empty_chunk
+from ottla.cluster.replicas.archive.cutting import GatheredChunks
 from ottla.record.batch import with_log_append_time
 from ottla.record.rewriting import gap
 from ottla.storage.chunks.manifest import covering, encode_page, first_kept, path_to

@@ -7,7 +7,7 @@ from itertools import accumulate, pairwise
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ottla.cluster.archive.building import next_version
+from ottla.cluster.replicas.archive.building import next_version
 from ottla.model.archive import ARCHIVED_EPOCHS_MAX, Archive, ArchiveEntry
 from ottla.model.limits import KIB, MIB
 from ottla.model.replacing import replace

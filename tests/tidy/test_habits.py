@@ -42,7 +42,11 @@ MAY_CATCH_EVERYTHING = {
     PACKAGE / "celery" / "_internal" / "ends.py",  # unpickling may raise anything
     PACKAGE / "client" / "end_watch.py",  # logs the error of the application's handler, and retries
     PACKAGE / "http" / "application_process.py",  # the broker logs a page's bug
-    PACKAGE / "cluster" / "replication" / "send_queue.py",  # raises it in the stream's task
+    PACKAGE
+    / "cluster"
+    / "replicas"
+    / "replication"
+    / "send_queue.py",  # raises it in the stream's task
     # A value is read back before it is sent, and the application's validators may raise anything.
     PACKAGE / "client" / "serialization.py",
     PACKAGE / "client" / "producer" / "declaring.py",

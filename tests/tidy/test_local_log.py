@@ -26,27 +26,27 @@ MAY_USE_THE_LOCAL_LOG = (
     "storage/",
     "replication/",
     "simulation/",
-    "cluster/archive/",
-    "cluster/compaction/",
-    "cluster/replication/",
-    "cluster/partitions/follower.py",
-    "cluster/rounds/deferral.py",
-    "cluster/partitions/image_change.py",
-    "cluster/partitions/maintenance.py",
-    "cluster/partitions/partition.py",
-    "cluster/partitions/reclaiming.py",
-    "cluster/partitions/truncation.py",
-    "cluster/partitions/verifier.py",
-    "cluster/controller/log_reporter.py",  # elections compare disks
-    "cluster/coordinator/",  # internal topics are never archived
-    "cluster/scheduling/",
-    "cluster/keys/",  # indexed topics are never archived
-    "cluster/services/read_ahead.py",  # of the local log only
+    "cluster/replicas/archive/",
+    "cluster/replicas/compaction/",
+    "cluster/replicas/replication/",
+    "cluster/replicas/partitions/follower.py",
+    "cluster/replicas/rounds/deferral.py",
+    "cluster/replicas/partitions/image_change.py",
+    "cluster/replicas/partitions/maintenance.py",
+    "cluster/replicas/partitions/partition.py",
+    "cluster/replicas/partitions/reclaiming.py",
+    "cluster/replicas/partitions/truncation.py",
+    "cluster/replicas/partitions/verifier.py",
+    "cluster/quorum/controller/log_reporter.py",  # elections compare disks
+    "cluster/coordination/coordinator/",  # internal topics are never archived
+    "cluster/coordination/scheduling/",
+    "cluster/serving/keys/",  # indexed topics are never archived
+    "cluster/serving/services/read_ahead.py",  # of the local log only
     # These combine the log with the archive.
-    "cluster/partitions/lookups.py",
-    "cluster/partitions/lag_meter.py",
-    "cluster/services/reading.py",
-    "cluster/forwarding/repeats.py",
+    "cluster/replicas/partitions/lookups.py",
+    "cluster/replicas/partitions/lag_meter.py",
+    "cluster/serving/services/reading.py",
+    "cluster/serving/forwarding/repeats.py",
     "backup/restore_cluster.py",  # writes logs
 )
 

@@ -61,7 +61,7 @@ def test_finishing_the_upgrade_unblocks_new_features(release, user, tmp_path):  
             ),
             user.copy("controller/group_configs.py", "cluster finish-upgrade", str(blocked.value)),
             user.copy(
-                "cluster/transactions/service.py",
+                "cluster/coordination/transactions/service.py",
                 "cluster finish-upgrade",
                 user.run(*describe, status=1),
             ),
@@ -69,7 +69,7 @@ def test_finishing_the_upgrade_unblocks_new_features(release, user, tmp_path):  
                 "record/validation.py", "cluster finish-upgrade", user.run(*produce, status=1)
             ),
             user.copy(
-                "cluster/scheduling/scheduler.py",
+                "cluster/coordination/scheduling/scheduler.py",
                 "cluster finish-upgrade",
                 user.run(*schedule, status=1),
             ),

@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from ottla.client import Admin, Consumer, NewTopic, Producer
-from ottla.cluster.archive.archiver import ROUND_INTERVAL_MS
+from ottla.cluster.replicas.archive.archiver import ROUND_INTERVAL_MS
 from ottla.model.metadata_levels import ARCHIVE
 from tests.commands import run_ottla
 from tests.integration.kept_records import FREQUENT_CHECKS

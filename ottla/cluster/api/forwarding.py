@@ -1,7 +1,7 @@
 """The interface by which a broker appends to any partition, whichever broker leads it.
 
-It is implemented in :mod:`ottla.cluster.forwarding`. Appends have the broker's own rights, so a
-caller that acts for a client checks that client's rights first.
+It is implemented in :mod:`ottla.cluster.serving.forwarding`. Appends have the broker's own rights,
+so a caller that acts for a client checks that client's rights first.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 :class:`KeysService` is what any broker offers to :data:`~ottla.cluster.api.access.CALLER`. It calls
 the :class:`KeyLeader` of each partition. Every key is linearizable on its own; a read of several
-keys is not a snapshot. Both are implemented in :mod:`ottla.cluster.keys`.
+keys is not a snapshot. Both are implemented in :mod:`ottla.cluster.serving.keys`.
 """
 
 from __future__ import annotations

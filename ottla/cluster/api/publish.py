@@ -1,6 +1,6 @@
 """The interface for publishing plain records at any broker; see ``PubSub.Publish``.
 
-It is implemented in :mod:`ottla.cluster.publish`. The caller is
+It is implemented in :mod:`ottla.cluster.serving.publish`. The caller is
 :data:`~ottla.cluster.api.access.CALLER`, whose ACLs and quotas apply as they do to a produce
 request. A request succeeds or fails as a whole, but a failed one may be committed in part.
 """

@@ -1,9 +1,9 @@
 """The services of a broker, as values and protocols. Both servers, Kafka's and gRPC's, call them.
 
 A server translates between bytes and these values, and decides nothing. The *semantics* of a
-request (defaults, limits, errors, waiting) are implemented in :mod:`ottla.cluster.services`, one
-module per service, and specified in ``proto/ottla/v1/*.proto``. The administrative services are in
-:mod:`ottla.cluster.api.admin`.
+request (defaults, limits, errors, waiting) are implemented in
+:mod:`ottla.cluster.serving.services`, one module per service, and specified in
+``proto/ottla/v1/*.proto``. The administrative services are in :mod:`ottla.cluster.api.admin`.
 
 Two kinds of failure
 --------------------

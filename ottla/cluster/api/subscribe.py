@@ -1,6 +1,6 @@
 """The interface for subscribing to plain records at any broker; see ``PubSub.Subscribe``.
 
-It is implemented in :mod:`ottla.cluster.subscribe`. The caller is
+It is implemented in :mod:`ottla.cluster.serving.subscribe`. The caller is
 :data:`~ottla.cluster.api.access.CALLER`, whose ACLs and quotas apply as they do to a fetch. A
 server with a stream uses :meth:`SubscribeService.subscribe`. One with single requests uses
 :meth:`~SubscribeService.poll` and :meth:`~SubscribeService.acknowledge`, at any broker.

@@ -12,7 +12,7 @@ from typing import Final
 
 import grpc
 
-from ottla.cluster.controller.broker_sessions import Heartbeat, SessionAnswer
+from ottla.cluster.quorum.controller.broker_sessions import Heartbeat, SessionAnswer
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.config.addresses import Address
 from ottla.grpc_common.mapping import message_of, value_of
@@ -37,7 +37,7 @@ class GrpcRemoteControllers:
         self._channels = channels
 
     async def connect(self, address: Address) -> None:
-        """See :class:`~ottla.cluster.controller.client.RemoteControllers`."""
+        """See :class:`~ottla.cluster.quorum.controller.client.RemoteControllers`."""
         channel = await self._channels.current(address)
         while True:
             state = channel.get_state(try_to_connect=True)
@@ -53,7 +53,7 @@ class GrpcRemoteControllers:
     async def submit(
         self, address: Address, message: controller_pb2.ControllerRequest, *, timeout_ms: int
     ) -> controller_pb2.ControllerResponse:
-        """See :class:`~ottla.cluster.controller.client.RemoteControllers`."""
+        """See :class:`~ottla.cluster.quorum.controller.client.RemoteControllers`."""
         try:
             return await self._stub(address).Submit(message, timeout=timeout_ms / 1000)
         except grpc.aio.AioRpcError as error:
@@ -88,7 +88,7 @@ class GrpcSession:
         self._call = call
 
     async def beat(self, heartbeat: Heartbeat) -> SessionAnswer:
-        """See :class:`~ottla.cluster.controller.heartbeats.Session`."""
+        """See :class:`~ottla.cluster.quorum.controller.heartbeats.Session`."""
         if self._call.done():
             raise await self._why_ended()
         try:

@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING, Final
 
 import grpc
 
-from ottla.cluster.controller.broker_sessions import (
+from ottla.cluster.quorum.controller.broker_sessions import (
     BrokerSessionsShell,
     ControllerSession,
     Heartbeat,
 )
-from ottla.cluster.controller.driver import ControllerDriver, Served
+from ottla.cluster.quorum.controller.driver import ControllerDriver, Served
 from ottla.cluster.rpc.controller_messages import decode_request, encode_answer, encode_refusal
 from ottla.controller.requests import (
     AllocateProducerIds,

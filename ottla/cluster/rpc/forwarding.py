@@ -14,9 +14,9 @@ from uuid import UUID
 import grpc
 
 from ottla.cluster.api.services import PartitionAppended
-from ottla.cluster.forwarding.leader import RUN_COMMIT_TIMEOUT_MS, Leader, Run
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.multiplexing import CallingEnd, ServedStreams, ServingEnd
+from ottla.cluster.serving.forwarding.leader import RUN_COMMIT_TIMEOUT_MS, Leader, Run
 from ottla.config.addresses import Address
 from ottla.grpc_common.errors import to_message
 from ottla.model.errors import (
@@ -94,7 +94,7 @@ class RemoteLeaders:
 
 
 class _Stream(CallingEnd[Run, _Results, pb.ForwardResponse]):
-    """The runs of one call; a :class:`~ottla.cluster.forwarding.leader.Leader`."""
+    """The runs of one call; a :class:`~ottla.cluster.serving.forwarding.leader.Leader`."""
 
     unsupported = (
         "the partition's leader runs a version before 0.3.0, which does not accept forwarded "

@@ -9,7 +9,7 @@ from uuid import UUID
 
 import grpc
 
-from ottla.cluster.partitions.lag_meter import Lag, LagMeter, Position
+from ottla.cluster.replicas.partitions.lag_meter import Lag, LagMeter, Position
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.config.addresses import Address
 from ottla.grpc_common.errors import abort

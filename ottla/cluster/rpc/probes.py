@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 import grpc
 
-from ottla.cluster.metadata_cache import MetadataCache
+from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.config.addresses import Address
 from ottla.controller.staleness import NoResponse, Standing

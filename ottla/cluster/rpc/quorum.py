@@ -1,4 +1,4 @@
-"""The two ends of a ``Quorum.Link`` call as :class:`~ottla.cluster.raft.link.Frames`.
+"""The two ends of a ``Quorum.Link`` call as :class:`~ottla.cluster.quorum.raft.link.Frames`.
 
 gRPC reports the end of a call in many ways, which are reduced to three here: the peer's end of
 stream, an invalid frame, and a network failure.
@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Final, cast
 import grpc
 from google.protobuf.message import DecodeError
 
-from ottla.cluster.raft.link import Frame, Frames
-from ottla.cluster.raft.links import QuorumLinks
+from ottla.cluster.quorum.raft.link import Frame, Frames
+from ottla.cluster.quorum.raft.links import QuorumLinks
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.quorum_messages import frame_from_message, frame_to_message
 from ottla.config.addresses import Address

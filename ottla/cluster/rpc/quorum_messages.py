@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Final, assert_never
 
-from ottla.cluster.raft.handshake import Hello
-from ottla.cluster.raft.link import Accepted, Frame, Refusal
+from ottla.cluster.quorum.raft.handshake import Hello
+from ottla.cluster.quorum.raft.link import Accepted, Frame, Refusal
 from ottla.controller.raft.messages import (
     AppendRequest,
     AppendResponse,

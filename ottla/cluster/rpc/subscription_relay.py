@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 import grpc
 
-from ottla.cluster.metadata_cache import MetadataCache
+from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.multiplexing import CallingEnd, ServedStreams, ServingEnd
-from ottla.cluster.subscribe import calls
-from ottla.cluster.subscribe.relay import RelaySession
+from ottla.cluster.serving.subscribe import calls
+from ottla.cluster.serving.subscribe.relay import RelaySession
 from ottla.config.addresses import Address
 from ottla.grpc_common.errors import to_message
 from ottla.grpc_common.mapping import conversion_of

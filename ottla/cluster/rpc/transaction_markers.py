@@ -98,7 +98,7 @@ class _MarkersOfBroker:
 class BrokerTransactionCoordinators:
     """Asks the coordinator of a transactional id, here or on another broker.
 
-    See :class:`~ottla.cluster.services.transaction_verification.TransactionCoordinators`.
+    See :class:`~ottla.cluster.serving.services.transaction_verification.TransactionCoordinators`.
     """
 
     def __init__(

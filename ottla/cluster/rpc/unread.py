@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 import grpc
 
-from ottla.cluster.coordinator.unread import Unread
+from ottla.cluster.coordination.coordinator.unread import Unread
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.config.addresses import Address
 from ottla.grpc_common.errors import abort

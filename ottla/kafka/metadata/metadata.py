@@ -75,7 +75,7 @@ class MetadataHandler:
         image = self._cluster.image
         reachable = ReachableBrokers(image, context.connection, self._address_of)
         listed = list(reachable)
-        # For clients of topics (ottla.cluster.services.failover); tools see only who serves.
+        # For clients of topics (serving/services/failover.py); tools see only who serves.
         listed += (
             ReachableBroker(fenced, address)
             for fenced in (self._cluster.just_fenced() if request.topics else ())

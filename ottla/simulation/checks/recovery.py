@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 
-from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.model.image import ClusterImage, PartitionImage
 from ottla.model.topic_names import CONSUMER_OFFSETS

@@ -18,7 +18,7 @@ from ottla.broker.stored_voters import load_voters
 from ottla.broker.wiring import BrokerParts, between_brokers
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.services import QuotasService, Services
-from ottla.cluster.archive.archiver import ArchiveSizes
+from ottla.cluster.replicas.archive.archiver import ArchiveSizes
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig, broker_config
 from ottla.controller.degradation import Degradation

@@ -6,14 +6,14 @@ import asyncio
 from collections.abc import AsyncGenerator
 from concurrent.futures import Executor
 
-from ottla.cluster.compaction import worker
-from ottla.cluster.compaction.messages import CompactionJob, Report
+from ottla.cluster.replicas.compaction import worker
+from ottla.cluster.replicas.compaction.messages import CompactionJob, Report
 from ottla.runtime.files import FileSystem
 from ottla.storage.compaction.space import AskForSpace
 
 
 class SimulatedCompactions:
-    """See :class:`~ottla.cluster.compaction.process.CompactionRunner`."""
+    """See :class:`~ottla.cluster.replicas.compaction.process.CompactionRunner`."""
 
     def __init__(self, disk: FileSystem, thread: Executor) -> None:
         """Run each step on ``thread``, so that the broker goes on between two steps."""

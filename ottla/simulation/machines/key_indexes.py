@@ -13,8 +13,8 @@ from pathlib import Path
 from random import Random
 from typing import cast
 
-from ottla.cluster.keys.leader import LeaderLimits
-from ottla.cluster.keys.sizes import KeyIndexSizes
+from ottla.cluster.serving.keys.leader import LeaderLimits
+from ottla.cluster.serving.keys.sizes import KeyIndexSizes
 from ottla.simulation.machines.disk import SimulatedDisk, SimulatedFile
 
 

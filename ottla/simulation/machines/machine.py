@@ -10,12 +10,12 @@ from dataclasses import dataclass
 from typing import Final
 
 from ottla.broker.wiring import BrokerParts
-from ottla.cluster.controller.catch_up import MetadataCatchUp
-from ottla.cluster.controller.log_reporter import DueReports
-from ottla.cluster.keys.leader import LocalKeys
-from ottla.cluster.partitions.disk_watch import DiskWatch
-from ottla.cluster.partitions.follower import Following
-from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
+from ottla.cluster.quorum.controller.log_reporter import DueReports
+from ottla.cluster.replicas.partitions.disk_watch import DiskWatch
+from ottla.cluster.replicas.partitions.follower import Following
+from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.cluster.serving.keys.leader import LocalKeys
 from ottla.controller.degradation import PROBATION_FIRST_MS
 from ottla.controller.raft.engine import RaftEngine
 from ottla.controller.raft.messages import Message

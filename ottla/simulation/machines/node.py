@@ -21,7 +21,7 @@ from ottla.cluster.api.services import (
     PartitionToAppend,
     PartitionToFetch,
 )
-from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.controller.raft.fatal import NodeStoppedError
 from ottla.controller.requests import Request
 from ottla.metrics.load import ThreadTimes

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final, TypeVar
 
-from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId, MetadataOffset, Offset, TopicPartition
 from ottla.model.image import ClusterImage

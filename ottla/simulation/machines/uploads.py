@@ -6,9 +6,9 @@ from collections.abc import Callable
 from contextlib import aclosing
 from typing import Final, TypeVar
 
-from ottla.cluster.archive.cutting import UploadJob, upload
-from ottla.cluster.archive.process import Uploaded
-from ottla.cluster.archive.worker import JobEnded, ended_by
+from ottla.cluster.replicas.archive.cutting import UploadJob, upload
+from ottla.cluster.replicas.archive.process import Uploaded
+from ottla.cluster.replicas.archive.worker import JobEnded, ended_by
 from ottla.model.errors import OttlaError
 from ottla.runtime.files import FileSystem
 from ottla.runtime.objects import ObjectStore
@@ -28,7 +28,7 @@ class ImpatientClient(StoreClient):
 
 
 class SimulatedUploads:
-    """See :class:`~ottla.cluster.archive.process.UploadRunner`."""
+    """See :class:`~ottla.cluster.replicas.archive.process.UploadRunner`."""
 
     def __init__(self, disk: FileSystem, store: ObjectStore) -> None:
         self._disk = disk

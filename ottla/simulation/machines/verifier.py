@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from ottla.cluster.api.gate import GateState
-from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.model.ids import Offset
 from ottla.simulation.checks.checker import READ_BYTES, read_whole_log
 from ottla.simulation.checks.watcher import REUSED_NAME

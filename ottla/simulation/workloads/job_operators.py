@@ -15,8 +15,8 @@ from typing import Final
 
 from ottla.cluster.api.jobs import JobsService
 from ottla.cluster.api.services import Services
-from ottla.cluster.delivery.service import BrokerDeliveryService
-from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.coordination.delivery.service import BrokerDeliveryService
+from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.model.errors import GroupIdNotFoundError, RetriableError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.jobs import DeliveryState, JobAction

@@ -16,7 +16,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.controller.requests import NewTopic, Request
 from ottla.model.archive import ClusterArchive
 from ottla.model.archive_repair import ArchiveCheck, ArchiveFault, ArchiveReport

@@ -12,7 +12,7 @@ from contextlib import closing
 from functools import partial
 from typing import Final
 
-from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.model.archive_repair import ALL_OFFSETS, ArchiveCheck, ArchiveFault
 from ottla.model.replacing import replace
 from ottla.record.builder import BatchBuilder

@@ -15,7 +15,7 @@ from itertools import pairwise
 from typing import Final
 
 from ottla.cluster.api.schemas import RegisteredSchema, SchemaService, SubjectVersion
-from ottla.cluster.controller.catch_up import MetadataCatchUp
+from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
 from ottla.controller.requests import NewTopic, Request
 from ottla.model.errors import RetriableError
 from ottla.model.ids import Offset, TopicPartition

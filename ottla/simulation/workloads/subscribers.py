@@ -23,8 +23,8 @@ from ottla.broker.wiring import BrokerParts
 from ottla.cluster.api.publish import Publication, Published, RecordToPublish
 from ottla.cluster.api.services import Services
 from ottla.cluster.api.subscribe import Acknowledgements, Delivery, SubscribeRequest
-from ottla.cluster.subscribe.ordered import OrderedSubscription
-from ottla.cluster.subscribe.subscription import BaseSubscription
+from ottla.cluster.serving.subscribe.ordered import OrderedSubscription
+from ottla.cluster.serving.subscribe.subscription import BaseSubscription
 from ottla.controller.requests import NewTopic, Request
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset, TopicPartition

@@ -5,9 +5,9 @@
        copy the records that are kept      -> new segment, next to the old ones
 
 This waits for the disk and is CPU-bound, so it runs in its own process
-(:mod:`ottla.cluster.compaction`). After each group, the broker swaps the new segment for the old
-ones (:mod:`ottla.storage.log.swapping`). The oldest must go first, so that a tombstone is not
-removed while an older value of its key remains.
+(:mod:`ottla.cluster.replicas.compaction`). After each group, the broker swaps the new segment for
+the old ones (:mod:`ottla.storage.log.swapping`). The oldest must go first, so that a tombstone is
+not removed while an older value of its key remains.
 
 If the disk has no space for a group as it is, the group is first read to measure what stays of it.
 If that does not fit either, it is skipped, and later groups may still free space. Such a pass must

@@ -1,6 +1,7 @@
 """How a compaction asks for disk space: once for each new segment, and before each write.
 
-The broker decides (:mod:`ottla.cluster.partitions.spare_space`), because it has other writers too.
+The broker decides (:mod:`ottla.cluster.replicas.partitions.spare_space`), because it has other
+writers too.
 """
 
 from __future__ import annotations

@@ -14,7 +14,7 @@ from compat.installation import ROOT
 from ottla.__main__ import main
 from ottla.broker.lifecycle import Broker
 from ottla.cli.server import run_broker
-from ottla.cluster.keys.leader import LocalKeys
+from ottla.cluster.serving.keys.leader import LocalKeys
 from ottla.model.replacing import replace
 from ottla.simulation.faults.planted.in_keys import FAULTY_LEADERS
 from ottla.simulation.machines.key_indexes import small_limits

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from ottla.cluster.partitions.data_directory import DataDirectory
-from ottla.cluster.partitions.spare_space import kept_bytes
+from ottla.cluster.replicas.partitions.data_directory import DataDirectory
+from ottla.cluster.replicas.partitions.spare_space import kept_bytes
 from ottla.runtime.memory import memory_budget, memory_limit_bytes, share_memory
 
 

@@ -10,7 +10,7 @@ from ottla.cluster.rpc.controller_messages import decode_refusal, encode_request
 from ottla.controller.requests import CreateTopics, DeleteTopics, Request
 from ottla.model.ids import BrokerEpoch, BrokerId
 from ottla.v1.controller_pb2 import ControllerRequest, SessionAnswer, SessionHeartbeat
-from tests.cluster.controller.controllers import LONG_MS, Cluster, with_cluster
+from tests.cluster.quorum.controller.controllers import LONG_MS, Cluster, with_cluster
 from tests.controller.metadata import registration
 
 

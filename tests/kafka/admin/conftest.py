@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from ottla.controller.topics import TopicDefaults
-from tests.cluster.controller.control_plane import control_plane
+from tests.cluster.quorum.controller.control_plane import control_plane
 from tests.kafka.admin.server import AdminServer, listener
 
 DEFAULTS = TopicDefaults(partitions=2, replication_factor=2)

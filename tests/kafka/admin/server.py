@@ -6,13 +6,13 @@ from collections.abc import Awaitable
 from concurrent.futures import Executor
 from typing import TypeVar, cast
 
-from ottla.cluster.access.service import BrokerAccessService
 from ottla.cluster.api.admin import DescribedQuorum, MetadataPosition
 from ottla.cluster.api.services import Services
-from ottla.cluster.services.administration import BrokerAdministrationService
-from ottla.cluster.services.cluster import BrokerClusterService
-from ottla.cluster.services.configs import BrokerConfigsService
-from ottla.cluster.services.topics import BrokerTopicsService
+from ottla.cluster.serving.access.service import BrokerAccessService
+from ottla.cluster.serving.services.administration import BrokerAdministrationService
+from ottla.cluster.serving.services.cluster import BrokerClusterService
+from ottla.cluster.serving.services.configs import BrokerConfigsService
+from ottla.cluster.serving.services.topics import BrokerTopicsService
 from ottla.config.addresses import Address
 from ottla.config.broker_config import broker_config
 from ottla.kafka.apis import admin_apis, metadata_apis
@@ -32,8 +32,8 @@ from ottla.wire.messages.metadata import (
     MetadataResponse,
 )
 from ottla.wire.schema import Message
-from tests.cluster.controller.control_plane import ME, ControlPlane, Hosted
 from tests.cluster.no_quotas import NoQuotas
+from tests.cluster.quorum.controller.control_plane import ME, ControlPlane, Hosted
 from tests.grpc_api.fakes import ListedLogs, NoGroups
 from tests.kafka.transactions.scripted import ScriptedMarkers, ScriptedTransactions
 

@@ -58,7 +58,7 @@ from ottla.wire.messages.update_features import (
     UpdateFeaturesRequest,
     UpdateFeaturesResponse,
 )
-from tests.cluster.controller.control_plane import TIMEOUT_MS
+from tests.cluster.quorum.controller.control_plane import TIMEOUT_MS
 from tests.kafka.admin.server import AdminServer
 
 UNKNOWN, REPLICA_NOT_AVAILABLE, INVALID_REPLICATION_FACTOR, INVALID_ASSIGNMENT = 3, 9, 38, 39

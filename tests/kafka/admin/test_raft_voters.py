@@ -4,7 +4,7 @@ from uuid import UUID
 
 import pytest
 
-from ottla.cluster.raft.driver import Proposed
+from ottla.cluster.quorum.raft.driver import Proposed
 from ottla.controller.raft.consensus import Outcome
 from ottla.controller.requests import SetFeatureLevel
 from ottla.model.metadata_levels import METADATA_FEATURE, VOTER_CHANGES

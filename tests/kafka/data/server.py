@@ -10,9 +10,9 @@ from collections.abc import Awaitable, Sequence
 from typing import Any, TypeVar
 from uuid import UUID
 
-from ottla.cluster.services.client_rates import QuotaWindows
-from ottla.cluster.services.producer_ids import BrokerProducerIdsService
-from ottla.cluster.services.quotas import BrokerQuotasService
+from ottla.cluster.serving.services.client_rates import QuotaWindows
+from ottla.cluster.serving.services.producer_ids import BrokerProducerIdsService
+from ottla.cluster.serving.services.quotas import BrokerQuotasService
 from ottla.config.addresses import Address
 from ottla.controller.requests import AllocateProducerIds, ProducerIdBlock
 from ottla.kafka.data.current_leaders import CurrentLeaders
@@ -54,7 +54,7 @@ from ottla.wire.messages.produce import (
 )
 from ottla.wire.schema import Message
 from tests.batches import batch
-from tests.cluster.replication.following import Leading
+from tests.cluster.replicas.replication.following import Leading
 from tests.cluster.world import ME, OTHER, World, broker
 from tests.kafka.transactions.scripted import ScriptedTransactions
 

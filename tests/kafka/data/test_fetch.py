@@ -20,7 +20,7 @@ from ottla.wire.messages.fetch import (
     ReplicaState,
 )
 from tests.batches import batch
-from tests.cluster.replication.following import THIRD, Leading
+from tests.cluster.replicas.replication.following import THIRD, Leading
 from tests.cluster.world import DIRECTORY, ME, OTHER, BusyReaders, until
 from tests.kafka.data.server import DataServer, begun, context, in_rack
 

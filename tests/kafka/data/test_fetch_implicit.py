@@ -11,7 +11,7 @@ from ottla.wire.codec import read_message
 from ottla.wire.malformed import MalformedError
 from ottla.wire.messages.fetch import FetchRequest
 from tests.batches import batch
-from tests.cluster.services.test_follower_reads import THERE
+from tests.cluster.serving.services.test_follower_reads import THERE
 from tests.cluster.world import OTHER
 from tests.kafka.data.consumers import ListingConsumer, calls_of, entries
 from tests.kafka.data.server import DataServer, begun

@@ -6,9 +6,9 @@ import asyncio
 
 import pytest
 
-from ottla.cluster.access.authorizer import Authorizer
-from ottla.cluster.access.records import AuthorizedFetchService
 from ottla.cluster.api.access import CALLER, Caller
+from ottla.cluster.serving.access.authorizer import Authorizer
+from ottla.cluster.serving.access.records import AuthorizedFetchService
 from ottla.kafka.handling import Throttled
 from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceType
 from ottla.model.ids import Offset, TopicPartition
@@ -20,7 +20,7 @@ from ottla.runtime.response_memory import ResponseMemory
 from ottla.storage.format import segment_file
 from ottla.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic
 from tests.batches import batch
-from tests.cluster.services.test_follower_reads import THERE, Reading
+from tests.cluster.serving.services.test_follower_reads import THERE, Reading
 from tests.cluster.world import (
     DIRECTORY,
     ME,

@@ -41,7 +41,7 @@ from ottla.wire.messages.sync_group import (
     SyncGroupResponse,
 )
 from ottla.wire.schema import Message
-from tests.cluster.coordinator.group_world import GroupWorld
+from tests.cluster.coordination.coordinator.group_world import GroupWorld
 from tests.cluster.world import ME, OTHER
 from tests.kafka.transactions.scripted import ScriptedTransactions
 

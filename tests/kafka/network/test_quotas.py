@@ -7,8 +7,8 @@ import time
 from contextlib import aclosing
 from typing import Any
 
-from ottla.cluster.services.client_rates import QuotaWindows
-from ottla.cluster.services.quotas import BrokerQuotasService
+from ottla.cluster.serving.services.client_rates import QuotaWindows
+from ottla.cluster.serving.services.quotas import BrokerQuotasService
 from ottla.model.image import ClusterImage, QuotaEntity
 from ottla.runtime.system_clock import SystemClock
 from ottla.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse

@@ -14,7 +14,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Final, NamedTuple, cast
 
-from ottla.cluster.replication.follow_call import Handle, leave_to_task
+from ottla.cluster.replicas.replication.follow_call import Handle, leave_to_task
 from ottla.cluster.rpc.follow.framing import Framing, FramingError, Headers
 from ottla.model.limits import KIB
 from ottla.runtime.hpack_logs import hide_headers_from_log
@@ -41,7 +41,7 @@ class Patience(NamedTuple):
 
 
 class Connection(asyncio.Protocol):
-    """A connection with one call; a :class:`~ottla.cluster.replication.follow_call.FollowCall`."""
+    """A connection with one call; a :class:`FollowCall`."""
 
     def __init__(self, framing: Framing, patience: Patience) -> None:
         hide_headers_from_log()

@@ -18,7 +18,7 @@ from urllib.parse import unquote
 
 import grpc
 
-from ottla.cluster.replication.follow_call import Handle, leave_to_task
+from ottla.cluster.replicas.replication.follow_call import Handle, leave_to_task
 from ottla.cluster.rpc.channels import (
     CONNECT_TIMEOUT_MS,
     PING_INTERVAL_MS,

@@ -18,7 +18,7 @@ from urllib.parse import quote
 
 import grpc
 
-from ottla.cluster.replication.follower_streams import FollowerStreams
+from ottla.cluster.replicas.replication.follower_streams import FollowerStreams
 from ottla.cluster.rpc.follow.connection import CONTENT_TYPE, METHOD, Connection, Patience
 from ottla.cluster.rpc.follow.framing import Framing, Headers
 from ottla.cluster.rpc.guard import Authentication, BrokerGuard

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Final
 
 import grpc
 
-from ottla.cluster.replication.follow_call import Handle, leave_to_task
-from ottla.cluster.replication.follower_streams import FollowerStreams
+from ottla.cluster.replicas.replication.follow_call import Handle, leave_to_task
+from ottla.cluster.replicas.replication.follower_streams import FollowerStreams
 from ottla.grpc_common.errors import abort
 from ottla.grpc_common.streams import WRITE_ENDS_MS
 from ottla.model.errors import OttlaError
@@ -63,7 +63,7 @@ class ReplicationServicer:
 
 
 class _GrpcioCall:
-    """A :class:`~ottla.cluster.replication.follow_call.FollowCall`, whose own task writes."""
+    """A :class:`FollowCall`, whose own task writes."""
 
     def __init__(self, requests: AsyncIterator[bytes], context: FollowContext) -> None:
         self._requests = requests

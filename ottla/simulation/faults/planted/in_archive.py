@@ -7,10 +7,10 @@ from functools import partial
 from typing import Final, TypeVar, cast
 
 from ottla.broker.wiring import BrokerParts
-from ottla.cluster.archive.archiver import Archiver
-from ottla.cluster.archive.building import ArchiveChange
-from ottla.cluster.delivery.retention import QueueRetention
-from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.coordination.delivery.retention import QueueRetention
+from ottla.cluster.replicas.archive.archiver import Archiver
+from ottla.cluster.replicas.archive.building import ArchiveChange
+from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.controller.controller import Controller
 from ottla.controller.decisions import Decision
 from ottla.controller.requests import ChangeArchive, TypedRequest

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ottla.broker.wiring import BrokerParts
-from ottla.cluster.rounds.journal_checkpoints import JournalCheckpoints
-from ottla.cluster.rounds.log_flushes import LogFlushes
+from ottla.cluster.replicas.rounds.journal_checkpoints import JournalCheckpoints
+from ottla.cluster.replicas.rounds.log_flushes import LogFlushes
 from ottla.storage.journal.journal import Journal
 from ottla.storage.log.log import PartitionLog
 

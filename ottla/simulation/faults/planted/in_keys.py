@@ -6,9 +6,9 @@ import asyncio
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from ottla.cluster.keys.leader import LocalKeys
-from ottla.cluster.keys.tail import KeyTail, TailLookup
-from ottla.cluster.partitions.partition import Partition
+from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.cluster.serving.keys.leader import LocalKeys
+from ottla.cluster.serving.keys.tail import KeyTail, TailLookup
 from ottla.record.batch import RecordBatch
 
 

@@ -7,11 +7,11 @@ from functools import partial
 from typing import Final
 
 from ottla.broker.wiring import BrokerParts
-from ottla.cluster.agreement.clock import ClusterClock
-from ottla.cluster.agreement.settings import ConfirmedSettings
-from ottla.cluster.partitions.data_directory import DataDirectory, Use
-from ottla.cluster.partitions.maintenance import Maintenance, _PeriodicTask
-from ottla.cluster.partitions.spare_space import SpareSpace
+from ottla.cluster.quorum.agreement.clock import ClusterClock
+from ottla.cluster.quorum.agreement.settings import ConfirmedSettings
+from ottla.cluster.replicas.partitions.data_directory import DataDirectory, Use
+from ottla.cluster.replicas.partitions.maintenance import Maintenance, _PeriodicTask
+from ottla.cluster.replicas.partitions.spare_space import SpareSpace
 from ottla.controller.agreement import Electorate
 from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.replacing import replace

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from ottla.backup.copying import PartitionCopier
 from ottla.client.group_offsets import OffsetAndMetadata
-from ottla.cluster.partitions.settings import PartitionSettings
+from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.mirror.source import Fetched, Place
 from ottla.mirror.target import Copy, Target
 from ottla.model.errors import Result

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ottla.broker.wiring import BrokerParts
-from ottla.cluster.coordinator.share_state import BrokerShareStateStore
-from ottla.cluster.delivery.retention import QueueRetention
+from ottla.cluster.coordination.coordinator.share_state import BrokerShareStateStore
+from ottla.cluster.coordination.delivery.retention import QueueRetention
 from ottla.delivery.machine import DeliveryMachine
 from ottla.delivery.spans import Holder, Span
 from ottla.model.errors import Result

@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from ottla.cluster.controller.log_reporter import DueReports, HostedLog
-from ottla.cluster.partitions.disk_watch import DiskWatch
+from ottla.cluster.quorum.controller.log_reporter import DueReports, HostedLog
+from ottla.cluster.replicas.partitions.disk_watch import DiskWatch
 from ottla.controller.raft.engine import RaftEngine
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset
 from ottla.model.image import BrokerImage

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ottla.broker.wiring import BrokerParts
-from ottla.cluster.replication.leader_link import FollowLink
-from ottla.cluster.rounds.deferral import Deferral, FollowerRounds
-from ottla.cluster.rounds.journal_checkpoints import JournalCheckpoints
-from ottla.cluster.rounds.log_flushes import LogFlushes
+from ottla.cluster.replicas.replication.leader_link import FollowLink
+from ottla.cluster.replicas.rounds.deferral import Deferral, FollowerRounds
+from ottla.cluster.replicas.rounds.journal_checkpoints import JournalCheckpoints
+from ottla.cluster.replicas.rounds.log_flushes import LogFlushes
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
 from ottla.record.batch import split_batches

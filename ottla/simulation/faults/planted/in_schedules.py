@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ottla.broker.wiring import BrokerParts
-from ottla.cluster.scheduling.schedule import Schedule
+from ottla.cluster.coordination.scheduling.schedule import Schedule
 from ottla.coordinator.scheduling.entries import entry_digest
 from ottla.coordinator.scheduling.timetable import Due, Timetable
 

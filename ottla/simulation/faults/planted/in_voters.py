@@ -8,8 +8,8 @@ from __future__ import annotations
 from typing import Any
 
 from ottla.broker.wiring import BrokerParts
-from ottla.cluster.controller.driver import ControllerDriver, Served
-from ottla.cluster.raft.links import QuorumLinks
+from ottla.cluster.quorum.controller.driver import ControllerDriver, Served
+from ottla.cluster.quorum.raft.links import QuorumLinks
 from ottla.controller import records
 from ottla.controller.raft.consensus import Answered, Role
 from ottla.controller.raft.engine import RaftEngine

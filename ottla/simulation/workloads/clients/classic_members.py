@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from ottla.cluster.api.services import Services
-from ottla.cluster.subscribe import classic_assignment
+from ottla.cluster.serving.subscribe import classic_assignment
 from ottla.coordinator.classic.subscription import CONSUMER_PROTOCOL_TYPE
 from ottla.coordinator.requests import (
     NO_GENERATION,

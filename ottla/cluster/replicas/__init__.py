@@ -1,0 +1,8 @@
+"""The floor of this broker's replicas: their logs, and the write path.
+
+Read in this order:
+
+* ``partitions``: each partition's role and log.
+* ``rounds`` and ``replication``: from an append to its commit.
+* ``compaction`` and ``archive``: the background work on older segments.
+"""

@@ -1,0 +1,166 @@
+"""The packed messages of a ``Follow`` call, which avoid a protobuf message per partition.
+
+A response has the batches and offsets of all partitions in the field ``packed``, unless it is a
+round (:mod:`ottla.cluster.replicas.rounds.messages`). The follower's next request likewise has all
+acknowledgements in one field. ``replication.proto`` defines the layouts. Batches are copied once,
+into the message, and read from it without copying.
+
+Brokers before 0.3.0 know only a message per partition, and those before 0.4.0 no rounds. A follower
+says which responses it reads, and packs its acknowledgements once it has received a packed one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from operator import attrgetter
+from struct import Struct
+from struct import error as StructError  # noqa: N812
+from typing import Final, TypeAlias
+
+from google.protobuf.message import DecodeError
+from msgspec.structs import asdict, astuple
+
+from ottla.cluster.replicas.partitions.recent_appends import ScatteredBytes
+from ottla.cluster.replicas.partitions.sent import Sent
+from ottla.cluster.replicas.rounds.messages import WITH_LENGTH, bytes_field
+from ottla.model.errors import CorruptMessageError, InvalidRequestError
+from ottla.model.ids import Offset
+from ottla.replication.follower import Acknowledge
+from ottla.runtime.files import Buffer
+from ottla.v1.replication_pb2 import FollowedPartition, FollowRequest, FollowResponse
+from ottla.wire.malformed import MalformedError
+from ottla.wire.varint import read_uvarint
+
+_SENT: Final = Struct("<IIqqqqqI")
+ACKNOWLEDGEMENT: Final = Struct("<IIqq")
+"""Handle, generation, end offset, log start offset."""
+
+_COUNT: Final = Struct("<I")
+_OFFSETS_OF: Final = attrgetter(*Sent.__struct_fields__[:-1])
+_RECORDS_OF: Final = attrgetter("records")
+_PACKED_TAG: Final = FollowResponse.PACKED_FIELD_NUMBER << 3 | WITH_LENGTH
+_PROBE_TAG: Final = FollowResponse.PROBE_FIELD_NUMBER << 3
+
+Response: TypeAlias = list[Sent | FollowedPartition]
+"""The protobuf messages are errors and divergences. They come first."""
+
+Acknowledgement: TypeAlias = tuple[int, int, Offset, Offset | None]
+"""The fields of ``ACKNOWLEDGEMENT`` as a tuple; older followers report no log start offset."""
+
+
+def encode(response: Response, *, packed: bool) -> bytes:
+    """Return the ``FollowResponse``."""
+    if not packed:
+        return FollowResponse(partitions=map(_as_message, response)).SerializeToString()
+    rejections: list[FollowedPartition] = []
+    table: list[bytes] = []
+    records: list[Buffer] = []
+    for entry in response:
+        if isinstance(entry, Sent):
+            content = entry.records
+            table.append(_SENT.pack(*_OFFSETS_OF(entry), len(content)))
+            records += content.buffers if isinstance(content, ScatteredBytes) else (content,)
+        else:
+            rejections.append(entry)
+    field = bytes_field(_PACKED_TAG, [_COUNT.pack(len(table)), *table, *records])
+    return b"".join([*field, FollowResponse(partitions=rejections).SerializeToString()])
+
+
+def encode_probe(ticket: int) -> bytes:
+    """Return the ``FollowResponse`` of a probe."""
+    return FollowResponse(probe=ticket).SerializeToString()
+
+
+def probe_of(message: Buffer) -> int:
+    """Return a probe's ticket, or 0 for another response; raises as :func:`decode`."""
+    if not message or message[0] != _PROBE_TAG:
+        return 0
+    try:
+        return FollowResponse.FromString(bytes(message)).probe
+    except DecodeError as error:
+        raise CorruptMessageError(f"the leader's probe cannot be parsed: {error}") from None
+
+
+def is_packed(message: Buffer) -> bool:
+    """Whether a response is from a leader that reads packed acknowledgements."""
+    return bool(message) and message[0] == _PACKED_TAG
+
+
+def decode(message: Buffer) -> Response:
+    """Parse a ``FollowResponse``; raises :exc:`CorruptMessageError` if it is invalid."""
+    try:
+        if not is_packed(message):
+            return _from_message(message)
+        view = memoryview(message)
+        size_bytes, position = read_uvarint(view, 1)
+        end = position + size_bytes
+        response = _from_message(message[end:]) if end < len(message) else []
+        (count,) = _COUNT.unpack_from(view, position)
+        position += _COUNT.size
+        table = view[position : position + count * _SENT.size]
+        position += count * _SENT.size
+        for *offsets, size_bytes in _SENT.iter_unpack(table):
+            sent = Sent(*offsets)
+            sent.records = view[position : position + size_bytes]
+            response.append(sent)
+            position += size_bytes
+    except (DecodeError, MalformedError, StructError, IndexError) as error:
+        raise CorruptMessageError(f"the leader's message cannot be parsed: {error}") from None
+    if not position == end <= len(message):
+        raise CorruptMessageError("the leader's message ends in the middle of a partition")
+    return response
+
+
+def records_bytes(response: Response) -> int:
+    """Return the size of a response's batches, which is what credit is counted in."""
+    return sum(map(len, map(_RECORDS_OF, response)))
+
+
+def pack_acknowledgements(handles: Iterable[int], effects: Iterable[Acknowledge]) -> bytes:
+    """Return ``packed_acknowledgements`` for partitions with these handles."""
+    return b"".join(map(ACKNOWLEDGEMENT.pack, handles, *zip(*map(astuple, effects), strict=True)))
+
+
+def decode_request(message: Buffer) -> FollowRequest:
+    """Parse a ``FollowRequest``; raises :exc:`InvalidRequestError` if it is invalid."""
+    try:
+        return FollowRequest.FromString(bytes(message))
+    except DecodeError as error:
+        raise InvalidRequestError(f"the follower's message cannot be parsed: {error}") from None
+
+
+def acknowledgements_of(request: FollowRequest) -> Iterable[Acknowledgement]:
+    """Return the acknowledgements in a request, packed or not.
+
+    Raises :exc:`InvalidRequestError` if the packed ones are not whole.
+    """
+    packed = request.packed_acknowledgements
+    if len(packed) % ACKNOWLEDGEMENT.size:
+        raise InvalidRequestError(
+            f"packed acknowledgements have {ACKNOWLEDGEMENT.size} bytes each, but {len(packed)} "
+            "bytes were received"
+        )
+    return ACKNOWLEDGEMENT.iter_unpack(packed) if packed else _single_acknowledgements(request)
+
+
+def _single_acknowledgements(request: FollowRequest) -> Iterator[Acknowledgement]:
+    for each in request.acknowledgements:
+        start = Offset(each.log_start_offset) if each.HasField("log_start_offset") else None
+        yield each.handle, each.generation, Offset(each.end_offset), start
+
+
+def _as_message(sent: Sent | FollowedPartition) -> FollowedPartition:
+    if not isinstance(sent, Sent):
+        return sent
+    records = sent.records
+    content = b"".join(records.buffers) if isinstance(records, ScatteredBytes) else bytes(records)
+    return FollowedPartition(**asdict(sent) | {"records": content})
+
+
+def _from_message(message: Buffer) -> Response:
+    return [
+        each
+        if each.HasField("error") or each.HasField("diverging")
+        else Sent(*(getattr(each, name) for name in Sent.__struct_fields__))
+        for each in FollowResponse.FromString(bytes(message)).partitions
+    ]

@@ -1,0 +1,218 @@
+"""Checks a request, and divides its records into *chunks*: consecutive records of one partition.
+
+The leader's checks are made here first, with the same functions. So an invalid record fails its
+request before anything is appended, and does not fail a batch that other requests share.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+from zlib import crc32
+
+from msgspec import Struct, field
+
+from ottla.cluster.api.publish import (
+    PUBLISH_HEADERS_MAX,
+    PUBLISH_RECORDS_MAX,
+    Publication,
+    RecordToPublish,
+)
+from ottla.cluster.replicas.partitions.settings import PartitionSettings
+from ottla.model.errors import InvalidRecordError, InvalidRequestError, RefusedBatchError
+from ottla.model.ids import NO_BROKER
+from ottla.model.image import TopicImage
+from ottla.model.limits import KIB, PRODUCE_TIMEOUT_MAX_MS
+from ottla.model.publishers import NUMBER_MAX, epoch_and_sequence
+from ottla.record.batch import HEADER_BYTES, RecordBatch
+from ottla.record.builder import BatchBuilder, size_upper_bound
+from ottla.record.key_placement import key_rejection
+from ottla.record.validation import RecordCheck, check_batch_size, checked_records
+from ottla.runtime.clock import BrokerClock
+
+PUBLISHER_NAME_BYTES_MAX: Final = 255
+
+BATCH_UNITS_MAX: Final = 2_000
+"""The work of building a shared batch, which is done in one piece: 2,000 small records."""
+
+BATCH_BYTES_MAX: Final = 512 * KIB
+"""The size of a shared batch, if the topic allows that much."""
+
+STICKY_MS: Final = 10
+"""Unnumbered records without a key go to one partition for this long, so they share batches."""
+
+_OVERESTIMATE_BYTES: Final = 27
+"""By how much ``size_upper_bound`` exceeds the size of an ordinary record."""
+
+
+class PublishChunk(Struct):
+    """Records of one request that go into the same batch."""
+
+    partition: int
+    records: list[RecordToPublish] = field(default_factory=list)
+    indexes: list[int] = field(default_factory=list)
+    """Where each record is in the request."""
+    size_bytes: int = 0
+    """An upper bound of their size in a batch."""
+    units: int = 0
+
+
+class Plan:
+    """The chunks of one request. A numbered request has one for each partition."""
+
+    def __init__(
+        self,
+        publication: Publication,
+        topic: TopicImage,
+        settings: PartitionSettings,
+        clock: BrokerClock,
+    ) -> None:
+        self.topic: Final = topic
+        self.settings: Final = settings
+        self.wall_ms: Final = clock.wall_ms()
+        self._clock = clock
+        self.chunks: Final[list[PublishChunk]] = []
+        self.record_count = 0
+        self.size_bytes = 0
+        rules = settings.rules
+        self._topic_bytes_max = min(rules.max_message_bytes, rules.segment_bytes) - HEADER_BYTES
+        self.batch_bytes_max: Final = min(BATCH_BYTES_MAX, self._topic_bytes_max)
+        self.keyless_partition: int | None = None
+        """Chosen for the first record without a key."""
+        self._is_numbered = bool(publication.publisher)
+        self._open: dict[int, PublishChunk] = {}
+        self._unchecked: list[RecordToPublish] = []
+        self._needs_check = settings.is_compacted or bool(settings.parts_with_schema)
+
+    @property
+    def quota_bytes(self) -> int:
+        """About the size of the records in batches, which is what a producer's quota counts."""
+        return HEADER_BYTES + self.size_bytes - self.record_count * _OVERESTIMATE_BYTES
+
+    def add(self, record: RecordToPublish, partition: int) -> int:
+        """Add the next record, and return the units of work that it costs."""
+        index = self.record_count
+        if index == PUBLISH_RECORDS_MAX:
+            raise InvalidRequestError(
+                f"the request has more than {PUBLISH_RECORDS_MAX} records; send fewer at a time"
+            )
+        if len(record.headers) > PUBLISH_HEADERS_MAX:
+            raise InvalidRecordError(
+                f"record {index} has more than {PUBLISH_HEADERS_MAX} headers; send fewer"
+            )
+        if self.settings.has_key_index:  # before any partition of the request is written
+            count = len(self.topic.partitions)
+            if rejection := key_rejection(record.key, partition, count):
+                raise InvalidRecordError(f"record {index}: {rejection}")
+        size_bytes = size_upper_bound(record.key, record.value, record.headers) - HEADER_BYTES
+        units = 1 + len(record.headers) + size_bytes // KIB
+        if size_bytes > self._topic_bytes_max:
+            fill(builder := BatchBuilder(), [record], self.wall_ms)  # This copies nothing.
+            self.check_size(builder.size_bytes)
+        chunk = self._open.get(partition)
+        if chunk is None or not (
+            self._is_numbered
+            or (
+                chunk.size_bytes + size_bytes <= self.batch_bytes_max
+                and chunk.units + units <= BATCH_UNITS_MAX
+            )
+        ):
+            chunk = self._open[partition] = PublishChunk(partition)
+            self.chunks.append(chunk)
+        chunk.records.append(record)
+        chunk.indexes.append(index)
+        chunk.size_bytes += size_bytes
+        chunk.units += units
+        self.size_bytes += size_bytes
+        self.record_count = index + 1
+        self._unchecked.append(record)
+        if record.timestamp_ms is not None:
+            self._needs_check = True
+        return units
+
+    def check_records(self, schema_check: RecordCheck | None) -> None:
+        """Check keys, timestamps and schema ids of the records added since the last success."""
+        if self._unchecked and self._needs_check:
+            self._check(self._unchecked, schema_check)
+        self._unchecked = []
+
+    def _check(self, records: Sequence[RecordToPublish], schema_check: RecordCheck | None) -> None:
+        batch = RecordBatch.at(build(records, self.wall_ms))
+        try:
+            checked_records(
+                batch,
+                self.settings.rules,
+                key_required=self.settings.is_compacted,
+                times_ms=self._clock.possible_times_ms(),
+                check=schema_check,
+            )
+        except RefusedBatchError as error:
+            if not error.records:
+                raise
+            index, reason = min(error.records.items())
+            index += self.record_count - len(records)
+            _, _, allowed = str(error).partition(reason)
+            raise type(error)(f"record {index}: {reason}{allowed}") from None
+
+    def check_size(self, batch_bytes: int) -> None:
+        """Reject a batch that is too large, unless the leader will compress it first."""
+        if self.settings.codec is None and batch_bytes > self._topic_bytes_max:
+            check_batch_size(batch_bytes, self.settings.rules)
+
+
+def check_fields(publication: Publication) -> None:
+    """Raise :exc:`InvalidRequestError` if a field other than the records is out of range."""
+    name, number = publication.publisher, publication.sequence
+    if len(name.encode()) > PUBLISHER_NAME_BYTES_MAX:
+        raise InvalidRequestError(
+            f"publisher has {len(name.encode())} bytes; use at most {PUBLISHER_NAME_BYTES_MAX}"
+        )
+    if name and not 1 <= number <= NUMBER_MAX:
+        raise InvalidRequestError(f"sequence is {number}; with a publisher, use 1 to {NUMBER_MAX}")
+    if number and not name:
+        raise InvalidRequestError("sequence is set without publisher; specify both or neither")
+    if not 0 <= publication.timeout_ms <= PRODUCE_TIMEOUT_MAX_MS:
+        raise InvalidRequestError(
+            f"timeout_ms is {publication.timeout_ms}; use 0 (the default) to "
+            f"{PRODUCE_TIMEOUT_MAX_MS}"
+        )
+    if min(publication.partition or 0, publication.partition_count) < 0:
+        raise InvalidRequestError("partition or partition_count is negative; use 0 or more")
+
+
+def choose_keyless_partition(publication: Publication, topic: TopicImage, *, wall_ms: int) -> int:
+    """Choose the partition of the records without a key; for a repeat, the same one."""
+    count = publication.partition_count or len(topic.partitions)
+    if publication.publisher:
+        return crc32(f"{publication.sequence}:{publication.publisher}".encode()) % count
+    first = crc32(b"%d" % (wall_ms // STICKY_MS)) % count
+    for step in range(count):
+        if topic.partitions[(first + step) % count].leader != NO_BROKER:
+            return (first + step) % count
+    return first
+
+
+def builder_for(producer_id: int, number: int) -> BatchBuilder:
+    """Return a builder for a publisher's batch."""
+    epoch, sequence = epoch_and_sequence(number)
+    return BatchBuilder(producer_id=producer_id, producer_epoch=epoch, base_sequence=sequence)
+
+
+def fill(builder: BatchBuilder, records: Iterable[RecordToPublish], wall_ms: int) -> None:
+    """Append records; those without a timestamp get ``wall_ms``."""
+    append = builder.append
+    for record in records:
+        timestamp_ms = record.timestamp_ms
+        append(
+            key=record.key,
+            value=record.value,
+            headers=record.headers,
+            timestamp_ms=wall_ms if timestamp_ms is None else timestamp_ms,
+        )
+
+
+def build(records: Sequence[RecordToPublish], wall_ms: int) -> bytes:
+    """Return a batch without a producer, to be checked."""
+    builder = BatchBuilder()
+    fill(builder, records, wall_ms)
+    return builder.build()

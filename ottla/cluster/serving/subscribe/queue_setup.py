@@ -1,0 +1,121 @@
+"""Gives the share group of a subscription what it needs to lose no job, with the caller's rights.
+
+That is a dead-letter topic and, if the group has its topic's name, protection from retention. Where
+the group starts and how it retries stay as they are, so ``ottla queue create`` or a worker can
+still complete the queue. A group that has a setting for dead letters is left alone.
+
+A caller without the rights can still subscribe, but cannot reject a record, which would drop it.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final
+
+from ottla.cluster.api.access import CALLER, Caller
+from ottla.cluster.api.metadata_cache import MetadataCache
+from ottla.cluster.api.services import Services
+from ottla.config.share_settings import allows_dead_letters
+from ottla.controller.requests import NewTopic
+from ottla.model.administration import ConfigChange, ConfigResource
+from ottla.model.errors import (
+    InvalidConfigError,
+    InvalidRequestError,
+    OttlaError,
+    TopicAlreadyExistsError,
+    TopicAuthorizationError,
+)
+from ottla.model.image import TopicImage
+from ottla.model.metadata_levels import KEPT_JOBS
+from ottla.model.queues import (
+    COPY_RECORD,
+    DEAD_LETTER_DEFAULTS,
+    DEAD_LETTER_PREFIX,
+    DEAD_LETTER_TOPIC,
+    KEEP_UNFINISHED,
+)
+from ottla.runtime.logging import Event, Severity, emit
+
+SETUP_TIMEOUT_MS: Final = 10_000
+"""For creating the dead-letter topic; it outlasts the election of a controller."""
+
+NO_DEAD_LETTERS: Final = Event("share.no_dead_letter_topic", Severity.WARNING)
+"""A subscriber could not give its group a dead-letter topic, so failed records are dropped."""
+
+
+class QueueSetup:
+    """See the module."""
+
+    def __init__(self, metadata: MetadataCache) -> None:
+        self._metadata = metadata
+        self.services: Services
+        """Those that apply the caller's rights; set when they exist."""
+
+    async def ensure(self, group: str, topic: TopicImage, caller: Caller) -> int:
+        """Return the metadata offset that a leader needs for the group; raise transient errors."""
+        if not self._is_set_up(group):
+            token = CALLER.set(caller)
+            try:
+                await self._set_up(group, topic)
+            except OttlaError as error:
+                if error.retriable:
+                    raise
+                emit(NO_DEAD_LETTERS, about=group, group=group, reason=str(error))
+            finally:
+                CALLER.reset(token)
+        return self._metadata.image.metadata_offset
+
+    def check_can_reject(self, group: str) -> None:
+        """Raise :exc:`InvalidRequestError` if a rejected record would be dropped by mistake."""
+        if not self._is_set_up(group):
+            raise InvalidRequestError(
+                f"share group {group[:100]!r} has no dead-letter topic, and this subscription "
+                "could not create one; ask an administrator to create the queue, or to set "
+                f"{DEAD_LETTER_TOPIC} for the group (an empty value drops rejected records)"
+            )
+
+    def _is_set_up(self, group: str) -> bool:
+        own = self._metadata.image.group_configs.get(group, {})
+        return DEAD_LETTER_TOPIC in own or COPY_RECORD in own
+
+    async def _set_up(self, group: str, topic: TopicImage) -> None:
+        letters = DEAD_LETTER_PREFIX + group
+        settings = {DEAD_LETTER_TOPIC: letters, COPY_RECORD: "true"}
+        await self._alter(group, settings, validate_only=True)
+        image = self._metadata.image
+        if (
+            group == topic.name
+            and image.metadata_level >= KEPT_JOBS
+            and KEEP_UNFINISHED not in image.group_configs.get(group, {})
+        ):
+            with suppress(TopicAuthorizationError):
+                await self._alter(group, {KEEP_UNFINISHED: "true"})
+        if letters not in image.topics:
+            await self._create(letters, len(topic.partitions[0].replicas))
+        elif not allows_dead_letters(image.topics[letters].configs):
+            raise InvalidConfigError(f"topic {letters!r} exists, and does not accept dead letters")
+        await self._alter(group, settings)
+        await self._metadata.wait_for(
+            lambda _: self._is_set_up(group),
+            timeout_ms=SETUP_TIMEOUT_MS,
+            what="the group's settings",
+        )
+
+    async def _create(self, name: str, replication_factor: int) -> None:
+        (result,) = await self.services.topics.create_topics(
+            [NewTopic(name, 1, replication_factor, DEAD_LETTER_DEFAULTS)],
+            validate_only=False,
+            timeout_ms=SETUP_TIMEOUT_MS,
+        )
+        if isinstance(result, OttlaError) and not isinstance(result, TopicAlreadyExistsError):
+            raise result
+
+    async def _alter(
+        self, group: str, settings: dict[str, str], *, validate_only: bool = False
+    ) -> None:
+        changes = [ConfigChange(key, value) for key, value in settings.items()]
+        (error,) = await self.services.configs.alter_configs(
+            [(ConfigResource.group(group), changes)], validate_only=validate_only
+        )
+        if error is not None:
+            raise error
