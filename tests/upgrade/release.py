@@ -175,3 +175,5 @@ RELEASES: Final = (
     Release("0.7.0", "f0f082cba03e719f4d6fcdaab12177d5a11a382a", 7),
 )
 """Oldest first. The working tree must work with each."""
+
+LATEST: Final = RELEASES[-1]

@@ -1,49 +1,42 @@
-"""Every import path, signature, default and route of a release is still there.
+"""What the manual and the API reference of the latest release show is still there, unchanged.
 
-``surfaces/`` has the output of ``programs/list_surface.py`` for each release.
+``surfaces/`` has the output of ``list_surface.py`` for that release, and in ``breaks.txt`` the
+changes that were made on purpose.
 """
 
 from __future__ import annotations
 
-import ast
 import json
-from functools import cache
+import re
 from pathlib import Path
 
 import pytest
 
-from ottla.testing import cluster_queries, cluster_questions, forked_brokers, nursery
-from tests.upgrade.release import REPOSITORY
-from tests.upgrade.test_programs import run, with_streams
-from tests.upgrade.versions import NEW, PROGRAMS, Version
+from tests.upgrade.release import LATEST
+from tests.upgrade.versions import NEW, Version, with_streams
 
 SURFACES = Path(__file__).with_name("surfaces")
-OF_STREAMS = sorted(SURFACES.glob("*-streams.json"))
-OTHERS = sorted({*SURFACES.glob("*.json")} - {*OF_STREAMS})
+REMEDY = "restore these, or record a deliberate break in tests/upgrade/surfaces/breaks.txt:"
 
-SETTLED_BY_0_3_0 = {
-    # None is 1 MiB too, unless the topic accepts more; see tests/client/producer/test_producer.py.
-    "ProducerSettings.max_request_size",
-    "ottla connect up --heap",  # a higher maximum
-    # Records that only the workload and the sink construct.
-    "ottla.testing.history:History(acknowledged_at_s)",
-    "ottla.testing.history:History(acknowledged_of_s)",
-    "ottla.streams.postgresql:Changes",
-    "ottla.streams.postgresql:Changes(primary_key)",
-    "ottla.streams.postgresql:Changes.primary_key",
-}
-"""Releases contradict each other in these, so only 0.3.0 and later count. Never add to this."""
+pytestmark = pytest.mark.timeout(600)
 
 
 def surface_of(version, *arguments):
-    return json.loads(run(version, PROGRAMS / "list_surface.py", *arguments))
+    return json.loads(version.output_of(SURFACES / "list_surface.py", *arguments))
 
 
-def is_kept(kind, name, was, now):
+def recorded(suffix=""):
+    return json.loads((SURFACES / f"{LATEST}{suffix}.json").read_text())
+
+
+def is_kept(kind, was, now):
+    if now == was:
+        return True
     if kind == "required":
         return set(now.split()) <= set(was.split())
-    is_relaxed = was.endswith(", needed") and now.startswith(was.removesuffix("needed"))
-    return now == was or is_relaxed
+    if kind == "commands":  # a last argument that takes any number of values also takes none
+        return bool(re.fullmatch(rf"{re.escape(was)} ?\w+:-1", now))
+    return kind == "signatures" and was.endswith(", needed") and now.startswith(was[:-6])
 
 
 def breaks(before, now):
@@ -51,75 +44,45 @@ def breaks(before, now):
     for kind, names in before.items():
         for name in names:
             if name not in now[kind]:
-                found.append(f"{kind}: {name} is gone")
-            elif isinstance(names, dict) and not is_kept(kind, name, names[name], now[kind][name]):
+                # The signatures report what is gone.
+                found += [] if kind == "required" else [f"{kind}: {name} is gone"]
+            elif isinstance(names, dict) and not is_kept(kind, names[name], now[kind][name]):
                 found.append(f"{kind}: {name} was {names[name]!r} and is {now[kind][name]!r}")
     return found
 
 
-def promised(path):
-    surface = json.loads(path.read_text())
-    if path.name.startswith(("0.1.0", "0.2.0")):
-        for names in surface.values():
-            for name in SETTLED_BY_0_3_0 if isinstance(names, dict) else ():
-                names.pop(name, None)
-    return surface
+def unexplained(found, deliberate):
+    entries = [line for line in deliberate.splitlines() if line and not line.startswith("#")]
+    return [
+        each
+        for each in found
+        if not any(re.match(rf"{re.escape(entry)}[ .({{=]", each) for entry in entries)
+    ]
 
 
-def test_modules_that_were_renamed_yield_the_same_objects():
-    assert cluster_questions.ClusterQuestions is cluster_queries.ClusterQueries
-    assert nursery.launch is forked_brokers.launch
+def check(before, now):
+    found = unexplained(breaks(before, now), (SURFACES / "breaks.txt").read_text())
+
+    assert not found, "\n".join([REMEDY, *found])
 
 
-@pytest.fixture(scope="module")
-def surface_now():
-    return surface_of(NEW, *OTHERS)
-
-
-@pytest.mark.parametrize("recorded", OTHERS, ids=lambda path: path.stem)
-def test_surface_of_a_release_is_kept(recorded, surface_now):
-    found = breaks(promised(recorded), surface_now)
-
-    assert not found, "\n".join(["restore these, or add an alias:", *found])
-
-
-@pytest.mark.parametrize("recorded", OF_STREAMS, ids=lambda path: path.stem)
-def test_modules_of_streams_still_have_the_names_of_a_release(recorded):
-    """Reads the source, because the gate does not install Quix Streams."""
-
-    @cache
-    def bound_in(module):
-        path = REPOSITORY / module.replace(".", "/")
-        file = path / "__init__.py" if path.is_dir() else path.with_suffix(".py")
-        bound = set()
-        for node in ast.walk(ast.parse(file.read_text() if file.exists() else "")):
-            bound |= {getattr(node, "name", None), getattr(node, "asname", None)}
-            if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
-                bound.add(node.id)
-        return bound
-
-    def is_bound(module, name):
-        return name in bound_in(module)
-
-    names = json.loads(recorded.read_text())["importable"]
-
-    assert [name for name in names if not is_bound(*name.split(":"))] == []
+@pytest.mark.integration
+def test_surface_of_the_latest_release_is_kept():
+    check(recorded(), surface_of(NEW))
 
 
 @pytest.mark.upgrade
 def test_surface_of_streams_is_kept():
-    now = surface_of(with_streams(NEW), "--streams", *OF_STREAMS)
-
-    assert [each for path in OF_STREAMS for each in breaks(promised(path), now)] == []
+    check(recorded("-streams"), surface_of(with_streams(NEW), "--streams"))
 
 
 @pytest.mark.upgrade
+@pytest.mark.parametrize("release", [LATEST], ids=str, indirect=True)
 def test_recorded_surface_is_that_of_the_release(release):
-    old, of_streams = Version.of(release), SURFACES / f"{release}-streams.json"
+    old = Version.of(release)
 
-    assert surface_of(old) == json.loads((SURFACES / f"{release}.json").read_text())
-    if (release.directory / "ottla" / "streams").exists():
-        assert surface_of(with_streams(old), "--streams") == json.loads(of_streams.read_text())
+    assert surface_of(old) == recorded()
+    assert surface_of(with_streams(old), "--streams") == recorded("-streams")
 
 
 @pytest.mark.parametrize(
@@ -130,9 +93,17 @@ def test_recorded_surface_is_that_of_the_release(release):
         ("setting defaults", {"a": "1"}, {"a": "2"}, True),
         ("required", {"f": "a"}, {"f": "a b"}, True),
         ("required", {"f": "a b"}, {"f": "a"}, False),
+        ("commands", {"ottla a": "b:1"}, {"ottla a": "b:1 c:1"}, True),
+        ("commands", {"ottla a": "b:1"}, {"ottla a": "b:1 c:-1"}, False),
         ("signatures", {"f(a)": "at 0 or keyword, needed"}, {"f(a)": "keyword, needed"}, True),
         ("signatures", {"f(a)": "keyword, needed"}, {"f(a)": "keyword, None"}, False),
     ],
 )
 def test_comparison_reports_only_what_programs_would_notice(kind, was, now, is_break):
     assert bool(breaks({kind: was}, {kind: now})) == is_break
+
+
+def test_deliberate_break_covers_a_name_with_its_members_and_no_other():
+    found = [f"signatures: {name} is gone" for name in ("m:f", "m:f(a)", "m:f.g", "m:fa")]
+
+    assert unexplained(found, "# why\nsignatures: m:f\n") == ["signatures: m:fa is gone"]

@@ -11,15 +11,18 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
+import pytest
+
 from ottla import __version__
 from ottla.client import Admin, PartitionDescription
 from ottla.model.metadata_levels import JOURNAL
+from ottla.model.replacing import replace
 from ottla.testing.broker_process import Launcher, spawn
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.upgrade.release import REPOSITORY, Release
 
 STATES: Final = Path(__file__).with_name("states")
-PROGRAMS: Final = Path(__file__).with_name("programs")
+STREAMS_PYTHON: Final = REPOSITORY / ".venv-streams" / "bin" / "python"
 PROGRAM_TIMEOUT_S: Final = 300.0
 """A busy machine is not a broken cluster."""
 
@@ -64,6 +67,26 @@ class Version:
     def run(self, program: str, *arguments: object) -> Any:
         """Run such a program, and return what it printed."""
         return finish(self.start(program, *arguments))
+
+    def output_of(self, *arguments: object) -> str:
+        """Run Python as a user does who has this version installed, and return its output."""
+        environment = {k: value for k, value in os.environ.items() if not k.startswith("OTTLA_")}
+        return subprocess.run(
+            [self.python, *map(str, arguments)],
+            cwd=self.root,
+            env={**environment, "PYTHONPATH": str(self.root)},
+            stdout=subprocess.PIPE,
+            text=True,
+            check=True,
+            timeout=PROGRAM_TIMEOUT_S,
+        ).stdout
+
+
+def with_streams(version: Version) -> Version:
+    """Return a version in the environment that has Quix Streams, or skip the test."""
+    if not STREAMS_PYTHON.parents[1].joinpath(".ready").exists():
+        pytest.skip("Quix Streams is not installed; run scripts/setup-streams")
+    return replace(version, python=STREAMS_PYTHON)
 
 
 def finish(program: subprocess.Popen[str]) -> Any:

@@ -1,17 +1,17 @@
-"""List what a version of Ottla offers: names, commands, methods, settings, metrics.
+"""List what is public in a version: what its manual and its API reference show.
 
-    python list_what_is_offered.py
-    python list_what_is_offered.py streams
+    python list_surface.py [--streams]
 
-Prints JSON about the version that the interpreter imports. Its output for a release is what users
-of that release are promised. The second form lists ``ottla.streams``, which needs an environment of
-its own.
+Prints JSON about the version that the interpreter imports. The second form lists ``ottla.streams``,
+which needs an environment of its own.
 """
 
 from __future__ import annotations
 
+import dataclasses
 import inspect
 import json
+import pkgutil
 import re
 import socket
 import struct
@@ -19,17 +19,44 @@ import sys
 from collections.abc import Iterator
 from enum import Enum
 from importlib import import_module
+from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 from urllib.request import urlopen
 
 import click
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto, FileDescriptorProto
 
-from ottla import __version__
+import ottla
 
-SINCE_0_2 = tuple(map(int, __version__.split(".")[:2])) >= (0, 2)
-SINCE_0_3 = tuple(map(int, __version__.split(".")[:2])) >= (0, 3)
+ROOT = Path(ottla.__file__).parents[1]
+PLAIN = bool | int | float | str | tuple | None
 
+MODULES = (
+    "ottla.client",
+    "ottla.client.blocking",
+    "ottla.tables",
+    "ottla.testing.faults",
+    "ottla.testing.plugin",
+    "ottla.testing.sandbox",
+)
+"""The modules of the API reference. That of Django is left to ``make django``."""
+STREAMS = (
+    "ottla.streams",
+    "ottla.streams.postgresql",
+    "ottla.streams.search",
+    "ottla.streams.webhook",
+)
+OTHER_NAMES = {
+    "ottla.client.admin.access": "AccessVerdict",
+    "ottla.client.errors": "DeserializationError",
+    "ottla.client.profile": "Profile load_profile",
+    "ottla.model.acls": "Acl AclFilter Operation PatternType Permission ResourceType",
+    "ottla.model.administration": "ChangeKind RecentChange",
+    "ottla.model.errors": "RetriableError TopicAlreadyExistsError",
+    "ottla.model.image": "QuotaEntity",
+}
+"""Names in other modules that the manual shows, or that clients take and return."""
 OPTIONS = {
     "Admin": "ConnectionOptions",
     "Consumer": "ConsumerOptions",
@@ -38,88 +65,60 @@ OPTIONS = {
 }
 """What each client takes by keyword, as :mod:`ottla.client.settings` has it."""
 
-MODULES = (
-    "ottla.client",
-    "ottla.client.blocking",
-    "ottla.testing.plugin",
-    "ottla.testing.sandbox",
-)
-NAMES_SINCE_0_2 = {
-    "ottla.client.admin.access": "AccessVerdict",
-    "ottla.client.profile": "Profile load_profile",
-    "ottla.model.acls": "Acl AclFilter Operation PatternType Permission ResourceType",
-    "ottla.model.administration": "ChangeKind RecentChange",
-    "ottla.model.image": "QuotaEntity",
-}
-"""Names in other modules that the manual shows, or that clients take and return."""
-
-SINKS = {
-    "ottla.streams.postgresql": "PostgreSQLSink",
-    "ottla.streams.search": "ElasticsearchSink OpenSearchSink",
-    "ottla.streams.webhook": "WebhookSink",
-}
+SERVICES = ("access", "archives", "backups", "cluster", "configs", "groups", "keys", "log")
+SERVICES += ("pubsub", "share_groups", "topics", "transactions", "types")
+"""The files of ``proto/ottla/v1``."""
 LABELS = FieldDescriptorProto.Label.Name
 TYPES = FieldDescriptorProto.Type.Name
-SERVICES = ("log", "topics", "configs", "groups", "cluster")
-SERVICES += ("access", "transactions") if SINCE_0_2 else ()
-SERVICES += ("backups", "pubsub", "share_groups") if SINCE_0_3 else ()
-"""Those for clients; the others are between brokers."""
 
 
-def python_names() -> Iterator[tuple[str, str]]:
-    """Name everything public, ``module.Class.method(parameter)``, with what callers rely on."""
-    for path, names in (
-        dict.fromkeys(MODULES, "") | (NAMES_SINCE_0_2 if SINCE_0_2 else {})
-    ).items():
-        module = import_module(path)
-        for name in names.split() or getattr(module, "__all__", None) or own_names(module):
-            found = getattr(module, name)
-            yield f"{path}.{name}", value_of(found)
-            if inspect.isclass(found):
-                yield from members(f"{path}.{name}", found)
-            elif inspect.isfunction(found):
-                yield from parameters(f"{path}.{name}", found)
-            if path.startswith("ottla.client") and name in OPTIONS:
-                options = getattr(import_module("ottla.client.settings"), OPTIONS[name])
-                yield from ((f"{path}.{name}({o})", "keyword") for o in options.__annotations__)
+def names_in(modules: tuple[str, ...]) -> list[str]:
+    """Name what modules export, or else what they define and document."""
+    return [
+        f"{module.__name__}:{name}"
+        for module in map(import_module, modules)
+        for name in getattr(module, "__all__", None) or documented_in(module)
+    ]
 
 
-def stream_names() -> Iterator[tuple[str, str]]:
-    """Name the application, the sinks, and the record that ``on_refused`` receives."""
-    for path, name in [("ottla.streams", "Application"), ("ottla.streams.patient_sink", "Record")]:
-        yield f"{path}.{name}", "called"
-        yield from members(f"{path}.{name}", getattr(import_module(path), name))
-    for path, names in SINKS.items():
-        for name in names.split():
-            yield f"{path}.{name}", "called"
-            yield from parameters(f"{path}.{name}", getattr(import_module(path), name).__init__)
-
-
-def errors() -> dict[str, int]:
-    """Return the code of each error that a broker can send to a client."""
-    from ottla.model import errors as module
-
-    return {
-        name: int(found.code)
-        for name, found in sorted(vars(module).items())
-        if inspect.isclass(found) and issubclass(found, module.OttlaError) and "code" in vars(found)
-    }
-
-
-def console_routes() -> list[str]:
-    from ottla.console.application import console
-
-    routes = console(lambda: None).routes
-    return sorted(f"{method} {r.path}" for r in routes for method in r.methods - {"HEAD"})
-
-
-def own_names(module: Any) -> list[str]:
+def documented_in(module: Any) -> list[str]:
     return [
         name
         for name, found in vars(module).items()
         if not name.startswith(("_", "pytest_"))
         and getattr(found, "__module__", "") == module.__name__
+        and getattr(found, "__name__", name) == name
     ]
+
+
+def python(names: list[str]) -> dict[str, Any]:
+    signatures, required, bases = {}, {}, []
+    for name in sorted(names):
+        found = pkgutil.resolve_name(name)
+        listed = {name: value_of(found)}
+        if inspect.isclass(found):
+            listed |= members(name, found)
+            if issubclass(found, Exception):
+                bases += [f"{name} is caught as {base.__name__}" for base in found.__mro__[1:-2]]
+            if not issubclass(found, Enum):
+                required[name] = required_by(found)
+        elif inspect.isfunction(found):
+            listed |= parameters(name, found)
+            required[name] = required_by(found)
+        if name.startswith("ottla.client") and (options := OPTIONS.get(name.partition(":")[2])):
+            keywords = pkgutil.resolve_name(f"ottla.client.settings:{options}").__annotations__
+            listed |= {f"{name}({keyword})": "keyword" for keyword in keywords}
+        for member in listed:
+            method = getattr(found, member.rpartition(".")[2], None)
+            if inspect.isfunction(method) or inspect.ismethod(method):
+                required[member] = required_by(method)
+        signatures |= listed
+    return {
+        "importable": sorted(names),
+        "signatures": dict(sorted(signatures.items())),
+        "required": dict(sorted(required.items())),
+        "exceptions": bases,
+    }
 
 
 def members(path: str, found: type) -> Iterator[tuple[str, str]]:
@@ -169,6 +168,39 @@ def parameters(path: str, function: Any) -> Iterator[tuple[str, str]]:
             yield f"{path}({parameter.name})", f"{place}, {default}"
 
 
+def required_by(function: Any) -> str:
+    """Name the parameters that a caller must pass."""
+    try:
+        found = inspect.signature(function).parameters.values()
+    except ValueError:  # built in, like the constructor of an exception
+        return ""
+    return " ".join(
+        each.name
+        for each in found
+        if each.default is each.empty and each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD)
+    )
+
+
+def client_defaults() -> Iterator[tuple[str, str]]:
+    for name, found in vars(import_module("ottla.client.settings")).items():
+        if name.endswith("Settings") and dataclasses.is_dataclass(found):
+            for field in dataclasses.fields(found):
+                if isinstance(field.default, PLAIN):
+                    yield f"{name}.{field.name}", repr(field.default)
+
+
+def errors() -> dict[str, int]:
+    """Return the code of each error that a broker can send to a client."""
+    from ottla.model import errors as module
+
+    return {
+        name: int(found.code)
+        for name, found in sorted(vars(module).items())
+        if inspect.isclass(found) and issubclass(found, module.OttlaError) and "code" in vars(found)
+        if found.__name__ == name
+    }
+
+
 def commands(command: click.Command, path: str) -> Iterator[tuple[str, str]]:
     """Name every command and flag: ``ottla topic create --partitions``, with what it takes."""
     arguments = [each for each in command.params if isinstance(each, click.Argument)]
@@ -200,10 +232,44 @@ def choices(command: click.Command, path: str) -> Iterator[str]:
                 yield from choices(found, f"{path} {name}")
 
 
+def flag_defaults(command: click.Command, path: str) -> Iterator[tuple[str, str]]:
+    for each in command.params:
+        name = f"{path} {max(each.opts, key=len)}"
+        if isinstance(each.default, PLAIN) and each.default not in (None, (), False):
+            yield name, str(each.default)
+        elif not each.required:
+            yield name, "optional"
+    if isinstance(command, click.Group):
+        context = click.Context(command)
+        for name in command.list_commands(context):
+            found = command.get_command(context, name)
+            if not found.hidden:
+                yield from flag_defaults(found, f"{path} {name}")
+
+
+def environment_variables() -> list[str]:
+    files = [*ROOT.glob("ottla/cli/**/*.py"), *ROOT.glob("ottla/client/**/*.py")]
+    return sorted({name for f in files for name in re.findall(r'"(OTTLA_\w+)"', f.read_text())})
+
+
+def setting_defaults() -> Iterator[tuple[str, str]]:
+    tables = {
+        "broker": "settings:SETTINGS",
+        "topic": "topic_settings:TOPIC_SETTINGS",
+        "group": "group_settings:OF_ONE_GROUP",
+        "share group": "share_settings:OF_ONE_SHARE_GROUP",
+    }
+    for owner, table in tables.items():
+        for key, row in pkgutil.resolve_name(f"ottla.config.{table}").items():
+            yield f"{owner} {key}", row.default
+            if getattr(row, "dynamic", False):
+                yield f"{owner} {key} is dynamic", ""
+
+
 def grpc_names() -> tuple[dict[str, str], dict[str, str]]:
     """Name every method with its messages, and every field with its number and type."""
     methods, fields = {}, {}
-    for name in (*SERVICES, "types"):
+    for name in SERVICES:
         file = import_module(f"ottla.v1.{name}_pb2").DESCRIPTOR
         proto = FileDescriptorProto()
         file.CopyToProto(proto)
@@ -223,6 +289,27 @@ def grpc_names() -> tuple[dict[str, str], dict[str, str]]:
         for enum in file.enum_types_by_name.values():
             fields |= {f"{enum.full_name}.{v.name}": str(v.number) for v in enum.values}
     return methods, fields
+
+
+def http() -> Iterator[str]:
+    """Name the routes, and the parameters and fields that the OpenAPI document describes."""
+    from ottla.http_api import openapi, routes
+    from ottla.http_api.registry import routes as registry
+
+    def listed(routes_of: Any) -> Any:
+        return routes_of(*(Mock() for _ in inspect.signature(routes_of).parameters))
+
+    yield from (f"registry {route.method} {route.path}" for route in listed(registry.routes_of))
+    yield from (f"{route.method} {route.path}" for route in listed(routes.routes_of))
+    described = [route for route in listed(routes.routes_of) if not route.is_public]
+    document = json.loads(openapi.document(described))
+    for path, methods in document["paths"].items():
+        for method, operation in methods.items():
+            taken = [each["name"] for each in operation["parameters"]]
+            taken += operation.get("requestBody", {}).get("content", ())
+            yield from (f"{method.upper()} {path} takes {name}" for name in taken)
+    for name, schema in document["components"]["schemas"].items():
+        yield from (f"{name}.{field}" for field in schema.get("properties", ()))
 
 
 def kafka_requests(address: str) -> list[str]:
@@ -263,26 +350,31 @@ def asked_of_a_broker() -> dict[str, Any]:
         return {"kafka requests": kafka_requests(broker.kafka_address), "metrics": metrics(text)}
 
 
-def offered() -> dict[str, Any]:
+def surface() -> dict[str, Any]:
     from ottla.cli.main import cli
     from ottla.config.settings import SETTINGS, UNIT_ROWS
     from ottla.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS
 
+    others = [f"{module}:{name}" for module, names in OTHER_NAMES.items() for name in names.split()]
     methods, fields = grpc_names()
     return {
-        "python": dict(sorted(python_names())),
+        **python(names_in(MODULES) + others),
+        "client defaults": dict(sorted(client_defaults())),
+        "error codes": errors(),
         "commands": dict(sorted(commands(cli, "ottla"))),
         "words of flags": sorted(set(choices(cli, "ottla"))),
-        "grpc methods": dict(sorted(methods.items())),
-        "grpc fields": dict(sorted(fields.items())),
+        "flag defaults": dict(sorted(flag_defaults(cli, "ottla"))),
+        "environment variables": environment_variables(),
         "broker settings": sorted({*SETTINGS, *UNIT_ROWS}),
         "topic settings": sorted([*TOPIC_SETTINGS, *INERT_SETTINGS]),
+        "setting defaults": dict(sorted(setting_defaults())),
+        "grpc methods": dict(sorted(methods.items())),
+        "grpc fields": dict(sorted(fields.items())),
+        "http": sorted(http()),
         **asked_of_a_broker(),
-        **({"errors": errors(), "console routes": console_routes()} if SINCE_0_2 else {}),
     }
 
 
 if __name__ == "__main__":
-    of_streams = sys.argv[1:] == ["streams"]
-    listed = {"python": dict(sorted(stream_names()))} if of_streams else offered()
+    listed = python(names_in(STREAMS)) if sys.argv[1:] == ["--streams"] else surface()
     print(json.dumps(listed, indent=1))
