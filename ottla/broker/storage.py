@@ -52,13 +52,13 @@ class BrokerStorage:
         )
         report_directory(self._directory.path, report)
         metadata = parts.control.metadata
-        parts.flusher.use_journal(
+        parts.rounds.use_journal(
             parts.logs.journal,
             report.journaled,
             metadata_level=metadata.image.metadata_level,
             grower=parts.log_thread,
         )
-        metadata.subscribe(lambda newer: parts.flusher.set_metadata_level(newer.metadata_level))
+        metadata.subscribe(lambda newer: parts.rounds.set_metadata_level(newer.metadata_level))
         alone = parts.control.is_sole_voter
         if alone and not image.brokers and (parts.logs.logs or parts.logs.offline):
             # What the metadata does not know is deleted; this much of it would be a mistake.

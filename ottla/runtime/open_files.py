@@ -15,7 +15,7 @@ need one. This is invisible to the file's user.
 * If the process has no descriptor left for another file operation, such as writing a checkpoint,
   some are released and the operation is retried.
 * Calls that wait for the disk are listed in :attr:`OpenFiles.calls` while they run. There are
-  two exceptions on the hot path: the flusher lists the journal's writes, and cached reads run on
+  two exceptions on the hot path: the rounds list the journal's writes, and cached reads run on
   the event loop, which has its own watch.
 
 Threads: the hot paths take no lock. A writer announces itself before it looks up the descriptor,

@@ -75,7 +75,7 @@ async def test_progress_of_a_follower_prints_its_partition_and_broker(leading):
         IsrMember(OTHER, 1),
         changes=None,
         updates=None,
-        rounds=None,
+        sent_rounds=None,
     )
 
     assert repr(progress).startswith(f"<SendProgress of orders-0 to broker {OTHER}: sent to 0")

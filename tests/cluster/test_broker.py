@@ -32,7 +32,7 @@ IN_THE_BACKGROUND = {
     "degradation": "a slow broker is demoted",
     "disk full handoff": "others lead while its disk is full, once there are other voters",
     "disk watch": "a stalled disk is noticed",
-    "flusher": "what is acknowledged is on the disk",
+    "rounds": "what is acknowledged is on the disk",
     "forwarding": "appends follow a change of leader",
     "groups": "members of groups that are silent are missed",
     "history": "the console's charts have the last hour",

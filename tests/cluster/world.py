@@ -25,8 +25,8 @@ from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.replicas.partitions.sent import Sent
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.cluster.replicas.partitions.shared import Waiters
-from ottla.cluster.replicas.rounds.flusher import Flusher
 from ottla.cluster.replicas.rounds.pending import Pending
+from ottla.cluster.replicas.rounds.rounds import Rounds
 from ottla.cluster.serving.services.fetch import BrokerFetchService
 from ottla.cluster.serving.services.offsets import BrokerOffsetsService
 from ottla.cluster.serving.services.produce import BrokerProduceService, PendingAppend
@@ -218,7 +218,7 @@ class World:
         self.gate = Gate()
         self.directory = self.make_directory()
         self.waiters = Waiters.none_yet(self.clock)
-        self.flusher = self.make_flusher()
+        self.rounds = self.make_rounds()
         self.log_thread = self.make_thread()
         self.readers = self.make_thread()
         self.logs = LogManager.claim(
@@ -239,7 +239,7 @@ class World:
             logs=self.logs,
             context=PartitionContext(
                 directory=self.directory,
-                flusher=self.flusher,
+                rounds=self.rounds,
                 log_starts=self.log_starts,
                 waiters=self.waiters,
                 clock=self.clock,
@@ -263,7 +263,7 @@ class World:
             replicas=self.replicas,
             logs=self.logs,
             directory=self.directory,
-            flusher=self.flusher,
+            rounds=self.rounds,
             clock=self.clock,
             log_thread=self.log_thread,
             intervals=Intervals(retention_check_ms=self.retention_check_ms, checkpoint_ms=60_000),
@@ -297,8 +297,8 @@ class World:
     def make_directory(self):
         return DataDirectory(DIRECTORY)
 
-    def make_flusher(self):
-        return Flusher(instruments=self.counted)
+    def make_rounds(self):
+        return Rounds(instruments=self.counted)
 
     def make_thread(self):
         return ThreadPoolExecutor(1)
@@ -320,17 +320,17 @@ class World:
         self.opening = self.logs.open_all(lambda _: LogConfig(), wall_ms=self.clock.wall_ms())
         if self.journal_file_bytes:
             self.logs.journal.grow()
-        self.flusher.use_journal(
+        self.rounds.use_journal(
             self.logs.journal,
             self.opening.journaled,
             metadata_level=self.image.metadata_level if self.journal_file_bytes else 0,
             grower=self.log_thread,
         )
         if self.journal_file_bytes:
-            self.metadata.subscribe(lambda new: self.flusher.set_metadata_level(new.metadata_level))
+            self.metadata.subscribe(lambda new: self.rounds.set_metadata_level(new.metadata_level))
         self.gate.open()
         self._tasks = [
-            asyncio.create_task(self.flusher.run()),
+            asyncio.create_task(self.rounds.run()),
             asyncio.create_task(self.replicas.run()),
             asyncio.create_task(self.log_starts.run()),
         ]
@@ -343,7 +343,7 @@ class World:
         flushing, *others = self._tasks
         for task in others:
             task.cancel()
-        self.flusher.stop()
+        self.rounds.stop()
         await asyncio.wait(self._tasks)
         self.logs.abandon()
         self.log_thread.shutdown()
@@ -465,7 +465,7 @@ class World:
 
     async def flushed(self) -> None:
         """Wait until every sync that was asked for is done."""
-        await self.flusher.barrier()
+        await self.rounds.barrier()
 
 
 until = partial(polling.until, timeout_s=120, interval_s=0)
@@ -531,7 +531,7 @@ def receive(following, records, **offsets):
     following.received(sent, now_ms=0, wall_ms=0)
 
 
-class IdleWatcher:
+class IdleProgress:
     """A follower's stream that takes nothing."""
 
     def __init__(self):

@@ -71,9 +71,9 @@ async def test_endless_task_that_raises_is_fatal(tasks: TaskSupervisor, fatal: F
 
 
 async def test_endless_task_that_returns_is_fatal(tasks: TaskSupervisor, fatal: Fatal) -> None:
-    await ended(tasks.run_until_stopped("flusher", nothing()))
+    await ended(tasks.run_until_stopped("rounds", nothing()))
 
-    assert fatal.summary == [("flusher", "TaskEndedError")]
+    assert fatal.summary == [("rounds", "TaskEndedError")]
 
 
 async def test_finite_task_may_return(tasks: TaskSupervisor, fatal: Fatal) -> None:

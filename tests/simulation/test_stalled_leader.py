@@ -8,8 +8,8 @@ from tests.simulation.small_cluster import running_cluster
 
 TIMEOUT_MS = 6_000
 """Of ``log.disk.timeout.ms``: twice a broker's session. Idle virtual time costs CPU time too."""
-WHOLE_DISK = ("ottla-flusher", "ottla-journal", "ottla-raft", "ottla-logs", "ottla-reader")
-LOGS_ONLY = ("ottla-flusher", "ottla-journal")
+WHOLE_DISK = ("ottla-syncs", "ottla-journal", "ottla-raft", "ottla-logs", "ottla-reader")
+LOGS_ONLY = ("ottla-syncs", "ottla-journal")
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""Readers and a flusher in other threads see a log that only grows, whole batches at a time."""
+"""Readers and syncs in other threads see a log that only grows, whole batches at a time."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ from ottla.simulation.world import Action
 Delay = Callable[[], int]
 """Draws how long a piece of work takes, in milliseconds."""
 
-_SYNC_THREADS: Final = ("ottla-flusher", "ottla-journal", "ottla-disk-probe")
+_SYNC_THREADS: Final = ("ottla-syncs", "ottla-journal", "ottla-disk-probe")
 _DISK_THREADS: Final = (*_SYNC_THREADS, "ottla-raft", "ottla-logs", "ottla-reader", "compaction")
 
 T = TypeVar("T")

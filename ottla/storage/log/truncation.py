@@ -169,7 +169,7 @@ def _note_truncation(state: LogState, *, end_offset: int, believed_end: int) -> 
 
     How far it was compacted is forgotten: other records may take the place of those.
     """
-    assert state.unwritten_from is None, "the flusher has not released the log"
+    assert state.unwritten_from is None, "the rounds have not released the log"
     mark = TruncationMark(
         recovery_point_max=believed_end,
         until=max(state.log_end_offset, end_offset),

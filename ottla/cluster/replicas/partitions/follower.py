@@ -4,7 +4,7 @@
 effects: it sends messages to the leader, appends the batches received, and has the log truncated
 when necessary. It runs on the event loop, for one leader epoch::
 
-    link ──LeaderSent──► follower ──AppendBatches──► log (its tail) ────► flusher ──► disk
+    link ──LeaderSent──► follower ──AppendBatches──► log (its tail) ────► rounds ───► disk
       ▲                                                                                │
       └────────────── Begin, Acknowledge ◄──────── follower ◄──────── LogDurable ◄─────┘
 
@@ -452,7 +452,7 @@ class Following:
     def settle(self) -> None:
         """Append all accepted parts of rounds: the barrier before anything uses the log's end."""
         if self.rounds.settle():
-            self._apply(withdrawn=self._shared.flusher.incoming.withdraw(self))
+            self._apply(withdrawn=self._shared.rounds.incoming.withdraw(self))
 
     def serve_readers(self) -> None:
         """Append all batches as they arrive from now on, because consumers read from this log."""
@@ -472,12 +472,12 @@ class Following:
             effects += follower.on_applied(log.log_end_offset)
         if withdrawn:
             failure = self._append_parts([part.batches for part in withdrawn]) or failure
-            self._shared.flusher.request(self.flushes)
+            self._shared.rounds.request(self.flushes)
             effects += follower.on_appended(log.log_end_offset)
         if failure is None:
             self._perform(effects)
         else:
-            self._shared.flusher.sync(self.flushes)  # which retries while the disk is full
+            self._shared.rounds.logs.sync(self.flushes)  # which retries while the disk is full
             self._fail(failure)
 
     def _append_parts(self, parts: Sequence[memoryview]) -> StorageError | None:
@@ -580,7 +580,7 @@ class Following:
         except StorageError as error:
             self._fail(error)
             return False
-        self._shared.flusher.request(self.flushes)
+        self._shared.rounds.request(self.flushes)
         self._count_cached(size_bytes)
         if effects := self._follower.on_appended(log.log_end_offset):
             self._perform(effects)

@@ -45,7 +45,7 @@ from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.reclaiming import Reclaimer
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.replicas.partitions.settings import key_sweep_ms
-from ottla.cluster.replicas.rounds.flusher import Flusher
+from ottla.cluster.replicas.rounds.rounds import Rounds
 from ottla.model.errors import StorageError, TransientStorageError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import DISK_GROWTH_INTERVAL_MS, MIB, RESTART_POINT_BYTES
@@ -129,7 +129,7 @@ class Maintenance:
         replicas: ReplicaManager,
         logs: LogManager,
         directory: DataDirectory,
-        flusher: Flusher,
+        rounds: Rounds,
         clock: BrokerClock,
         log_thread: Executor,
         intervals: Intervals,
@@ -139,7 +139,7 @@ class Maintenance:
         self._replicas = replicas
         self._logs = logs
         self._directory = directory
-        self._flusher = flusher
+        self._rounds = rounds
         self._restart_point_bytes = intervals.restart_point_bytes
         self._checkpointed_bytes = 0
         self._clock = clock
@@ -344,13 +344,13 @@ class Maintenance:
     async def _checkpoint(self) -> None:
         self._checkpointed_bytes = self._directory.written_bytes
         if await self._make_restart_points():
-            await self._flusher.barrier()  # they count once the recovery points have passed them
+            await self._rounds.barrier()  # they count once the recovery points have passed them
         with suppress(StorageError):  # which the logs report; the recovery points stay behind
-            await self._flusher.checkpoint(in_background=True)
+            await self._rounds.logs.checkpoint(in_background=True)
         await self._on_log_thread(partial(self._logs.checkpoint, self._replicas.high_watermarks()))
 
     async def _checkpoint_after_syncs(self) -> None:
-        await self._flusher.barrier()
+        await self._rounds.barrier()
         await self._checkpoint()
 
     async def _make_restart_points(self) -> bool:

@@ -11,7 +11,7 @@ begins (:mod:`ottla.cluster.replicas.rounds`), and of all others at once.
 
 When a log is made durable
 --------------------------
-* Without ``write.caching``, every append is part of the flusher's next round, whatever its
+* Without ``write.caching``, every append is part of the next round, whatever its
   ``acks``: only durable records are committed, and consumers see only committed records.
 * With ``write.caching``, an append is committed at once. The log is synced only after
   ``flush.messages`` records or ``flush.ms`` milliseconds, if ever: as in Kafka, durability comes
@@ -39,7 +39,7 @@ from ottla.cluster.replicas.partitions.recent_appends import RecentAppends, Rece
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.cluster.replicas.partitions.shared import SharedParts
 from ottla.cluster.replicas.partitions.truncation import PlannedTruncation
-from ottla.cluster.replicas.rounds.part import Watcher
+from ottla.cluster.replicas.rounds.part import SendProgress
 from ottla.metrics.instruments import TopicInstruments
 from ottla.model.administration import KeyIndexStatus
 from ottla.model.archive import Archive
@@ -124,6 +124,7 @@ class Partition:
         "_stepped_at_ms",
         "_tick_timer",
         "archive",
+        "followers",
         "had_records_when_reconfigured",
         "had_unclean_election",
         "instruments",
@@ -139,7 +140,6 @@ class Partition:
         "topic_id",
         "topic_partition",
         "was_in_sync",
-        "watchers",
     )
 
     leader_type: ClassVar[type[PartitionLeader]] = PartitionLeader
@@ -179,7 +179,7 @@ class Partition:
         """Whether a move is copying this replica, and it is not in sync yet."""
         self.is_needed = False
         """Whether, as a follower, too few other replicas with free space are in sync."""
-        self.watchers: Final[dict[Watcher, None]] = {}
+        self.followers: Final[dict[SendProgress, None]] = {}
         """The followers' streams, which are notified when a leader has something to send."""
         self.archive: Archive | None = None
         """The partition's archive, as the latest image has it."""
@@ -199,7 +199,7 @@ class Partition:
         self._generation = 1
         self._required_replicas: frozenset[int] = frozenset()
         self._durable_log_start = Offset(0)
-        self._flushes = context.flusher.attach(log, topic_id, self)
+        self._flushes = context.rounds.logs.attach(log, topic_id, self)
         self._review_at_ms: int | None = None
         self._stepped_at_ms = 0
         self._tick_timer = DeadlineTimer(context.clock, weakly(self, Partition._tick))
@@ -529,7 +529,7 @@ class Partition:
                 write_caching=settings.log.write_caching,
             )
         )
-        self._context.flusher.request(self._flushes)
+        self._context.rounds.request(self._flushes)
 
     # --- Appending ---
 
@@ -578,18 +578,18 @@ class Partition:
         if appended.duplicate:
             return appended
         is_in_tail = appended.is_in_tail
-        if is_in_tail and context.flusher.add(self._flushes, leader.awaited, size_bytes):
+        if is_in_tail and context.rounds.add(self._flushes, leader.awaited, size_bytes):
             return appended
-        if not is_in_tail and self.watchers and appended.log_append_time_ms == NO_TIMESTAMP_MS:
+        if not is_in_tail and self.followers and appended.log_append_time_ms == NO_TIMESTAMP_MS:
             context.recent_appends.add(
                 leader,
                 batches,
                 offsets=range(base_offset, appended.end_offset),
                 leader_epoch=leader.leader_epoch,
-                takers=len(self.watchers),
+                takers=len(self.followers),
             )
         self.replicate()
-        context.flusher.request(self._flushes)
+        context.rounds.request(self._flushes)
         return appended
 
     def replicate(self) -> None:
@@ -651,7 +651,7 @@ class Partition:
         """Report damage that a read has found; it is handled later."""
         self._loop.call_soon(self._context.damage_found, self, error)
 
-    # --- The flusher's side ---
+    # --- Calls from the rounds ---
 
     def sync(self) -> None:
         """Have the segments synced soon, whatever the settings."""
@@ -736,8 +736,8 @@ class Partition:
         )
 
     def _notify_watchers(self) -> None:
-        for watcher in self.watchers:
-            watcher.changes.add(watcher)
+        for progress in self.followers:
+            progress.changes.add(progress)
 
     def _perform(self, leader: PartitionLeader, effects: list[Effect]) -> None:
         """Perform the effects of a step, and set the timer for the next review."""
@@ -748,8 +748,8 @@ class Partition:
                     waiters.commits.advance(self.topic_partition, effect.high_watermark)
                     if self.topic_partition in waiters.reads.armed:
                         waiters.reads.committed(self.log, effect.high_watermark)
-                    for watcher in self.watchers:
-                        watcher.updates.add(watcher)
+                    for progress in self.followers:
+                        progress.updates.add(progress)
                 case AdvanceLowWatermark():
                     waiters.deletions.advance(self.topic_partition, effect.low_watermark)
                 case ProposeIsr():

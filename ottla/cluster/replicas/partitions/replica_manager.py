@@ -359,7 +359,7 @@ class ReplicaManager:
         try:
             wall_ms = self._context.clock.wall_ms()
             await self._on_log_thread(partial(self._logs.resume, wall_ms=wall_ms))
-            await self._context.flusher.before_creation()
+            await self._context.rounds.logs.before_creation()
         except StorageError as error:
             self._context.directory.fail(error)
             return frozenset()
@@ -409,7 +409,7 @@ class ReplicaManager:
 
     async def _forget(self, partitions: Iterable[TopicPartition]) -> None:
         """Stop writing and syncing logs, before their directories are moved or deleted."""
-        await self._context.flusher.forget(self._open_logs(partitions))
+        await self._context.rounds.logs.forget(self._open_logs(partitions))
 
     def _open_logs(self, partitions: Iterable[TopicPartition]) -> list[PartitionLog]:
         return [log for each in partitions if (log := self._logs.get(each)) is not None]
@@ -508,9 +508,9 @@ class ReplicaManager:
             return
         partitions = [assigned.topic_partition for assigned in accepted]
         try:  # their files are rewritten
-            await self._context.flusher.release(self._open_logs(partitions))
+            await self._context.rounds.logs.release(self._open_logs(partitions))
             await self._forget(partitions)
-            await self._context.flusher.before_creation()
+            await self._context.rounds.logs.before_creation()
         except StorageError as error:
             self._not_accepted(partitions, error)
             return
@@ -592,7 +592,7 @@ class ReplicaManager:
         failure = shortage = self._take_space_for(missing)
         try:
             if missing:
-                await self._context.flusher.before_creation()
+                await self._context.rounds.logs.before_creation()
         except StorageError as error:
             failure = error
         made = await self._on_log_thread(partial(self._make_logs, requests, failure))

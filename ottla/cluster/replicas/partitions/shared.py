@@ -8,7 +8,7 @@ from ottla.cluster.replicas.partitions.data_directory import DataDirectory
 from ottla.cluster.replicas.partitions.log_starts import LogStarts
 from ottla.cluster.replicas.partitions.readers import Readers
 from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
-from ottla.cluster.replicas.rounds.flusher import Flusher
+from ottla.cluster.replicas.rounds.rounds import Rounds
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.runtime.clock import Clock
@@ -46,7 +46,7 @@ class SharedParts(Struct, frozen=True, kw_only=True):
     """The parts that every role needs."""
 
     directory: DataDirectory
-    flusher: Flusher
+    rounds: Rounds
     log_starts: LogStarts
     waiters: Waiters
     clock: Clock

@@ -1,7 +1,7 @@
 """Truncates logs that have diverged from their leaders', off the event loop.
 
 Truncation waits for the disk at every step, and nothing else may touch the log meanwhile: its
-follower appends nothing, and the flusher has released it, so that the journal cannot bring back
+follower appends nothing, and the rounds have released it, so that the journal cannot bring back
 truncated records. After an election many partitions need truncating at once, so waiting ones are
 batched.
 
@@ -23,7 +23,7 @@ from typing import Final, TypeVar
 from msgspec import Struct
 
 from ottla.cluster.replicas.partitions.spare_space import SpareSpace
-from ottla.cluster.replicas.rounds.flusher import Flusher
+from ottla.cluster.replicas.rounds.rounds import Rounds
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
 from ottla.model.producers import EncodedProducers
@@ -84,14 +84,14 @@ class LogTruncator:
         self,
         *,
         logs: LogManager,
-        flusher: Flusher,
+        rounds: Rounds,
         spare: SpareSpace,
         clock: Clock,
         log_thread: Executor,
     ) -> None:
         """Truncate on ``log_thread``, which also creates and deletes ``logs``."""
         self._logs = logs
-        self._flusher = flusher
+        self._rounds = rounds
         self._spare = spare
         self._clock = clock
         self._log_thread = log_thread
@@ -114,7 +114,7 @@ class LogTruncator:
 
     async def _cut(self, truncations: Sequence[PlannedTruncation]) -> None:
         try:
-            await self._flusher.release([planned.log for planned in truncations])
+            await self._rounds.logs.release([planned.log for planned in truncations])
         except StorageError as failure:
             for planned in truncations:
                 planned.done(failure)

@@ -34,7 +34,7 @@ from ottla.cluster.replicas.replication.follow_messages import (
 from ottla.cluster.replicas.replication.send_progress import SendProgress, rejection_of
 from ottla.cluster.replicas.replication.send_queue import SendQueue
 from ottla.cluster.replicas.replication.throttle import ByteRate
-from ottla.cluster.replicas.rounds.flusher import Flusher
+from ottla.cluster.replicas.rounds.rounds import Rounds
 from ottla.cluster.replicas.rounds.sent import SentRounds
 from ottla.model.errors import InvalidRequestError, OffsetOutOfRangeError, OttlaError
 from ottla.model.ids import LeaderEpoch, Offset, TopicId
@@ -78,7 +78,7 @@ class FollowerStream:
         clock: Clock,
         readers: Executor,
         catch_up_rate: ByteRate,
-        flusher: Flusher,
+        rounds: Rounds,
         confirmed: Callable[[], None] = lambda: None,
         space_reported: Callable[[int], None] = lambda _rejected_uses: None,
     ) -> None:
@@ -86,7 +86,7 @@ class FollowerStream:
 
         ``find`` returns a hosted partition, or raises why there is none. ``is_ahead`` returns
         whether a follower with a given leader epoch may have newer metadata than this broker.
-        ``catch_up_rate`` limits the catch-up queues of all streams. ``flusher`` begins the rounds.
+        ``catch_up_rate`` limits the catch-up queues of all streams.
         ``confirmed`` is called when the follower has echoed a probe, or begun partitions, and
         ``space_reported`` with what its disk rejects, while that is anything.
         """
@@ -106,8 +106,8 @@ class FollowerStream:
             catch_up_rate=catch_up_rate,
             slices=CatchUpSlices(),
         )
-        self._flusher = flusher
-        self._rounds = SentRounds(follower.broker_id, self._send_queue)
+        self._rounds = rounds
+        self._sent_rounds = SentRounds(follower.broker_id, self._send_queue)
         self._partitions: dict[int, SendProgress] = {}
         self._deferred: dict[int, _Deferred] = {}
         self._deferred_timer: asyncio.TimerHandle | None = None
@@ -133,7 +133,7 @@ class FollowerStream:
         """
         self._reads_packed = first.reads_packed
         if first.reads_rounds:
-            self._flusher.add_follower(self._rounds)
+            self._rounds.add_follower(self._sent_rounds)
         reader = asyncio.create_task(self._read(first))
         writer = asyncio.create_task(self._write())
         try:
@@ -158,7 +158,7 @@ class FollowerStream:
         for handle in list(self._partitions):
             self._drop(handle)
         self._deferred.clear()
-        self._flusher.remove_follower(self._rounds, self._clock.now_ms())
+        self._rounds.remove_follower(self._sent_rounds, self._clock.now_ms())
         self._send_queue.close()
         if self._deferred_timer is not None:
             self._deferred_timer.cancel()
@@ -176,7 +176,7 @@ class FollowerStream:
             message = await self._send_queue.next_response()
             if not isinstance(message, bytes):
                 message = encode(message, packed=self._reads_packed)
-                self._rounds.measure_room()
+                self._sent_rounds.measure_room()
             self._call.send(message)
             await asyncio.sleep(0)  # Neither wait above may have returned to the event loop.
 
@@ -184,7 +184,7 @@ class FollowerStream:
 
     def image_published(self) -> None:
         """Commit what waited for a smaller in-sync set, and retry what was requested too early."""
-        self._rounds.report_waiting(self._clock.now_ms())
+        self._sent_rounds.report_waiting(self._clock.now_ms())
         for deferred in list(self._deferred.values()):
             self._begin(deferred.requested, until_s=deferred.until_s)
 
@@ -196,7 +196,7 @@ class FollowerStream:
             isinstance(progress, SendProgress)
             and progress.leadership is partition.leadership
             and self._partitions.get(progress.handle) is progress
-            for progress in partition.watchers
+            for progress in partition.followers
         )
 
     def probe(self, ticket: int) -> None:
@@ -228,7 +228,9 @@ class FollowerStream:
         if request.HasField("indexing"):  # before whatever could let a partition join
             self._note_indexing(frozenset(request.indexing.handles))
         if number := request.acknowledged_round:
-            self._flusher.acknowledge(self._rounds, number, request.excluded, self._clock.now_ms())
+            self._rounds.acknowledge(
+                self._sent_rounds, number, request.excluded, self._clock.now_ms()
+            )
 
     def _handle_after_begins(self, request: FollowRequest) -> None:
         for handle in request.end:
@@ -250,7 +252,7 @@ class FollowerStream:
             self._space_reported(request.rejected_uses)
         if request.credit_bytes:
             self._send_queue.grant(request.credit_bytes)
-            self._rounds.measure_room()
+            self._sent_rounds.measure_room()
 
     def _note_indexing(self, handles: frozenset[int]) -> None:
         """The leaders learn of it with the next acknowledgement or heartbeat."""
@@ -282,7 +284,7 @@ class FollowerStream:
                 self.follower,
                 changes=queue.changes,
                 updates=queue.updates,
-                rounds=self._rounds,
+                sent_rounds=self._sent_rounds,
             )
             self._add(progress, requested)
         except OttlaError as error:
@@ -310,7 +312,7 @@ class FollowerStream:
             )
             return
         self._partitions[requested.handle] = progress
-        progress.partition.watchers[progress] = None
+        progress.partition.followers[progress] = None
         progress.changes.add(progress)
 
     def _acknowledge(self, acknowledgements: Iterable[Acknowledgement]) -> None:
@@ -395,7 +397,7 @@ class FollowerStream:
     def _drop(self, handle: int) -> None:
         progress = self._partitions.pop(handle, None)
         if progress is not None:
-            del progress.partition.watchers[progress]
+            del progress.partition.followers[progress]
             self._send_queue.forget(progress)
 
     # --- Deferred requests ---

@@ -24,7 +24,7 @@ from ottla.cluster.replicas.replication.follow_call import FollowCall
 from ottla.cluster.replicas.replication.follow_messages import decode_request
 from ottla.cluster.replicas.replication.follower_stream import FollowerStream
 from ottla.cluster.replicas.replication.throttle import ByteRate
-from ottla.cluster.replicas.rounds.flusher import Flusher
+from ottla.cluster.replicas.rounds.rounds import Rounds
 from ottla.model.errors import (
     BrokerNotAvailableError,
     InconsistentClusterIdError,
@@ -58,7 +58,7 @@ class FollowerStreams:
         metadata: MetadataCache,
         clock: Clock,
         readers: Executor,
-        flusher: Flusher,
+        rounds: Rounds,
         catch_up_rate: Callable[[], int | None] = lambda: None,
         identity_wait_ms: int = IDENTITY_WAIT_MS,
         full_followers: FullFollowers | None = None,
@@ -66,8 +66,7 @@ class FollowerStreams:
         """Serve the partitions that ``find`` returns: the replica manager's `by_topic_id`.
 
         ``readers`` are the threads for reads from the disk. ``catch_up_rate`` returns the bytes per
-        second for all followers that are catching up, or ``None`` for no limit. ``flusher`` begins
-        the rounds that the streams send.
+        second for all followers that are catching up, or ``None`` for no limit.
         """
         self._broker_id = broker_id
         self._find = find
@@ -75,7 +74,7 @@ class FollowerStreams:
         self._metadata = metadata
         self._clock = clock
         self._readers = readers
-        self._flusher = flusher
+        self._rounds = rounds
         self._identity_wait_ms = identity_wait_ms
         self._wanted_rate = catch_up_rate
         self._catch_up_rate = ByteRate()
@@ -150,7 +149,7 @@ class FollowerStreams:
             clock=self._clock,
             readers=self._readers,
             catch_up_rate=self._catch_up_rate,
-            flusher=self._flusher,
+            rounds=self._rounds,
             confirmed=self.confirmations.review,
             space_reported=partial(self._full_followers.report, follower.broker_id),
         )

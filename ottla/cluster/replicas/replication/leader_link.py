@@ -40,10 +40,10 @@ from ottla.cluster.replicas.replication.follow_messages import (
     records_bytes,
 )
 from ottla.cluster.replicas.replication.index_report import IndexReport
-from ottla.cluster.replicas.rounds.flusher import Flusher
 from ottla.cluster.replicas.rounds.incoming import ReceivedRound
 from ottla.cluster.replicas.rounds.messages import decode_round, is_round
 from ottla.cluster.replicas.rounds.pending import Pending
+from ottla.cluster.replicas.rounds.rounds import Rounds
 from ottla.model.errors import OffsetOutOfRangeError, OttlaError, StorageError, error_for
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset
 from ottla.model.limits import FOLLOW_CREDIT_BYTES, PARTITIONS_PER_REQUEST_MAX
@@ -104,13 +104,13 @@ class FollowLink:
         *,
         dial: Dial,
         clock: Clock,
-        flusher: Flusher,
+        rounds: Rounds,
         directory: DataDirectory,
         catch_up_rate: Callable[[], int | None],
         lag_time_max_ms: int,
         indexes: IndexReport,
     ) -> None:
-        """Replicate the added partitions from ``leader``; ``flusher`` journals its rounds.
+        """Replicate the added partitions from ``leader``, and pass its rounds to ``rounds``.
 
         ``catch_up_rate`` returns the bytes per second for replicas that are not in sync, or
         ``None`` for no limit. A leader waits ``lag_time_max_ms`` for a heartbeat.
@@ -118,7 +118,7 @@ class FollowLink:
         self.leader: Final = leader
         self._dial = dial
         self._clock = clock
-        self._flusher = flusher
+        self._rounds = rounds
         self._directory = directory
         self._indexes = indexes
         self._catch_up_rate = catch_up_rate
@@ -353,8 +353,8 @@ class FollowLink:
     def _take_round(self, call: FollowCall, message: memoryview) -> None:
         number, rows, body = decode_round(message)
         received = ReceivedRound(number, body, partial(self._acknowledge_round, call))
-        self._flusher.receive(received)
-        has_room = self._flusher.incoming.has_room and self._is_writable(body.nbytes)
+        self._rounds.receive(received)
+        has_room = self._rounds.incoming.has_room and self._is_writable(body.nbytes)
         received.distribute(rows, self._followings, has_room=has_room)
         self._replenish_credit(body.nbytes)
 

@@ -30,7 +30,7 @@ from ottla.cluster.replicas.partitions.truncation import LogTruncator, PlannedTr
 from ottla.cluster.replicas.replication.follow_call import FollowCall
 from ottla.cluster.replicas.replication.index_report import IndexReport
 from ottla.cluster.replicas.replication.leader_link import FollowLink
-from ottla.cluster.replicas.rounds.flusher import Flusher
+from ottla.cluster.replicas.rounds.rounds import Rounds
 from ottla.config.addresses import Address
 from ottla.config.listeners import REPLICATION_NAMES
 from ottla.model.ids import BrokerEpoch, BrokerId
@@ -89,7 +89,7 @@ class ReplicaFetcher:
         address_of: Callable[[BrokerImage], Address],
         logs: LogManager,
         directory: DataDirectory,
-        flusher: Flusher,
+        rounds: Rounds,
         clock: Clock,
         log_thread: Executor,
         lag_time_max_ms: int,
@@ -109,14 +109,14 @@ class ReplicaFetcher:
         self._address_of = address_of
         self._logs = logs
         self._directory = directory
-        self._flusher = flusher
+        self._rounds = rounds
         self._clock = clock
         self._lag_time_max_ms = lag_time_max_ms
         self._catch_up_rate = catch_up_rate
         self.is_index_behind: Callable[[Following], bool] = lambda _: False
         """Whether a partition's key index is far behind; the owner of the indexes sets it."""
         self._truncator = LogTruncator(
-            logs=logs, flusher=flusher, spare=directory.spare, clock=clock, log_thread=log_thread
+            logs=logs, rounds=rounds, spare=directory.spare, clock=clock, log_thread=log_thread
         )
         self._log_thread = log_thread
         self._dropping: set[PartitionLog] = set()
@@ -139,7 +139,7 @@ class ReplicaFetcher:
                 following.leader,
                 dial=self._dial,
                 clock=self._clock,
-                flusher=self._flusher,
+                rounds=self._rounds,
                 directory=self._directory,
                 catch_up_rate=self._share_of_rate,
                 lag_time_max_ms=self._lag_time_max_ms,

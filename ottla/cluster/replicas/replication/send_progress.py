@@ -79,9 +79,9 @@ class SendProgress:
     __slots__ = (
         "_large",
         "_retained_from",
-        "_rounds",
         "_sent_log_start",
         "_sent_replicated_offset",
+        "_sent_rounds",
         "awaited",
         "batch_bytes",
         "changes",
@@ -107,7 +107,7 @@ class SendProgress:
         *,
         changes: Pending[SendProgress],
         updates: Pending[SendProgress],
-        rounds: SentRounds,
+        sent_rounds: SentRounds,
     ) -> None:
         """Prepare to send the partition that ``follower`` has requested; see :meth:`begin`."""
         self.partition = partition
@@ -125,7 +125,7 @@ class SendProgress:
         """The leader's awaited followers at the last :meth:`decide_is_catching_up`."""
         self.cold_read: asyncio.Future[LogRead | None] | None = None
         """The running or finished read of the next batches from the disk."""
-        self._rounds = rounds
+        self._sent_rounds = sent_rounds
         self.batch_bytes: int | None = None
         """The size of the first batch in the last read from a segment."""
         self._large: PiecesToSend | None = None
@@ -224,14 +224,14 @@ class SendProgress:
     def join(self, part: RoundPart) -> bool:
         """Send ``part`` with its round if that is possible, and its records otherwise."""
         if (
-            self._rounds.has_room
+            self._sent_rounds.has_room
             and self.next_offset == part.batches.base_offset
             and self.leadership is part.leader
             and self.fetch.replica in part.leader.awaited
             and not self.is_queued
         ):
             self.next_offset = part.batches.next_offset
-            self._rounds.joined[self] = part
+            self._sent_rounds.joined[self] = part
             return True
         self.changes.add(self)
         return False

@@ -5,7 +5,7 @@
                                                │                  ▲
     follower                                   └─► journal ───────┘ ... later: the log
 
-``flusher.py`` has every stage in this order, and calls the other modules. Read it first, then:
+``rounds.py`` has every stage in this order, and calls the other modules. Read it first, then:
 
 * ``outgoing.py`` and ``overlap.py`` decide when a leader's next round is due, and ``cycle.py`` when
   the journal takes it.
@@ -14,6 +14,7 @@
 * ``commit_waiters.py`` responds to the producers.
 * ``incoming.py`` and ``deferral.py``: a round at a follower.
 * ``journal_writer.py`` writes the journal, and ``log_syncs.py`` syncs the logs that bypass it.
+* ``managed_logs.py`` makes it safe to create, truncate and delete a log.
 * ``write_behind.py`` and ``journal_checkpoints.py`` bring the segments up to date later.
 
 This package knows partitions and replication streams only by the protocols that it defines.

@@ -1,6 +1,6 @@
 """Decides when a round begins, is durable and has failed, as a state machine without I/O.
 
-A data directory has one round at a time. :mod:`ottla.cluster.replicas.rounds.flusher` is the
+A data directory has one round at a time. :mod:`ottla.cluster.replicas.rounds.rounds` is the
 shell::
 
                                           ┌─► DURABLE ──┐

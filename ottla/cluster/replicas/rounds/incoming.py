@@ -126,7 +126,7 @@ class IncomingRounds:
                 received.excluded.append(replica.handle)
         return parts
 
-    # --- The flusher ---
+    # --- Calls from the rounds ---
 
     def withdraw_all(self) -> None:
         """Have all replicas flush their parts themselves, because the journal cannot take them."""

@@ -32,7 +32,7 @@ class JournalCheckpoints:
     """The checkpoints of one data directory's journal. Used on the event loop."""
 
     def __init__(self, logs: Mapping[PartitionLog, LogFlushes], syncs: LogSyncs) -> None:
-        """``logs`` are those that the flusher manages at any moment."""
+        """``logs`` are those that are managed at any moment."""
         self._logs = logs
         self._syncs = syncs
         self._writer: JournalWriter | None = None

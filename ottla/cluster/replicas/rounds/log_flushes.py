@@ -1,35 +1,29 @@
-"""The state of one log that the flusher and the log's partition share."""
+"""The state of one log that the rounds and the log's partition share."""
 
 from __future__ import annotations
 
 import asyncio
 from typing import Final, Protocol
 
-from ottla.cluster.replicas.rounds.part import LedPartition, RoundPart
+from ottla.cluster.replicas.rounds.part import Partition, RoundPart
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log_config import INT64_MAX
 
 
-class FlushListener(LedPartition, Protocol):
-    """The partition of a log."""
-
-    def flushed(self, durable_end_offset: Offset) -> None:
-        """Record that the log is durable up to this offset."""
-
-    def flush_failed(self, error: StorageError) -> None:
-        """Record that the disk failed, or is full."""
-
-    def apply_journaled(self) -> None:
-        """Append what only the journal has of the log."""
-
-
-class FlushRequests(Protocol):
-    """The methods of :class:`~ottla.cluster.replicas.rounds.flusher.Flusher` that a log needs."""
+class RoundRequests(Protocol):
+    """The methods of :class:`~.rounds.Rounds` that a log needs."""
 
     def request(self, flushes: LogFlushes) -> None:
         """Have a log made durable in the next round."""
+
+    def synced(self, flushes: LogFlushes) -> None:
+        """Record that a sync has returned."""
+
+
+class SyncRequests(Protocol):
+    """The methods of :class:`~.managed_logs.ManagedLogs` that a log needs."""
 
     def sync(self, flushes: LogFlushes, *, in_background: bool = False) -> None:
         """Have the log itself synced."""
@@ -37,29 +31,27 @@ class FlushRequests(Protocol):
     def hurry(self, flushes: LogFlushes) -> None:
         """Let a requested sync pass those that no commit waits for."""
 
-    def synced(self, flushes: LogFlushes) -> None:
-        """Record that a sync has returned."""
-
 
 class LogFlushes:
-    """One log, as the flusher and its partition share it."""
+    """One log, as the rounds and its partition share it."""
 
     __slots__ = (
-        "_flusher",
+        "_logs",
+        "_rounds",
         "_timer",
         "error",
         "flush_requested",
         "is_awaited",
         "key",
-        "listener",
         "log",
+        "partition",
         "syncs",
     )
 
-    def __init__(self, log: PartitionLog, flusher: FlushRequests) -> None:
+    def __init__(self, log: PartitionLog, rounds: RoundRequests, logs: SyncRequests) -> None:
         self.log: Final = log
         self.key = b""
-        self.listener: FlushListener | None = None
+        self.partition: Partition | None = None
         self.flush_requested = False
         self.is_awaited = True
         """Whether commits wait for this log, because its replica is in sync."""
@@ -67,7 +59,8 @@ class LogFlushes:
         """The number of the log's own syncs that have not returned."""
         self.error: StorageError | None = None
         """The error of the last write or sync that failed."""
-        self._flusher = flusher
+        self._rounds = rounds
+        self._logs = logs
         self._timer: asyncio.TimerHandle | None = None
 
     def is_due(self) -> bool:
@@ -83,20 +76,20 @@ class LogFlushes:
         """Record whether commits wait for this log."""
         self.is_awaited = is_awaited
         if is_awaited and self.syncs:
-            self._flusher.hurry(self)
+            self._logs.hurry(self)
 
     def request_unless_durable(self) -> None:
         """Request a flush if the log has records that are not durable."""
         if self.log.unflushed_records:
-            self._flusher.request(self)
+            self._rounds.request(self)
 
     def sync(self) -> None:
         """Have the log itself synced, whatever its settings."""
-        self._flusher.sync(self)
+        self._logs.sync(self)
 
     def sync_in_background(self) -> None:
         """Have the log itself synced, after the syncs that commits wait for."""
-        self._flusher.sync(self, in_background=True)
+        self._logs.sync(self, in_background=True)
 
     def journaled(self, end_offset: Offset, part: RoundPart | None) -> None:
         """Record that the journal has the log up to an offset; ``part`` steps its leader later."""
@@ -105,13 +98,13 @@ class LogFlushes:
         durable_end = Offset(max(durability.era.durable_end, end_offset))
         if part is not None and durable_end == end_offset:  # no checkpoint has overtaken the round
             part.partition.journaled(part.leader, end_offset)
-        elif self.listener is not None:
-            self.listener.flushed(durable_end)
+        elif self.partition is not None:
+            self.partition.flushed(durable_end)
 
     def apply_journaled(self) -> None:
-        """See :meth:`FlushListener.apply_journaled`."""
-        if self.listener is not None:
-            self.listener.apply_journaled()
+        """See :meth:`Partition.apply_journaled`."""
+        if self.partition is not None:
+            self.partition.apply_journaled()
 
     def stop_timer(self) -> None:
         """Stop the timer of ``flush.ms``; the next request starts it again."""
@@ -130,18 +123,18 @@ class LogFlushes:
 
     def flushed(self, durable_end: Offset) -> None:
         del durable_end  # the log may have a higher one by now
-        self._flusher.synced(self)
+        self._rounds.synced(self)
         if not self.log.unflushed_records:
             self.stop_timer()
-        if self.listener is not None:
-            self.listener.flushed(self.log.durable_end_offset)
+        if self.partition is not None:
+            self.partition.flushed(self.log.durable_end_offset)
 
     def flush_failed(self, error: StorageError) -> None:
-        self._flusher.synced(self)
+        self._rounds.synced(self)
         self.failed(error)
 
     def failed(self, error: StorageError) -> None:
         """Report that the log could not be written or synced."""
         self.error = error
-        if self.listener is not None:
-            self.listener.flush_failed(error)
+        if self.partition is not None:
+            self.partition.flush_failed(error)

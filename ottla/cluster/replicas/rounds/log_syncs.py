@@ -1,6 +1,6 @@
 """A thread that syncs the segments of logs while the event loop appends to them.
 
-This handles data that bypasses the journal (:mod:`ottla.cluster.replicas.rounds.flusher`). While
+This handles data that bypasses the journal (:mod:`ottla.cluster.replicas.rounds.rounds`). While
 the disk works on one round, requests for the next accumulate, and that round covers them all with
 one sync per log.
 
@@ -110,14 +110,14 @@ class LogSyncs:
         """How many of those must return before more background work is passed on."""
         self._background_logs = BACKGROUND_LOGS_MIN
         self.last_write_s = 0.0
-        """How long the journal's last write took; the flusher sets it."""
+        """How long the journal's last write took; each round sets it."""
         self._flushes_done = 0
         """Counted by the syncing threads; only whether it changes matters."""
         self._threads = threads
         self._others = ThreadPoolExecutor(max(1, threads - 1), thread_name_prefix="ottla-sync")
         self._instruments = instruments
         self._loop = asyncio.get_running_loop()
-        self._worker = worker or WorkerThread[Request]("ottla-flusher")
+        self._worker = worker or WorkerThread[Request]("ottla-syncs")
         self._rounds: deque[_Round] = deque()
         self._arrived = asyncio.Event()
 

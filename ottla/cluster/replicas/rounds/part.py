@@ -13,21 +13,25 @@ from typing import Any, Protocol
 from msgspec import Struct, field
 
 from ottla.cluster.replicas.rounds.pending import Pending
+from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
 from ottla.replication.leader import FollowerFetched, PartitionLeader, RoundAcknowledged
 from ottla.storage.segment.tail import HeldBatches
 
 
-class Watcher(Protocol):
-    """One partition in one follower's stream."""
+class SendProgress(Protocol):
+    """One partition in one follower's stream; ``replication`` has the class of this name."""
+
+    handle: int
+    generation: int
+    leadership: PartitionLeader | None
+    sent_high_watermark: Offset
+    updates: Pending[Any]
+    """The queue for a new high watermark, which is less urgent than :attr:`changes`."""
 
     @property
     def changes(self) -> Pending[Any]:
         """The queue for new records outside rounds, a new log start, and the leadership's end."""
-
-    @property
-    def updates(self) -> Pending[Any]:
-        """The queue for a new high watermark, which is less urgent."""
 
     @property
     def fetch(self) -> FollowerFetched:
@@ -41,15 +45,15 @@ class Watcher(Protocol):
         """Send ``part`` with its round if that is possible, and its records otherwise."""
 
 
-class LedPartition(Protocol):
-    """A partition, as the rounds of its leader see it."""
+class Partition(Protocol):
+    """The owner of a log; ``partitions`` has the class of this name."""
 
     @property
     def leadership(self) -> PartitionLeader | None:
         """The leader's state, while this broker leads."""
 
     @property
-    def watchers(self) -> Iterable[Watcher]:
+    def followers(self) -> Iterable[SendProgress]:
         """The partition in the streams of its followers."""
 
     def replicate(self) -> None:
@@ -61,26 +65,35 @@ class LedPartition(Protocol):
     def commit(self, leader: PartitionLeader, acknowledged: RoundAcknowledged, now_ms: int) -> None:
         """Step ``leader``, unless it has resigned, and wake those who wait for its commits."""
 
+    def flushed(self, durable_end_offset: Offset) -> None:
+        """Record that the log is durable up to this offset."""
+
+    def flush_failed(self, error: StorageError) -> None:
+        """Record that the disk failed, or is full."""
+
+    def apply_journaled(self) -> None:
+        """Append what only the journal has of the log."""
+
 
 class RoundPart(Struct, eq=False):
     """The batches of one partition in one round, until its replicas have responded."""
 
-    partition: LedPartition
+    partition: Partition
     leader: PartitionLeader
     header: bytes
     batches: HeldBatches
     missing: int = 0
     """How many replicas have not responded: followers, and the journal if it writes this part."""
-    watchers: list[Watcher] = field(default_factory=list)
-    """The watchers that were sent the part."""
+    followers: list[SendProgress] = field(default_factory=list)
+    """The followers that were sent the part."""
     responded_at_ms: int = 0
 
     def offer(self) -> None:
         """Let the followers' streams take the part."""
         self.leader.note_appended(self.batches.next_offset)
-        for watcher in self.partition.watchers:
-            if watcher.join(self):
-                self.watchers.append(watcher)
+        for progress in self.partition.followers:
+            if progress.join(self):
+                self.followers.append(progress)
                 self.missing += 1
 
     def responded(self, now_ms: int = 0) -> None:
@@ -94,8 +107,8 @@ class RoundPart(Struct, eq=False):
         """Tell the leader which followers have acknowledged the part."""
         end_offset = self.batches.next_offset
         fetches = [
-            watcher.fetch
-            for watcher in self.watchers
-            if watcher.fetch.fetch_offset >= end_offset and not watcher.is_removed
+            progress.fetch
+            for progress in self.followers
+            if progress.fetch.fetch_offset >= end_offset and not progress.is_removed
         ]
         self.partition.commit(self.leader, RoundAcknowledged(fetches), now_ms)

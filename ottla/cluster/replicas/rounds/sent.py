@@ -14,31 +14,16 @@ from collections.abc import Iterable, Sequence
 from typing import Any, Final, Protocol
 
 from ottla.cluster.replicas.rounds.messages import ROUND_ROW, encode_round
-from ottla.cluster.replicas.rounds.part import RoundPart
+from ottla.cluster.replicas.rounds.part import RoundPart, SendProgress
 from ottla.cluster.replicas.rounds.pending import Pending
 from ottla.model.errors import InvalidRequestError
-from ottla.model.ids import BrokerId, Offset
-from ottla.replication.leader import FollowerFetched, PartitionLeader
+from ottla.model.ids import BrokerId
 from ottla.v1.replication_pb2 import ExcludedPart
 
 ROUNDS_IN_FLIGHT_MAX: Final = 64
 """Rounds that a follower may leave unacknowledged: a second's worth if they overlap. It then gets
 no more, so that the acknowledgements of other followers do not wait for it.
 """
-
-
-class Progress(Protocol):
-    """One partition in the follower's stream."""
-
-    handle: int
-    generation: int
-    leadership: PartitionLeader | None
-    sent_high_watermark: Offset
-    updates: Pending[Any]
-
-    @property
-    def fetch(self) -> FollowerFetched:
-        """What the follower has acknowledged."""
 
 
 class RoundQueue(Protocol):
@@ -52,7 +37,7 @@ class RoundQueue(Protocol):
     def round_updates(self) -> Pending[Any]:
         """For the new high watermarks of partitions whose follower acknowledges rounds."""
 
-    def take_updates(self, first: Iterable[Any]) -> Iterable[Progress]:
+    def take_updates(self, first: Iterable[Any]) -> Iterable[SendProgress]:
         """Return ``first``, and then the other partitions with a new high watermark."""
 
     def add_round(self, message: bytes, *, size_bytes: int) -> None:
@@ -68,9 +53,9 @@ class SentRounds:
         self.is_open = False
         self.has_room = False
         """Whether partitions may join the next round."""
-        self.joined: dict[Progress, RoundPart] = {}
+        self.joined: dict[SendProgress, RoundPart] = {}
         """The parts of the round that is being built."""
-        self.in_flight: Final[deque[dict[Progress, RoundPart]]] = deque()
+        self.in_flight: Final[deque[dict[SendProgress, RoundPart]]] = deque()
         self._queue = queue
         self._acknowledged = 0
         """The number of the last round that is not in flight."""

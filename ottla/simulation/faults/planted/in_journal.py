@@ -10,8 +10,6 @@ from ottla.cluster.replicas.rounds.log_flushes import LogFlushes
 from ottla.storage.journal.journal import Journal
 from ottla.storage.log.log import PartitionLog
 
-# ruff: noqa: SLF001 -- a mistake is made inside
-
 
 class _ReleasesWithoutSyncs(JournalCheckpoints):
     async def _sync_all(self, logs: Sequence[LogFlushes]) -> None:
@@ -36,9 +34,9 @@ def record_no_end(parts: BrokerParts) -> None:
 
 def release_without_syncs(parts: BrokerParts) -> None:
     """Let checkpoints sync nothing."""
-    parts.flusher._checkpoints.__class__ = _ReleasesWithoutSyncs
+    parts.rounds.logs.checkpoints.__class__ = _ReleasesWithoutSyncs
 
 
 def truncate_without_checkpoint(parts: BrokerParts) -> None:
     """Let the entries of a log outlive its truncation."""
-    parts.flusher._checkpoints.__class__ = _TruncatesWithoutCheckpoint
+    parts.rounds.logs.checkpoints.__class__ = _TruncatesWithoutCheckpoint

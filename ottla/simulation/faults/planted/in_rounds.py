@@ -65,7 +65,7 @@ class DropsWhatItCannotApply(WatchedFollowing):
             self._log.write_behind()
         except StorageError as error:
             self.rounds.settle()
-            self._shared.flusher.incoming.withdraw(self)
+            self._shared.rounds.incoming.withdraw(self)
             return error
         finally:
             end_offset = self._log.log_end_offset
@@ -95,4 +95,4 @@ class _ReleasesWithoutApplying(JournalCheckpoints):
 
 def release_without_applying(parts: BrokerParts) -> None:
     """Let checkpoints release rounds that the logs do not have yet."""
-    parts.flusher._checkpoints.__class__ = _ReleasesWithoutApplying
+    parts.rounds.logs.checkpoints.__class__ = _ReleasesWithoutApplying

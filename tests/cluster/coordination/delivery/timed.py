@@ -7,8 +7,8 @@ from functools import wraps
 
 from ottla.cluster.api.services import PartitionFetched
 from ottla.cluster.api.share import AcquireLimits
-from ottla.cluster.replicas.rounds.flusher import Flusher
 from ottla.cluster.replicas.rounds.log_syncs import LogSyncs
+from ottla.cluster.replicas.rounds.rounds import Rounds
 from ottla.cluster.serving.services.reading import ConsumerReader
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
@@ -204,9 +204,9 @@ class Timed(Sharing):
     def make_thread(self):
         return Threads()
 
-    def make_flusher(self):
+    def make_rounds(self):
         syncs = LogSyncs(instruments=self.counted, worker=LoopWorker(), threads=1)
-        return Flusher(instruments=self.counted, syncs=syncs, worker=LoopWorker())
+        return Rounds(instruments=self.counted, syncs=syncs, worker=LoopWorker())
 
     def make_context(self):
         asyncio.get_running_loop().default_executor = Threads()

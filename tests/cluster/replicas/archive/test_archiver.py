@@ -49,7 +49,7 @@ class Archiving(Keeping, World):
     def make_fetcher(self):
         self.truncator = LogTruncator(
             logs=self.logs,
-            flusher=self.flusher,
+            rounds=self.rounds,
             spare=self.directory.spare,
             clock=self.clock,
             log_thread=self.log_thread,
@@ -64,7 +64,7 @@ class Archiving(Keeping, World):
             replicas=self.replicas,
             logs=self.logs,
             directory=self.directory,
-            flusher=self.flusher,
+            rounds=self.rounds,
             clock=self.clock,
             log_thread=self.log_thread,
             intervals=Intervals(retention_check_ms=600_000, checkpoint_ms=600_000),

@@ -15,8 +15,8 @@ from ottla.model.replacing import replace
 from ottla.replication.follower import LinkOpened
 from ottla.replication.leader import FollowerFetched, IsrMember, PartitionLeader
 from ottla.simulation.loop import now_ms
-from tests.cluster.replicas.rounds.test_flusher_steps import Follower, Site
-from tests.cluster.world import DIRECTORY, ME, OTHER, UPTIME_MS, Counted, IdleWatcher, partition
+from tests.cluster.replicas.rounds.test_round_steps import Follower, Site
+from tests.cluster.world import DIRECTORY, ME, OTHER, UPTIME_MS, Counted, IdleProgress, partition
 from tests.storage.world import NOW_MS, PARTITION, World, batch
 
 BOTH = (ME, OTHER)
@@ -100,7 +100,7 @@ class LonePartition:
         )
         self.context = PartitionContext(
             directory=directory or DataDirectory(DIRECTORY),
-            flusher=self.site.flusher,
+            rounds=self.site.rounds,
             log_starts=SimpleNamespace(keep=self.starts_to_keep.append),
             waiters=Waiters.none_yet(clock),
             clock=clock,
@@ -139,15 +139,15 @@ class LonePartition:
 
     def hold_rounds(self):
         """Let small appends wait for a round, because the follower has not acknowledged one."""
-        self.site.flusher.add_follower(Follower(OTHER))
-        self.site.flusher.outgoing.on_sent(OTHER, 0)
+        self.site.rounds.add_follower(Follower(OTHER))
+        self.site.rounds.outgoing.on_sent(OTHER, 0)
 
     def stream(self):
         """Add a follower's stream; return what is not empty once it has been notified."""
-        watcher = IdleWatcher()
-        watcher.updates = Pending(lambda: None)
-        self.partition.watchers[watcher] = None
-        return watcher.changes.members
+        progress = IdleProgress()
+        progress.updates = Pending(lambda: None)
+        self.partition.followers[progress] = None
+        return progress.changes.members
 
     def consumer(self):
         """Return the watchlist of a consumer that waits for the partition."""

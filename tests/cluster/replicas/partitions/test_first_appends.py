@@ -1,6 +1,6 @@
 """A log's first append costs one write to the journal, if a crash cannot lose its segment."""
 
-from ottla.cluster.replicas.rounds.flusher import JOURNAL_ENTRY_BYTES_MAX
+from ottla.cluster.replicas.rounds.rounds import JOURNAL_ENTRY_BYTES_MAX
 from tests.cluster.world import World
 from tests.storage import world as storage
 

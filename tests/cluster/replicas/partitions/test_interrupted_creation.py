@@ -5,12 +5,12 @@ from concurrent.futures import Executor, Future
 
 import pytest
 
-from ottla.cluster.replicas.rounds.flusher import Flusher
 from ottla.cluster.replicas.rounds.log_syncs import LogSyncs
+from ottla.cluster.replicas.rounds.rounds import Rounds
 from ottla.model.errors import NotLeaderOrFollowerError
 from ottla.model.ids import TopicPartition
 from ottla.simulation.loop import let_pass, now_ms
-from tests.cluster.replicas.rounds.test_flusher_steps import Stepped
+from tests.cluster.replicas.rounds.test_round_steps import Stepped
 from tests.cluster.world import ME, OTHER, World, broker
 from tests.virtual_time import in_virtual_time
 
@@ -32,9 +32,9 @@ class SlowWorld(World):
     def make_thread(self):
         return SlowThread()
 
-    def make_flusher(self):
+    def make_rounds(self):
         syncs = LogSyncs(instruments=self.counted, worker=Stepped(), threads=1)
-        return Flusher(instruments=self.counted, syncs=syncs, worker=Stepped())
+        return Rounds(instruments=self.counted, syncs=syncs, worker=Stepped())
 
     @property
     def created(self):

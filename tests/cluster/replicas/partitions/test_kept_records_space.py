@@ -29,7 +29,7 @@ async def truncate(world, offset):
     """Return the error, if there is one."""
     truncator = LogTruncator(
         logs=world.logs,
-        flusher=world.flusher,
+        rounds=world.rounds,
         spare=world.directory.spare,
         clock=world.clock,
         log_thread=world.log_thread,
@@ -66,7 +66,7 @@ async def test_few_records_are_saved_in_the_reserve(world):
 
 
 async def test_failed_copy_is_removed(world):
-    await world.flusher.release([world.partition().log])
+    await world.rounds.logs.release([world.partition().log])
     world.disk.fail("append", errno.ENOSPC)
 
     assert isinstance(await truncate(world, 1), DiskFullError)

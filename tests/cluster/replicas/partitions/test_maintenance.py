@@ -173,7 +173,7 @@ async def test_retention_has_a_shorter_interval_on_a_full_disk(world, is_full, d
         replicas=world.replicas,
         logs=world.logs,
         directory=world.directory,
-        flusher=world.flusher,
+        rounds=world.rounds,
         clock=world.clock,
         log_thread=world.log_thread,
         intervals=Intervals(retention_check_ms=300_000, checkpoint_ms=600_000),
@@ -306,7 +306,7 @@ async def test_transactions_are_not_forgotten_while_their_log_is_truncated():
     await world.start()
     await world.create_topic("web", partitions=1)
     partition = await follower_with_two_transactions(world)
-    await until(lambda: partition.log.durable_end_offset == 4)  # this fetcher ignores the flusher
+    await until(lambda: partition.log.durable_end_offset == 4)  # this fetcher ignores the rounds
     partition.rest()
     restart = asyncio.create_task(partition.restart_at(Offset(9)))
     await until(lambda: partition.is_truncating)

@@ -14,8 +14,8 @@ from ottla.replication.leader import (
 )
 from ottla.simulation.loop import let_pass, now_ms
 from tests.cluster.replicas.partitions.lone_partition import DEPOSED, LonePartition
-from tests.cluster.replicas.rounds.test_flusher_steps import Follower
-from tests.cluster.world import ME, OTHER, UPTIME_MS, IdleWatcher
+from tests.cluster.replicas.rounds.test_round_steps import Follower
+from tests.cluster.world import ME, OTHER, UPTIME_MS, IdleProgress
 from tests.storage.test_held_appends import sized
 from tests.storage.world import NOW_MS, batch
 from tests.virtual_time import in_virtual_time
@@ -190,7 +190,7 @@ async def test_appends_and_syncs_are_stepped_with_the_time_of_the_previous_step(
     assert lone.partition.leader.steps[-3:] == [(Tick, 5), (LocalAppended, 5), (LocalDurable, 5)]
 
 
-class JoiningStream(IdleWatcher):
+class JoiningStream(IdleProgress):
     """The stream of a follower that takes the parts of rounds."""
 
     is_removed = False
@@ -198,8 +198,8 @@ class JoiningStream(IdleWatcher):
     def __init__(self, lone):
         super().__init__()
         self.parts, self._epoch = [], lone.partition.leader.leader_epoch
-        lone.partition.watchers[self] = None
-        lone.site.flusher.add_follower(Follower(OTHER))
+        lone.partition.followers[self] = None
+        lone.site.rounds.add_follower(Follower(OTHER))
         self.fetch = FollowerFetched(OTHER, 1, self._epoch, 0)
 
     def join(self, part):

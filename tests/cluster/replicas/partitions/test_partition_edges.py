@@ -1,13 +1,13 @@
-"""What a hosted partition reports, and what its flusher does when the disk or a callback fails."""
+"""What a hosted partition reports, and what its rounds do when the disk or a callback fails."""
 
 import asyncio
 
 import pytest
 
 from ottla.cluster.replicas.rounds.cycle import JournalFull
-from ottla.cluster.replicas.rounds.flusher import Flusher
 from ottla.cluster.replicas.rounds.journal_writer import JournalWriter
 from ottla.cluster.replicas.rounds.log_syncs import LogSyncs
+from ottla.cluster.replicas.rounds.rounds import Rounds
 from ottla.model.archive import Archive
 from ottla.model.errors import NotLeaderOrFollowerError, StorageError
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX
@@ -93,35 +93,35 @@ async def test_largest_small_batch_goes_through_the_journal(world, more_bytes):
     assert world.partition().log.unwritten_bytes == (0 if more_bytes else len(sent))
 
 
-async def test_flusher_waits_for_nothing_once_its_work_is_done(world):
+async def test_rounds_wait_for_nothing_once_their_work_is_done(world):
     for _ in range(3):
         await world.appended()
-    await world.flusher.checkpoint()
+    await world.rounds.logs.checkpoint()
     await world.flushed()
 
-    assert (world.flusher.waits(), world.counted.rounds[:3]) == ([], [1, 1, 1])
+    assert (world.rounds.waits(), world.counted.rounds[:3]) == ([], [1, 1, 1])
 
 
 async def test_checkpoint_without_entries_touches_no_disk(world):
     for _ in range(2):
         await world.appended()
-    await world.flusher.checkpoint()
+    await world.rounds.logs.checkpoint()
     world.disk.counts.clear()
 
-    await world.flusher.checkpoint()
-    await world.flusher.before_creation()
+    await world.rounds.logs.checkpoint()
+    await world.rounds.logs.before_creation()
 
     assert world.disk.counts["sync"] == world.disk.counts["overwrite"] == 0
 
 
-async def test_error_of_a_callback_ends_the_flusher():
+async def test_error_of_a_callback_ends_the_rounds():
     def fail():
         raise KeyError
 
-    flusher = Flusher(instruments=Counted(), syncs=LogSyncs(instruments=Counted()), stopwatch=fail)
-    running = asyncio.create_task(flusher.run())
+    rounds = Rounds(instruments=Counted(), syncs=LogSyncs(instruments=Counted()), stopwatch=fail)
+    running = asyncio.create_task(rounds.run())
 
-    flusher.receive(None)
+    rounds.receive(None)
 
     with pytest.raises(KeyError):
         await running

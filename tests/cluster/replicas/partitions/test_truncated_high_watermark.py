@@ -32,7 +32,7 @@ async def truncate(world, offset, *, restarts, producers=None):
     """Return the error, if there is one."""
     truncator = LogTruncator(
         logs=world.logs,
-        flusher=world.flusher,
+        rounds=world.rounds,
         spare=world.directory.spare,
         clock=world.clock,
         log_thread=world.log_thread,

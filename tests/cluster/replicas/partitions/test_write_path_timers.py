@@ -66,9 +66,9 @@ async def test_cached_records_are_synced_after_flush_ms_unless_it_is_unlimited(
     flush_ms, synced_at_ms
 ):
     synced = []
-    flusher = SimpleNamespace(sync=lambda _: synced.append(now_ms()))
+    logs = SimpleNamespace(sync=lambda _: synced.append(now_ms()))
 
-    LogFlushes(Log(flush_ms=flush_ms), flusher).is_due()
+    LogFlushes(Log(flush_ms=flush_ms), None, logs).is_due()
     await let_pass(2 * flush_ms)
 
     assert synced == synced_at_ms

@@ -69,7 +69,7 @@ class CopyingWorld(World):
         self.streams = FollowerStreams(
             broker_id=broker_id,
             find=self.replicas.by_topic_id,
-            flusher=self.flusher,
+            rounds=self.rounds,
             metadata=self.metadata,
             clock=self.clock,
             readers=self.readers,
@@ -93,7 +93,7 @@ class CopyingWorld(World):
             address_of=lambda image: Address(image.host, image.grpc_port),
             logs=self.logs,
             directory=self.directory,
-            flusher=self.flusher,
+            rounds=self.rounds,
             clock=self.clock,
             log_thread=self.log_thread,
             lag_time_max_ms=30_000,

@@ -42,7 +42,7 @@ class Leading(World):
         self.streams = FollowerStreams(
             broker_id=ME,
             find=self.replicas.by_topic_id,
-            flusher=self.flusher,
+            rounds=self.rounds,
             metadata=self.metadata,
             clock=self.clock,
             readers=self.readers,

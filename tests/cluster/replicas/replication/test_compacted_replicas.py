@@ -7,7 +7,7 @@ import pytest
 from ottla.model.ids import NO_BROKER, Offset
 from tests.cluster.compactions import compactor_of
 from tests.cluster.replicas.replication.copying import Pair
-from tests.cluster.world import ME, OTHER, START_MS, IdleWatcher, until
+from tests.cluster.world import ME, OTHER, START_MS, IdleProgress, until
 from tests.storage.compacting import keyed, records_in, table_of
 from tests.storage.world import batches_in, marker
 
@@ -157,11 +157,11 @@ async def test_replica_that_missed_a_marker_is_rebuilt(pair):
 
 
 async def test_new_replica_is_not_sent_a_removed_value_that_the_leader_has_in_memory(pair):
-    await until(lambda: pair.one.partition("orders").watchers)
-    watchers = pair.one.partition("orders").watchers
-    watchers[idle := IdleWatcher()] = None
+    await until(lambda: pair.one.partition("orders").followers)
+    followers = pair.one.partition("orders").followers
+    followers[idle := IdleProgress()] = None
     await write(pair, record(b"a", b"private"))
-    del watchers[idle]
+    del followers[idle]
     await write(pair, record(b"a", None), record(b"b", b"1"))
     await pair.copied()
     await compact(pair.one)

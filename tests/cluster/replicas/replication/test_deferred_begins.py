@@ -9,7 +9,7 @@ from ottla.cluster.replicas.replication.follower_stream import (
     FollowerStream,
 )
 from ottla.cluster.replicas.replication.throttle import ByteRate
-from ottla.cluster.replicas.rounds.flusher import Flusher
+from ottla.cluster.replicas.rounds.rounds import Rounds
 from ottla.model.errors import InvalidRequestError, UnknownTopicIdError
 from ottla.model.limits import LOGS_PER_DIRECTORY_MAX
 from ottla.replication.leader import IsrMember
@@ -52,7 +52,7 @@ def rejections(*steps):
             clock=SystemClock(),
             readers=None,
             catch_up_rate=ByteRate(),
-            flusher=Flusher(instruments=None),
+            rounds=Rounds(instruments=None),
         )
         await asyncio.gather(stream.run(FollowRequest()), say(call))
 

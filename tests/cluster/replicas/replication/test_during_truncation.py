@@ -94,14 +94,14 @@ async def test_new_settings_request_no_flush_during_a_truncation(pair: Pair) -> 
     await begin_truncation(pair, write_caching="true")
     await until(lambda: pair.one.disk.waiting)
     partition = pair.one.partition("orders")
-    assert not pair.one.flusher.waits()
+    assert not pair.one.rounds.waits()
     assert partition.log.recovery_point < partition.log.log_end_offset
 
     (part,) = pair.image.topics["orders"].partitions
     altering = asyncio.create_task(pair.put_orders(part=part, write_caching="false"))
     await until(lambda: not partition.log.config.write_caching)
     await turns()
-    is_requested, is_truncating = bool(pair.one.flusher.waits()), partition.is_truncating
+    is_requested, is_truncating = bool(pair.one.rounds.waits()), partition.is_truncating
     await finish_truncation(pair)
     await altering
 
@@ -129,7 +129,7 @@ async def test_room_on_the_disk_requests_no_flush_during_a_truncation(pair: Pair
 
     partition.resume()
     await turns()
-    is_requested = bool(pair.one.flusher.waits())
+    is_requested = bool(pair.one.rounds.waits())
     await finish_truncation(pair)
 
     assert not is_requested

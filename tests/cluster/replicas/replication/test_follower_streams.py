@@ -477,7 +477,7 @@ async def test_stream_that_ends_leaves_to_the_leader_what_it_said(leading: Leadi
 
     assert leading.partition("orders").leader.statistics().follower_end_offsets[OTHER] == 1
     append(leading)  # without a follower
-    assert not leading.partition("orders").watchers
+    assert not leading.partition("orders").followers
 
 
 async def test_follower_of_a_leader_that_resigned_gets_an_error(leading: Leading) -> None:

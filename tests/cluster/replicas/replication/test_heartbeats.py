@@ -34,7 +34,7 @@ async def followed_counts(partitions):
     """Return how many partitions are followed, as another task sees it over some turns."""
     counts = []
     for _ in range(20):
-        counts.append(sum(bool(partition.watchers) for partition in partitions))
+        counts.append(sum(bool(partition.followers) for partition in partitions))
         await asyncio.sleep(0)
     return list(dict.fromkeys(counts))
 
@@ -52,7 +52,7 @@ async def test_heartbeat_skips_the_step_only_while_nothing_is_new(leading):
         IsrMember(OTHER, 1),
         changes=None,
         updates=None,
-        rounds=None,
+        sent_rounds=None,
     )
     progress.begin(None)
     progress.put([], None)

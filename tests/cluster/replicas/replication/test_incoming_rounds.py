@@ -153,7 +153,7 @@ async def test_acknowledged_round_survives_a_power_loss(pair):
 async def test_checkpoint_appends_and_syncs_the_rounds_that_it_releases(pair):
     await acknowledged(pair)
 
-    await pair.two.flusher.checkpoint()
+    await pair.two.rounds.logs.checkpoint()
 
     assert pair.two.partition("orders").log.recovery_point == 2
 
@@ -234,7 +234,7 @@ async def test_round_that_cannot_be_applied_stays_in_the_journal(pair):
     await acknowledged(pair)
 
     with pytest.raises(StorageError, match="Input/output error"):
-        await pair.two.flusher.checkpoint()
+        await pair.two.rounds.logs.checkpoint()
 
     assert await end_after_power_loss(pair.two) == 2
 

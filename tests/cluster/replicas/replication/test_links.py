@@ -100,7 +100,7 @@ class Follower:
             address_of=lambda image: Address(image.host, image.grpc_port),
             logs=None,
             directory=self.directory,
-            flusher=SimpleNamespace(incoming=self.rounds, receive=self.rounds.add),
+            rounds=SimpleNamespace(incoming=self.rounds, receive=self.rounds.add),
             clock=SystemClock(),
             log_thread=None,
             lag_time_max_ms=900,

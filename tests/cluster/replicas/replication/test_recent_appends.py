@@ -6,7 +6,7 @@ from ottla.cluster.replicas.partitions.recent_appends import RecentAppends
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX
 from ottla.record.batch import split_batches
 from tests.batches import batch
-from tests.cluster.world import IdleWatcher
+from tests.cluster.world import IdleProgress
 
 
 def of_producer(producer_id, sequence):
@@ -82,7 +82,7 @@ def test_large_batch_is_copied_only_where_it_would_hold_much_more(batches_in_req
 
 
 async def test_large_first_batch_of_a_log_is_sent_from_memory(world):
-    world.partition().watchers[IdleWatcher()] = None
+    world.partition().followers[IdleProgress()] = None
 
     await world.appended(batch(bytes(TAIL_APPEND_BYTES_MAX)))
 

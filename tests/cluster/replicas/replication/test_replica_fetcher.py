@@ -220,7 +220,7 @@ async def test_who_is_elected_while_its_log_is_cut_leads_with_what_is_left(pair:
     await pair.one.append(batch(b"lost"), name="orders", acks=1)
     await pair.change(leader=OTHER, to=(pair.two,))
     await pair.two.append(batch(b"b"), name="orders", acks=1)
-    # The barrier of the flusher keeps the cut waiting.
+    # The barrier of the rounds keeps the cut waiting.
     pair.one.disk.hold()
     await pair.one.append(batch(b"lost too"), name="orders", acks=1)
     await pair.change(to=(pair.one,))

@@ -155,11 +155,11 @@ async def test_rounds_that_precede_a_slow_journal_are_committed_only_once_it_has
 ):
     leading.disk.hold(journal_only=True)
     await send_without_journal(leading, followers, 0)
-    leading.flusher.outgoing.overlap.is_worthwhile = True
+    leading.rounds.outgoing.overlap.is_worthwhile = True
     for count in (2, 3):
         leading.begin(("orders", 0, batch()), acks=1)
         await until(lambda count=count: all(len(each.rounds) == count for each in followers))
-    leading.flusher.outgoing.overlap.is_worthwhile = False
+    leading.rounds.outgoing.overlap.is_worthwhile = False
     leading.begin(("orders", 0, batch()), acks=1)
     for follower in followers:
         follower.say(acknowledged_round=3)

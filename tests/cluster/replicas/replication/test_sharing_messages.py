@@ -195,7 +195,7 @@ async def test_replica_that_catches_up_gets_less_than_twice_an_oversized_batch(w
         IsrMember(OTHER, 1),
         changes=None,
         updates=None,
-        rounds=None,
+        sent_rounds=None,
     )
     progress.leadership = world.partition().leader
 
@@ -217,7 +217,7 @@ async def test_read_from_the_disk_is_sent_if_it_fits_or_is_first_in_its_message(
         IsrMember(OTHER, 1),
         changes=None,
         updates=None,
-        rounds=None,
+        sent_rounds=None,
     )
     progress.leadership = world.partition().leader
     progress.cold_read = asyncio.Future()

@@ -10,7 +10,7 @@ from ottla.cluster.replicas.rounds.log_syncs import (
     SYNC_THREADS,
 )
 from ottla.simulation.loop import let_pass
-from tests.cluster.replicas.rounds.test_flusher_steps import LARGE, Site
+from tests.cluster.replicas.rounds.test_round_steps import LARGE, Site
 from tests.storage.world import batch
 from tests.virtual_time import in_virtual_time
 
@@ -64,8 +64,8 @@ async def test_waiting_sync_is_hurried_when_its_replica_joins_the_in_sync_set():
 async def test_barrier_and_stop_wait_for_all_background_syncs(is_stopping):
     site, behind = await site_with_replicas_that_catch_up()
     if is_stopping:
-        site.flusher.stop()
-    waiting = site.running if is_stopping else asyncio.create_task(site.flusher.barrier())
+        site.rounds.stop()
+    waiting = site.running if is_stopping else asyncio.create_task(site.rounds.barrier())
     await let_pass(1)
 
     await sync_one_round(site)
@@ -79,7 +79,7 @@ async def test_barrier_and_stop_wait_for_all_background_syncs(is_stopping):
 @in_virtual_time
 async def test_barrier_of_a_start_does_not_wait_for_replicas_that_catch_up():
     site, behind = await site_with_replicas_that_catch_up()
-    waiting = asyncio.create_task(site.flusher.barrier(with_background=False))
+    waiting = asyncio.create_task(site.rounds.barrier(with_background=False))
     await let_pass(1)
 
     await sync_one_round(site)
@@ -90,9 +90,9 @@ async def test_barrier_of_a_start_does_not_wait_for_replicas_that_catch_up():
 async def site_in_checkpoint(*, write_s=0):
     site = Site(sizes=(65_536,), step_s=write_s)
     logs = [await site.journaled() for _ in range(COUNT)]
-    site.rounds.clear()
+    site.finished.clear()
     site.syncer.is_held = True
-    site.checkpoint = asyncio.create_task(site.flusher.checkpoint(in_background=True))
+    site.checkpoint = asyncio.create_task(site.rounds.logs.checkpoint(in_background=True))
     await let_pass(1)
     return site, logs
 
@@ -107,7 +107,7 @@ async def test_periodic_checkpoint_syncs_few_logs_at_once_while_the_journal_is_s
     site.syncer.resume()
     await site.checkpoint
 
-    assert max(count for count, _ in site.rounds) == most
+    assert max(count for count, _ in site.finished) == most
     assert all(each.is_synced for each in logs)
 
 
@@ -128,9 +128,9 @@ async def test_append_that_needs_a_sync_does_not_wait_for_its_turn_in_a_checkpoi
 @in_virtual_time
 async def test_checkpoint_leaves_the_background_when_a_truncation_waits_for_it():
     site, _ = await site_in_checkpoint(write_s=2 * CONTENDED_WRITE_S)
-    waiting = asyncio.create_task(site.flusher.checkpoint())
+    waiting = asyncio.create_task(site.rounds.logs.checkpoint())
 
     site.syncer.resume()
     await waiting
 
-    assert max(count for count, _ in site.rounds) >= SYNC_THREADS
+    assert max(count for count, _ in site.finished) >= SYNC_THREADS

@@ -28,9 +28,9 @@ class Log:
         self.may_sync.set()
         self.changed = asyncio.Event()
 
-    def append(self, flusher: LogSyncs) -> None:
+    def append(self, syncs: LogSyncs) -> None:
         self.end += 1
-        flusher.request(self)
+        syncs.request(self)
 
     def flush(self) -> Offset:
         end = self.end
@@ -56,7 +56,7 @@ async def counted() -> Counted:
 
 
 @pytest.fixture
-async def flusher(counted: Counted) -> AsyncIterator[LogSyncs]:
+async def syncs(counted: Counted) -> AsyncIterator[LogSyncs]:
     made = LogSyncs(instruments=counted)
     running = asyncio.create_task(made.run())
     yield made
@@ -64,78 +64,78 @@ async def flusher(counted: Counted) -> AsyncIterator[LogSyncs]:
     await running
 
 
-async def test_request_is_answered_with_the_durable_end(flusher: LogSyncs) -> None:
+async def test_request_is_answered_with_the_durable_end(syncs: LogSyncs) -> None:
     log = Log()
 
-    log.append(flusher)
-    await flusher.barrier()
+    log.append(syncs)
+    await syncs.barrier()
 
     assert log.told == [1]
 
 
-async def test_appends_during_a_sync_share_the_next_one(flusher: LogSyncs) -> None:
+async def test_appends_during_a_sync_share_the_next_one(syncs: LogSyncs) -> None:
     log = Log()
     log.may_sync.clear()
-    log.append(flusher)
+    log.append(syncs)
     await until(lambda: not log.flush_requested)
 
     for _ in range(100):
-        log.append(flusher)
+        log.append(syncs)
     log.may_sync.set()
-    await flusher.barrier()
+    await syncs.barrier()
 
     assert log.durable == log.told[-1] == 101
     assert log.syncs <= 3
 
 
 async def test_logs_of_one_round_are_reported_in_the_order_of_their_requests(
-    flusher: LogSyncs, counted: Counted
+    syncs: LogSyncs, counted: Counted
 ) -> None:
     first, others = Log(), [Log() for _ in range(5)]
     order: list[int] = []
     for number, log in enumerate(others):
         log.flushed = lambda _end, number=number: order.append(number)  # type: ignore[method-assign, misc]
     first.may_sync.clear()
-    first.append(flusher)
+    first.append(syncs)
     for log in others:
-        log.append(flusher)
+        log.append(syncs)
     first.may_sync.set()
 
-    await flusher.barrier()
+    await syncs.barrier()
 
     assert order == [0, 1, 2, 3, 4]
     assert sum(counted.rounds) == 6
 
 
-async def test_failing_disk_is_reported_to_its_log_alone(flusher: LogSyncs) -> None:
+async def test_failing_disk_is_reported_to_its_log_alone(syncs: LogSyncs) -> None:
     bad, good = Log(), Log()
     bad.failing = StorageError("the disk failed")
-    bad.append(flusher)
-    good.append(flusher)
+    bad.append(syncs)
+    good.append(syncs)
 
-    await flusher.barrier()
+    await syncs.barrier()
 
     assert bad.told == [bad.failing]
     assert good.told == [1]
 
 
 async def test_stop_finishes_what_was_requested(counted: Counted) -> None:
-    flusher, log = LogSyncs(instruments=counted), Log()
-    running = asyncio.create_task(flusher.run())
-    log.append(flusher)
+    syncs, log = LogSyncs(instruments=counted), Log()
+    running = asyncio.create_task(syncs.run())
+    log.append(syncs)
 
-    flusher.stop()
+    syncs.stop()
     await running
 
     assert log.told == [1]
 
 
 async def test_bug_on_the_thread_comes_out_of_run(counted: Counted) -> None:
-    flusher, log = LogSyncs(instruments=counted), Log()
-    running = asyncio.create_task(flusher.run())
+    syncs, log = LogSyncs(instruments=counted), Log()
+    running = asyncio.create_task(syncs.run())
     log.failing = ZeroDivisionError("a bug")
 
-    log.append(flusher)
+    log.append(syncs)
 
     with pytest.raises(ZeroDivisionError):
         await running
@@ -145,11 +145,11 @@ async def test_bug_in_an_observer_comes_out_of_run(counted: Counted) -> None:
     def buggy(_end: Offset) -> None:
         raise ZeroDivisionError
 
-    flusher, log = LogSyncs(instruments=counted), Log()
+    syncs, log = LogSyncs(instruments=counted), Log()
     log.flushed = buggy  # type: ignore[method-assign, assignment]
-    running = asyncio.create_task(flusher.run())
+    running = asyncio.create_task(syncs.run())
 
-    log.append(flusher)
+    log.append(syncs)
 
     with pytest.raises(ZeroDivisionError):
         await running
@@ -166,11 +166,11 @@ class LogThatWaitsForOthers(Log):
 
 
 def one_round_of(logs: list[Log], counted: Counted) -> LogSyncs:
-    flusher = LogSyncs(instruments=counted)
+    syncs = LogSyncs(instruments=counted)
     for log in logs:
-        log.append(flusher)
-    flusher.stop()
-    return flusher
+        log.append(syncs)
+    syncs.stop()
+    return syncs
 
 
 async def test_logs_of_one_round_are_synced_at_the_same_time(counted: Counted) -> None:
@@ -200,12 +200,12 @@ async def test_bug_on_any_thread_of_a_round_comes_out_of_run(counted: Counted, b
         await one_round_of(logs, counted).run()
 
 
-async def test_barrier_covers_appends_that_still_gather(flusher):
+async def test_barrier_covers_appends_that_still_gather(syncs):
     log = Log()
-    log.append(flusher)
-    log.append(flusher)
+    log.append(syncs)
+    log.append(syncs)
     await asyncio.sleep(0)
 
-    await flusher.barrier()
+    await syncs.barrier()
 
     assert log.told == [2]

@@ -33,7 +33,7 @@ class Log:
     topic_partition, handle = "web", 7
 
     def __init__(self, failure=None, **settings):
-        self.log = self.listener = self.flushes = self
+        self.log = self.partition = self.flushes = self
         self.config, self.failure = LogConfig(**settings), failure
         self.calls, self.has_tail, self.unflushed_records = [], True, 0
 
@@ -192,7 +192,9 @@ async def test_timer_of_flush_ms_runs_once_and_stops_when_a_sync_has_covered_eve
     unflushed_records, synced_at_ms
 ):
     log, synced = Log(flush_ms=100), []
-    flushes = LogFlushes(log, SimpleNamespace(sync=lambda _: synced.append(now_ms()), synced=str))
+    flushes = LogFlushes(
+        log, SimpleNamespace(synced=str), SimpleNamespace(sync=lambda _: synced.append(now_ms()))
+    )
     log.unflushed_records = unflushed_records
     assert not flushes.is_due()
     await let_pass(20)

@@ -144,7 +144,7 @@ class Indexed:
 
     async def truncate(self, offset):
         await self.world.change_partition("table", 0, leader=NO_BROKER)
-        await self.world.flusher.release([self.partition.log])
+        await self.world.rounds.logs.release([self.partition.log])
         self.partition.log.truncate_to(offset, now_ms=START_MS)
         await self.world.change_partition("table", 0, leader=ME)
 

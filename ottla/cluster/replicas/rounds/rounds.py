@@ -1,13 +1,13 @@
 """Takes appends to their commit in rounds: one write to the journal for all logs of a directory.
 
 A *round* covers everything appended while the previous round was in progress, and the rounds that
-leaders have sent meanwhile. The methods of :class:`Flusher` follow a record that a leader appends:
+leaders have sent meanwhile. The methods of :class:`Rounds` follow a record that a leader appends:
 
-1. :meth:`~Flusher.add`: the append waits until its followers are ready for another round.
+1. :meth:`~Rounds.add`: the append waits until its followers are ready for another round.
 2. ``_begin_round``: its batches become a *part*, which goes to the journal and to each follower.
-   A follower passes the round to :meth:`~Flusher.receive`, and it joins step 2 there.
+   A follower passes the round to :meth:`~Rounds.receive`, and it joins step 2 there.
 3. ``_written``: the journal has the part. A follower now acknowledges the round.
-4. :meth:`~Flusher.acknowledge`: a follower has the part.
+4. :meth:`~Rounds.acknowledge`: a follower has the part.
 
 The last of the responses in steps 3 and 4 commits the part. Rounds that overlap are sent ahead if
 the journal is in the middle of a write, so that they wait for the current writes of the leader and
@@ -44,18 +44,16 @@ from ottla.cluster.replicas.rounds.cycle import (
     WriteOutcome,
 )
 from ottla.cluster.replicas.rounds.incoming import IncomingRounds, ReceivedRound
-from ottla.cluster.replicas.rounds.journal_checkpoints import JournalCheckpoints
 from ottla.cluster.replicas.rounds.journal_writer import Job, JournalWriter
-from ottla.cluster.replicas.rounds.log_flushes import FlushListener, LogFlushes
+from ottla.cluster.replicas.rounds.log_flushes import LogFlushes
 from ottla.cluster.replicas.rounds.log_syncs import LogSyncs
+from ottla.cluster.replicas.rounds.managed_logs import ManagedLogs
 from ottla.cluster.replicas.rounds.outgoing import OutgoingRounds
 from ottla.cluster.replicas.rounds.overlap import RoundOverlap
-from ottla.cluster.replicas.rounds.part import RoundPart
+from ottla.cluster.replicas.rounds.part import Partition, RoundPart
 from ottla.cluster.replicas.rounds.sent import SentRounds
-from ottla.cluster.replicas.rounds.write_behind import WriteBehind
 from ottla.metrics.instruments import Instruments
-from ottla.model.errors import StorageError
-from ottla.model.ids import BrokerId, Offset, TopicId
+from ottla.model.ids import BrokerId, Offset
 from ottla.model.limits import MIB
 from ottla.model.metadata_levels import JOURNAL, JOURNAL_WITNESS
 from ottla.runtime.disk_waits import DiskWait
@@ -63,7 +61,6 @@ from ottla.runtime.files import Buffer
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.scheduler import Work, running_scheduler
 from ottla.runtime.worker import Worker, WorkerThread
-from ottla.storage.journal.entries import log_key
 from ottla.storage.journal.journal import Journal
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.segment.tail import HeldBatches
@@ -99,7 +96,7 @@ class _Entry(Struct):
         return part
 
 
-class Flusher:
+class Rounds:
     """Makes the logs of one data directory durable, in rounds. Used on the event loop."""
 
     def __init__(
@@ -116,11 +113,8 @@ class Flusher:
         self._worker = worker or WorkerThread[Job]("ottla-journal")
         self._stopwatch = stopwatch
         self._loop = asyncio.get_running_loop()
-        self._logs: dict[PartitionLog, LogFlushes] = {}
-        self._behind = WriteBehind(
-            apply=lambda log: self._logs[log].apply_journaled(),
-            failed=lambda log, error: self._logs[log].failed(error),
-        )
+        self.logs: Final = ManagedLogs(self, self._syncs)
+        self._behind, self._checkpoints = self.logs.behind, self.logs.checkpoints
         lanes = running_scheduler().lanes
         overlap = RoundOverlap(lambda: sum(map(_USED_S, lanes.values())), self._loop.time())
         self.outgoing: Final = OutgoingRounds[LogFlushes](overlap, lambda: lanes[Work.WRITE].used_s)
@@ -132,7 +126,6 @@ class Flusher:
         self._ended: asyncio.Future[None] = may_go_unretrieved(self._loop.create_future())
         self._cycle: RoundCycle[LogFlushes] = RoundCycle()
         self._round_waiters: list[asyncio.Future[None]] = []
-        self._checkpoints = JournalCheckpoints(self._logs, self._syncs)
         self._writer: JournalWriter | None = None
         self._writing: asyncio.Future[None] | None = None
         self._metadata_level = 0
@@ -159,8 +152,7 @@ class Flusher:
         self._writer = JournalWriter(journal, worker=worker, grower=grower, guard=self._guard)
         self._writing = self._writer.start()
         self._writing.add_done_callback(self._watch)
-        logs = [None if log is None else self._flushes_of(log) for log in journaled]
-        self._checkpoints.use_journal(self._writer, logs)
+        self.logs.use_journal(self._writer, journaled)
 
     def set_metadata_level(self, level: int) -> None:
         """Apply the level of a new image, after :meth:`use_journal`."""
@@ -180,8 +172,7 @@ class Flusher:
             for task in others:
                 task.cancel()
             await self.barrier()
-            for flushes in self._logs.values():
-                flushes.apply_journaled()
+            self.logs.apply_journaled()
             self._syncs.stop()
             await syncing
         finally:
@@ -217,57 +208,7 @@ class Flusher:
                 raise
             self._ended.set_exception(error)
 
-    # --- Logs ---
-
-    def attach(self, log: PartitionLog, topic_id: TopicId, listener: FlushListener) -> LogFlushes:
-        """Manage the flushes of a log; small appends stay in its tail until they are written."""
-        flushes = self._flushes_of(log)
-        flushes.key = log_key(topic_id, log.topic_partition.partition)
-        flushes.listener = listener
-        log.keep_tail()
-        return flushes
-
-    def _flushes_of(self, log: PartitionLog) -> LogFlushes:
-        if log not in self._logs:
-            self._logs[log] = LogFlushes(log, self)
-        return self._logs[log]
-
-    async def release(self, logs: Sequence[PartitionLog]) -> None:
-        """Wait until these logs may be truncated. The caller appends nothing meanwhile.
-
-        All their records are then in their segments, and the journal has no valid entry for them.
-        Raises :exc:`StorageError` if the disk failed or is full.
-        """
-        await self.barrier()
-        if any(map(self._checkpoints.has_entries, logs)):
-            await self.checkpoint()
-        for log in logs:
-            log.write_behind()
-            log.trim_tail()
-            self._behind.discard(log)
-
-    async def forget(self, logs: Sequence[PartitionLog]) -> None:
-        """Wait until these logs may be deleted or moved, and stop managing them."""
-        await self.barrier()
-        for log in logs:
-            self._behind.discard(log)
-            self._checkpoints.forget(log)
-            if (flushes := self._logs.pop(log, None)) is not None:
-                self.outgoing.forget(flushes)
-                flushes.listener = None  # or the two would be a reference cycle
-        await self._syncs.barrier()  # a checkpoint may have asked for their syncs meanwhile
-
-    async def checkpoint(self, *, in_background: bool = False) -> None:
-        """Sync the logs that have entries now, and release these; raises :exc:`StorageError`."""
-        await self._checkpoints.make(in_background=in_background)
-
-    async def before_creation(self) -> None:
-        """Wait until no entry of a deleted log can be mistaken for an entry of a new one.
-
-        Raises :exc:`StorageError` if the disk failed or is full.
-        """
-        if self._checkpoints.has_orphans:
-            await self.checkpoint()
+    # --- Barriers ---
 
     async def barrier(self, *, with_background: bool = True) -> None:
         """Wait until all earlier requests have completed and their results are delivered.
@@ -277,7 +218,7 @@ class Flusher:
         postponed = self._cycle.enter_barrier()
         try:
             for flushes in postponed:
-                self.sync(flushes)
+                self.logs.sync(flushes)
             await self._round_finished()
             self._begin_round()
             await self._round_finished()
@@ -290,22 +231,26 @@ class Flusher:
             self._round_waiters.append(finished := self._loop.create_future())
             await finished
 
+    def forget(self, flushes: LogFlushes) -> None:
+        """Let no append of a log wait for a round any longer."""
+        self.outgoing.forget(flushes)
+
     # --- Followers ---
 
-    def add_follower(self, rounds: SentRounds) -> None:
+    def add_follower(self, sent: SentRounds) -> None:
         """Send rounds to a follower from now on, instead of to its earlier stream."""
-        if (earlier := self._followers.get(rounds.follower)) is not None:
+        if (earlier := self._followers.get(sent.follower)) is not None:
             earlier.is_open = earlier.has_room = False
-        self._followers[rounds.follower], rounds.is_open = rounds, True
-        if self.outgoing.release(rounds.follower):
+        self._followers[sent.follower], sent.is_open = sent, True
+        if self.outgoing.release(sent.follower):
             self._pace()
 
-    def remove_follower(self, rounds: SentRounds, now_ms: int) -> None:
+    def remove_follower(self, sent: SentRounds, now_ms: int) -> None:
         """Wait no longer for a stream that has ended; the follower may have opened another."""
-        rounds.close(now_ms)
-        if self._followers.get(rounds.follower) is rounds:
-            del self._followers[rounds.follower]
-            if self.outgoing.release(rounds.follower):
+        sent.close(now_ms)
+        if self._followers.get(sent.follower) is sent:
+            del self._followers[sent.follower]
+            if self.outgoing.release(sent.follower):
                 self._pace()
 
     # --- 1. Work waits for its round ---
@@ -404,7 +349,7 @@ class Flusher:
 
     def _add_led(self, entry: _Entry, flushes: LogFlushes) -> None:
         """Add a leader's new records to the entry, and offer the same bytes to its followers."""
-        partition, journaled = flushes.listener, entry.add_part(flushes)
+        partition, journaled = flushes.partition, entry.add_part(flushes)
         assert partition is not None, flushes.log
         leader = partition.leadership
         if journaled is None:
@@ -431,15 +376,15 @@ class Flusher:
         if can_wait and self._cycle.postpone(flushes):
             self._behind.add(log, 0)
             if flushes.is_awaited:
-                self.hurry(flushes)
+                self.logs.hurry(flushes)
         else:
-            self.sync(flushes)
+            self.logs.sync(flushes)
 
     def _send(self) -> None:
         now_s, outgoing = self._loop.time(), self.outgoing
-        for follower, rounds in self._followers.items():
-            if rounds.joined:
-                rounds.send()
+        for follower, sent in self._followers.items():
+            if sent.joined:
+                sent.send()
                 if outgoing.overlap.is_worthwhile and outgoing.is_busy(follower):
                     self._instruments.round_overlapped()
                 outgoing.on_sent(follower, now_s)
@@ -458,7 +403,7 @@ class Flusher:
         elif state is RoundState.DIVERTED:
             self.incoming.withdraw_all()
             for flushes in entry.ends:
-                self.sync(flushes)
+                self.logs.sync(flushes)
         else:
             assert isinstance(outcome, WriteFailed), (state, outcome)
             self.incoming.withdraw_all()
@@ -481,32 +426,16 @@ class Flusher:
     # --- 4. A follower responds ---
 
     def acknowledge(
-        self, rounds: SentRounds, number: int, excluded: Sequence[ExcludedPart], now_ms: int
+        self, sent: SentRounds, number: int, excluded: Sequence[ExcludedPart], now_ms: int
     ) -> None:
         """Commit what an acknowledgement completes; raises as :meth:`SentRounds.acknowledge`."""
-        rounds.acknowledge(number, excluded, now_ms)
-        follower, in_flight = rounds.follower, len(rounds.in_flight)
-        is_current = self._followers.get(follower) is rounds
+        sent.acknowledge(number, excluded, now_ms)
+        follower, in_flight = sent.follower, len(sent.in_flight)
+        is_current = self._followers.get(follower) is sent
         if is_current and self.outgoing.on_acknowledged(follower, in_flight, self._loop.time()):
             self._pace()
 
     # --- Syncs of single logs ---
-
-    def sync(self, flushes: LogFlushes, *, in_background: bool = False) -> None:
-        """Write the tail of a log, and have the log synced."""
-        log = flushes.log
-        self._behind.add(log, log.unwritten_bytes)
-        try:
-            log.write_behind()
-        except StorageError as error:
-            flushes.failed(error)
-        else:
-            is_awaited = flushes.is_awaited and not in_background
-            flushes.syncs += self._syncs.request(flushes, is_awaited=is_awaited)
-
-    def hurry(self, flushes: LogFlushes) -> None:
-        """Let a requested sync of a log pass those that no commit waits for."""
-        self._syncs.hurry(flushes)
 
     def synced(self, flushes: LogFlushes) -> None:
         """Record that a sync has returned, whatever its result."""
@@ -515,9 +444,9 @@ class Flusher:
             self._gather(self._cycle.on_synced(flushes))
 
 
-def _partition_of(flushes: LogFlushes) -> FlushListener:
-    assert flushes.listener is not None, flushes.log
-    return flushes.listener
+def _partition_of(flushes: LogFlushes) -> Partition:
+    assert flushes.partition is not None, flushes.log
+    return flushes.partition
 
 
 def _offer_unsent(flushes: LogFlushes) -> None:

@@ -1,4 +1,4 @@
-"""The flusher, one step of its threads at a time: which logs a round takes, and how it ends."""
+"""Rounds, one step of their threads at a time: which logs a round takes, and how it ends."""
 
 import asyncio
 import errno
@@ -9,9 +9,9 @@ from uuid import UUID
 import pytest
 
 from ottla.cluster.replicas.rounds.cycle import GATHER_MAX_S
-from ottla.cluster.replicas.rounds.flusher import JOURNAL_ENTRY_BYTES_MAX, Flusher
 from ottla.cluster.replicas.rounds.log_syncs import LogSyncs
 from ottla.cluster.replicas.rounds.outgoing import WAIT_MAX_S
+from ottla.cluster.replicas.rounds.rounds import JOURNAL_ENTRY_BYTES_MAX, Rounds
 from ottla.model.errors import DiskFullError, StorageError
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX, WRITE_BEHIND_INTERVAL_MS
 from ottla.model.metadata_levels import JOURNAL, JOURNAL_WITNESS
@@ -90,18 +90,18 @@ class Hosted(World):
         self.append()
         self.log.flush()
         self.told, self.parts, self.applied, self.bug = [], [], 0, None
-        self.site, self.flusher = site, site.flusher
-        self.leadership, self.watchers = Leader(self.log.log_end_offset), [self]
-        self.flushes = self.flusher.attach(self.log, UUID(int=number), self)
+        self.site, self.rounds = site, site.rounds
+        self.leadership, self.followers = Leader(self.log.log_end_offset), [self]
+        self.flushes = self.rounds.logs.attach(self.log, UUID(int=number), self)
         self.disk.counts.clear()
 
     def write(self, *batches):
         self.append(*batches)
-        self.flusher.request(self.flushes)
+        self.rounds.request(self.flushes)
 
     def lead(self, *batches):
         self.append(*batches)
-        self.flusher.add(self.flushes, FOLLOWER, 1)
+        self.rounds.add(self.flushes, FOLLOWER, 1)
 
     def flushed(self, end_offset):
         self.told.append(end_offset)
@@ -136,20 +136,18 @@ class Hosted(World):
 
 
 class Site:
-    """A running flusher; is also its counters."""
+    """Running rounds; is also their counters."""
 
     def __init__(self, sizes=(8_192, 8_192), step_s=0):
-        self.disk, self.rounds, self.follower = new_disk(), [], Follower()
+        self.disk, self.finished, self.follower = new_disk(), [], Follower()
         self.journal, self._numbers, ticks = grown(self.disk, sizes), count(1), count(1)
         self.writer, self.syncer = Stepped(), Stepped()
         stopwatch = lambda: next(ticks) * step_s  # noqa: E731
         syncs = LogSyncs(instruments=self, worker=self.syncer, threads=1, stopwatch=stopwatch)
-        self.flusher = Flusher(
-            instruments=self, syncs=syncs, worker=self.writer, stopwatch=stopwatch
-        )
-        self.flusher.use_journal(self.journal, [], metadata_level=JOURNAL, grower=Threads())
-        self.flusher.add_follower(self.follower)
-        self.running = asyncio.create_task(self.flusher.run())
+        self.rounds = Rounds(instruments=self, syncs=syncs, worker=self.writer, stopwatch=stopwatch)
+        self.rounds.use_journal(self.journal, [], metadata_level=JOURNAL, grower=Threads())
+        self.rounds.add_follower(self.follower)
+        self.running = asyncio.create_task(self.rounds.run())
 
     def host(self, **settings):
         return Hosted(self, next(self._numbers), **settings)
@@ -168,7 +166,7 @@ class Site:
         pass
 
     def flush_round_finished(self, *, logs, seconds):
-        self.rounds.append((logs, seconds))
+        self.finished.append((logs, seconds))
 
     @property
     def sent(self):
@@ -189,7 +187,7 @@ async def test_rounds_of_the_journal_and_of_syncs_are_counted_with_their_duratio
     large.write(LARGE)
     await let_pass(1)
 
-    assert (site.rounds, site.sent) == ([(1, 1), (1, 1)], 0)
+    assert (site.finished, site.sent) == ([(1, 1), (1, 1)], 0)
     assert [(each.told, each.is_synced) for each in (small, large)] == [([2], False), ([2], True)]
 
 
@@ -213,7 +211,7 @@ async def test_overlapping_appends_are_gathered_for_a_bounded_time_and_a_lone_on
     site.writer.resume()
     await let_pass(1)
 
-    assert [logs for logs, _ in site.rounds] == sizes
+    assert [logs for logs, _ in site.finished] == sizes
 
 
 @pytest.mark.parametrize(("overlaps", "parts"), [(False, []), (True, ["ahead"])])
@@ -222,7 +220,7 @@ async def test_only_an_overlapping_round_is_sent_during_a_write_and_is_durable_a
     overlaps, parts
 ):
     site = Site()
-    site.flusher.outgoing.overlap.is_worthwhile = overlaps
+    site.rounds.outgoing.overlap.is_worthwhile = overlaps
     other, led = await site.journaled(), site.host()
     site.writer.is_held = True
     other.write()
@@ -241,7 +239,7 @@ async def test_only_an_overlapping_round_is_sent_during_a_write_and_is_durable_a
 @in_virtual_time
 async def test_round_counts_as_overlapping_only_if_it_did_not_wait_for_the_previous_one(overlaps):
     site = Site()
-    site.flusher.outgoing.overlap.is_worthwhile = overlaps
+    site.rounds.outgoing.overlap.is_worthwhile = overlaps
     led = site.host()
 
     for _ in range(2):
@@ -263,9 +261,9 @@ async def waiting_for_its_follower(site):
 @pytest.mark.parametrize(
     ("change", "is_begun"),
     [
-        (lambda site: site.flusher.remove_follower(site.follower, 0), True),
-        (lambda site: site.flusher.add_follower(Follower()), True),
-        (lambda site: site.flusher.remove_follower(Follower(), 0), False),
+        (lambda site: site.rounds.remove_follower(site.follower, 0), True),
+        (lambda site: site.rounds.add_follower(Follower()), True),
+        (lambda site: site.rounds.remove_follower(Follower(), 0), False),
     ],
     ids=["stream ends", "new stream", "earlier stream ends"],
 )
@@ -282,10 +280,10 @@ async def test_appends_do_not_wait_for_the_rounds_of_a_stream_that_is_gone(chang
 @in_virtual_time
 async def test_follower_without_parts_is_sent_nothing_and_does_not_delay_the_next_round():
     site, idle = Site(), Follower(2)
-    site.flusher.add_follower(idle)
+    site.rounds.add_follower(idle)
     led = await waiting_for_its_follower(site)
 
-    assert site.flusher.add(led.flushes, frozenset({2}), 1)
+    assert site.rounds.add(led.flushes, frozenset({2}), 1)
     await let_pass(1)
 
     assert (led.told, idle.in_flight) == ([2, 3], [])
@@ -295,7 +293,7 @@ async def test_follower_without_parts_is_sent_nothing_and_does_not_delay_the_nex
 async def test_append_waits_for_no_round_if_its_followers_read_none():
     site = Site()
 
-    assert not site.flusher.add(site.host().flushes, frozenset({3}), 1)
+    assert not site.rounds.add(site.host().flushes, frozenset({3}), 1)
 
 
 @in_virtual_time
@@ -321,7 +319,7 @@ async def test_append_that_the_journal_takes_anyway_does_not_wait_for_its_round(
     await let_pass(1)
 
     led.lead()
-    site.flusher.request(led.flushes)
+    site.rounds.request(led.flushes)
     await let_pass(1)
 
     assert (led.parts, led.told) == ([True, True], [2, 3])
@@ -331,14 +329,14 @@ async def test_append_that_the_journal_takes_anyway_does_not_wait_for_its_round(
 async def test_appends_that_wait_for_a_follower_join_a_barrier_but_no_other_round():
     site = Site()
     led = site.host()
-    await site.flusher.barrier()
+    await site.rounds.barrier()
     led.lead()
     await let_pass(1)
 
     led.lead()
     await site.journaled()
     assert (led.told, led.parts, site.sent) == ([2], [True], 1)
-    await site.flusher.barrier()
+    await site.rounds.barrier()
 
     assert (led.told, led.parts, site.sent) == ([2, 3], [True, True], 2)
 
@@ -361,7 +359,7 @@ async def test_led_log_that_the_journal_cannot_take_is_replicated_and_synced_if_
 ):
     site = Site()
     led = site.host()
-    site.flusher.set_metadata_level(JOURNAL - 1)
+    site.rounds.set_metadata_level(JOURNAL - 1)
     led.lead()
     if is_durable:
         led.log.write_behind()
@@ -396,15 +394,15 @@ async def test_append_during_a_sync_waits_for_it_unless_a_barrier_comes():
         await let_pass(1)
         hosted.write()
         await let_pass(1)
-        assert (hosted.told, len(site.flusher.waits())) == ([], 1)
+        assert (hosted.told, len(site.rounds.waits())) == ([], 1)
 
-        barrier = asyncio.ensure_future(site.flusher.barrier() if has_barrier else let_pass(0))
+        barrier = asyncio.ensure_future(site.rounds.barrier() if has_barrier else let_pass(0))
         await let_pass(1)
         site.syncer.resume()
         await barrier
         await let_pass(1)
 
-        assert (hosted.told[-1], hosted.is_synced, site.flusher.waits()) == (3, has_barrier, [])
+        assert (hosted.told[-1], hosted.is_synced, site.rounds.waits()) == (3, has_barrier, [])
 
 
 @in_virtual_time
@@ -424,7 +422,7 @@ async def test_barrier_that_is_given_up_does_not_disturb_its_round():
     site.writer.is_held = True
     hosted = await site.journaled()
     with pytest.raises(TimeoutError):
-        await asyncio.wait_for(site.flusher.barrier(), 0.001)
+        await asyncio.wait_for(site.rounds.barrier(), 0.001)
 
     site.writer.resume()
     await let_pass(1)
@@ -436,7 +434,7 @@ async def test_barrier_that_is_given_up_does_not_disturb_its_round():
 @in_virtual_time
 async def test_journal_gets_its_witness_at_its_level(level):
     site = Site()
-    site.flusher.set_metadata_level(level)
+    site.rounds.set_metadata_level(level)
 
     assert site.journal.may_have_witness() == (level == JOURNAL_WITNESS)
 
@@ -476,7 +474,7 @@ async def test_release_empties_the_tail_and_makes_a_checkpoint_only_for_a_log_wi
     other, hosted = await site.journaled(), site.host()
     (hosted.write if has_entries else hosted.append)()
 
-    await site.flusher.release([hosted.log])
+    await site.rounds.logs.release([hosted.log])
 
     assert (site.needed(), other.is_synced) == (1 - has_entries, has_entries)
     assert not hosted.log.segments.active.log.tail
@@ -494,12 +492,12 @@ async def test_creation_waits_for_one_checkpoint_only_after_a_log_with_entries_w
     _, gone, empty = await site.journaled(), site.host(), site.host()
     if has_entries:
         gone.write()
-    await site.flusher.forget([gone.log, empty.log])
+    await site.rounds.logs.forget([gone.log, empty.log])
 
-    await site.flusher.before_creation()
+    await site.rounds.logs.before_creation()
     assert site.needed() == 1 - has_entries
     await site.journaled()
-    await site.flusher.before_creation()
+    await site.rounds.logs.before_creation()
     await let_pass(WRITE_BEHIND_INTERVAL_MS)
 
     assert (site.needed(), gone.applied, gone.disk.counts["sync"]) == (2 - has_entries, 0, 0)
@@ -514,14 +512,14 @@ async def test_failed_release_stops_the_journal_until_the_next_and_fails_logs_on
     hosted, idle = await site.journaled(), site.host()
     site.disk.fail("overwrite", error)
     with pytest.raises(StorageError):
-        await site.flusher.checkpoint()
+        await site.rounds.logs.checkpoint()
     states = []
 
     for _ in range(2):
         hosted.write()
         await let_pass(1)
         states.append(hosted.is_synced)
-        await site.flusher.checkpoint()
+        await site.rounds.logs.checkpoint()
 
     assert (idle.told, states) == (told, [True, False])
 
@@ -538,7 +536,7 @@ async def test_failed_entry_stops_the_journal_until_the_next_release():
         hosted.write()
         await let_pass(1)
         states.append(hosted.is_synced)
-        await site.flusher.checkpoint()
+        await site.rounds.logs.checkpoint()
 
     assert states == [True, False]
 
@@ -553,8 +551,8 @@ async def test_stop_finishes_what_was_requested_and_leaves_nothing_running():
     await let_pass(1)
     hosted.write()
 
-    site.flusher.stop()
-    site.flusher.stop()
+    site.rounds.stop()
+    site.rounds.stop()
     await site.running
     hosted.write()
     await let_pass(2 * WRITE_BEHIND_INTERVAL_MS)
@@ -567,7 +565,7 @@ async def test_stop_finishes_what_was_requested_and_leaves_nothing_running():
 
 @pytest.mark.parametrize("where", ["pass", "journal"])
 @in_virtual_time
-async def test_bug_in_background_work_ends_the_flusher_and_its_threads(where):
+async def test_bug_in_background_work_ends_the_rounds_and_their_threads(where):
     site = Site()
     hosted = site.host()
     if where == "pass":

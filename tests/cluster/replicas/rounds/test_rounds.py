@@ -39,7 +39,7 @@ async def with_topic(world, partitions=1):
     """Each log gets its first record, which is synced in its segment."""
     await world.create_topic("web", partitions=partitions)
     await append_to_all(world, partitions)
-    await world.flusher.checkpoint()
+    await world.rounds.logs.checkpoint()
     world.disk.counts.clear()
 
 
@@ -94,7 +94,7 @@ async def test_record_is_not_acknowledged_before_the_journal_has_it():
         await until(lambda: world.disk.waiting)
 
         assert pending.results() is None
-        assert world.flusher.waits()
+        assert world.rounds.waits()
 
 
 async def test_appends_during_a_round_share_the_next_one():
@@ -128,7 +128,7 @@ async def test_round_that_a_sync_has_overtaken_does_not_lower_the_durable_end():
     async with running() as world:
         await with_topic(world)
         log, listener = world.logs.get(WEB), Listener()
-        flushes = world.flusher.attach(log, world.logs.topic_id(WEB), listener)
+        flushes = world.rounds.logs.attach(log, world.logs.topic_id(WEB), listener)
         world.disk.hold(journal_only=True)
         world.begin(("web", 0, batch()))
         await until(lambda: world.disk.waiting)
@@ -137,7 +137,7 @@ async def test_round_that_a_sync_has_overtaken_does_not_lower_the_durable_end():
         await until(lambda: listener.durable_ends)
 
         world.disk.let_go()
-        await world.flusher.barrier()
+        await world.rounds.barrier()
 
         assert set(listener.durable_ends) == {3}
 
@@ -207,7 +207,7 @@ async def test_checkpoint_syncs_a_bounded_number_of_logs_at_a_time():
         await append_to_all(world, 50)
         world.counted.rounds.clear()
 
-        await world.flusher.checkpoint()
+        await world.rounds.logs.checkpoint()
 
         assert sum(world.counted.rounds) == 50
         assert max(world.counted.rounds) <= CHECKPOINT_LOGS_AT_ONCE
@@ -234,7 +234,7 @@ async def test_replayed_log_is_synced_before_its_entries_are_released():
     disk = without_unsynced_records(await crashed_after(three_more))
 
     async with running(disk) as world:
-        await world.flusher.checkpoint()
+        await world.rounds.logs.checkpoint()
 
         assert world.logs.get(WEB).recovery_point == 4
 
@@ -251,7 +251,7 @@ async def test_truncated_records_do_not_come_back():
     async def truncate(world):
         await three_more(world)
         log = world.partition().log
-        await world.flusher.release([log])
+        await world.rounds.logs.release([log])
         log.truncate_to(2, now_ms=0)
 
     assert await end_after_start(await crashed_after(truncate)) == 2
@@ -282,7 +282,7 @@ async def test_records_of_a_log_that_cannot_be_opened_are_held_until_it_can():
     disk.fail("read", errno.ENOMEM, name_suffix=".log")
     async with running(disk) as world:
         assert WEB in world.logs.offline
-        await world.flusher.checkpoint()
+        await world.rounds.logs.checkpoint()
     disk.crash()
 
     assert await end_after_start(disk) == 4
@@ -344,7 +344,7 @@ async def with_accepted_loss(damaged_batch):
 
     async def checkpointed(world):
         await world.appended()
-        await world.flusher.checkpoint()
+        await world.rounds.logs.checkpoint()
         world.logs.checkpoint({})
         await three_more(world)
 
@@ -381,7 +381,7 @@ async def test_records_of_a_missing_directory_are_held_until_it_is_back():
     disk = without_unsynced_records(await crashed_after(checkpointed))
     disk.rename(SEGMENT.parent, DIRECTORY / "elsewhere")
     async with running(disk) as world:
-        await world.flusher.checkpoint()
+        await world.rounds.logs.checkpoint()
     disk.rename(DIRECTORY / "elsewhere", SEGMENT.parent)
 
     assert await end_after_start(disk) == 4
@@ -393,7 +393,7 @@ async def test_start_on_a_full_disk_keeps_what_it_cannot_replay():
     async with running(disk) as world:
         assert WEB in world.logs.offline
         with pytest.raises(StorageError, match="is full"):
-            await world.flusher.checkpoint()
+            await world.rounds.logs.checkpoint()
     disk.capacity_bytes = room_bytes
 
     assert await end_after_start(disk) == 4
@@ -437,7 +437,7 @@ async def test_journal_is_used_again_after_a_checkpoint_has_replaced_a_failed_en
         await with_topic(world)
         world.disk.fail("overwrite", errno.ENOSPC)
         await world.appended()
-        await world.flusher.checkpoint()
+        await world.rounds.logs.checkpoint()
 
         await world.appended()
 
@@ -449,7 +449,7 @@ async def test_entries_stay_while_their_records_cannot_be_written_behind():
         await three_more(world)
         world.disk.fail("append", errno.ENOSPC, name_suffix=".log", times=1)
         with pytest.raises(StorageError, match="is full"):
-            await world.flusher.checkpoint()
+            await world.rounds.logs.checkpoint()
 
     assert await end_after_start(without_unsynced_records(await crashed_after(full))) == 4
 
@@ -459,7 +459,7 @@ async def test_entries_stay_when_the_sync_of_their_log_fails():
         await three_more(world)
         world.disk.fail("sync", errno.EMFILE, name_suffix=".log")
         with pytest.raises(StorageError, match="open files"):
-            await world.flusher.checkpoint()
+            await world.rounds.logs.checkpoint()
 
     assert await end_after_start(without_unsynced_records(await crashed_after(failing))) == 4
 
@@ -471,7 +471,7 @@ async def test_failed_release_fails_the_directory():
         world.disk.fail("overwrite", errno.EIO)
 
         with pytest.raises(StorageError):
-            await world.flusher.checkpoint()
+            await world.rounds.logs.checkpoint()
 
         assert world.directory.failure is not None
 

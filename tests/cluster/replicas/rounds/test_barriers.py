@@ -1,4 +1,4 @@
-"""What the flusher's barriers, checkpoints and stop wait for, and which logs wait for a sync."""
+"""What the rounds' barriers, checkpoints and stop wait for, and which logs wait for a sync."""
 
 import asyncio
 import errno
@@ -11,7 +11,7 @@ from ottla.model.errors import StorageError
 from ottla.model.limits import WRITE_BEHIND_INTERVAL_MS
 from ottla.model.metadata_levels import JOURNAL
 from ottla.simulation.loop import let_pass
-from tests.cluster.replicas.rounds.test_flusher_steps import LARGE, Hosted, Site
+from tests.cluster.replicas.rounds.test_round_steps import LARGE, Hosted, Site
 from tests.virtual_time import in_virtual_time
 
 
@@ -21,7 +21,7 @@ class Replica:
     handle = 1
 
     def __init__(self, hosted):
-        self.flushes, self.incoming = hosted.flushes, hosted.flusher.incoming
+        self.flushes, self.incoming = hosted.flushes, hosted.rounds.incoming
         self.parts, self.settled = [], []
         self.journaled = self.parts.append
 
@@ -75,7 +75,7 @@ async def test_overlapping_appends_of_leaders_share_a_round():
         await asyncio.sleep(0)
     await let_pass(1)
 
-    assert site.rounds == [(4, 0)]
+    assert site.finished == [(4, 0)]
 
 
 @in_virtual_time
@@ -90,7 +90,7 @@ async def test_lone_append_that_waited_for_a_round_gathers_the_appends_that_foll
         await asyncio.sleep(0)
     await site.journaled()
 
-    assert site.rounds == [(1, 0), (2, 0)]
+    assert site.finished == [(1, 0), (2, 0)]
 
 
 @pytest.mark.parametrize(("level", "is_journaled"), [(JOURNAL, True), (JOURNAL - 1, False)])
@@ -99,11 +99,11 @@ async def test_received_round_is_acknowledged_with_its_part_journaled_or_withdra
     level, is_journaled
 ):
     site, acknowledged = await started(), []
-    site.flusher.set_metadata_level(level)
+    site.rounds.set_metadata_level(level)
     replica = Replica(site.host())
     received = ReceivedRound(1, memoryview(b"body"), acknowledged.append, {replica: "part"})
 
-    site.flusher.receive(received)
+    site.rounds.receive(received)
     await let_pass(1)
 
     assert acknowledged == [received]
@@ -116,7 +116,7 @@ async def test_received_round_is_acknowledged_with_its_part_journaled_or_withdra
 @in_virtual_time
 async def test_without_the_journal_an_append_during_a_sync_is_written_at_once():
     site = await started()
-    site.flusher.set_metadata_level(JOURNAL - 1)
+    site.rounds.set_metadata_level(JOURNAL - 1)
     site.syncer.is_held, hosted = True, site.host()
 
     for _ in range(2):
@@ -129,7 +129,7 @@ async def test_without_the_journal_an_append_during_a_sync_is_written_at_once():
 @in_virtual_time
 async def test_tail_of_a_synced_log_is_dropped_from_memory():
     site = await started()
-    site.flusher.set_metadata_level(JOURNAL - 1)
+    site.rounds.set_metadata_level(JOURNAL - 1)
     hosted = await site.journaled()
 
     await let_pass(WRITE_BEHIND_INTERVAL_MS)
@@ -178,7 +178,7 @@ async def test_barrier_waits_for_the_one_sync_that_covers_a_waiting_log():
     site = await started()
     hosted = await waiting_for_a_sync(site)
 
-    barrier = await begun(site.flusher.barrier())
+    barrier = await begun(site.rounds.barrier())
     assert not barrier.done()
     site.syncer.resume()
     await barrier
@@ -192,7 +192,7 @@ async def test_barrier_waits_for_the_running_round_and_for_the_next():
     site = await started()
     site.writer.is_held = True
     running, waiting = await site.journaled(), await site.journaled()
-    barrier, states = await begun(site.flusher.barrier()), []
+    barrier, states = await begun(site.rounds.barrier()), []
 
     for _ in range(2):
         await step(site.writer)
@@ -205,7 +205,7 @@ async def test_barrier_waits_for_the_running_round_and_for_the_next():
 async def test_journal_gets_one_round_at_a_time_when_a_barrier_overtakes_the_scheduled_one():
     site = await started()
     site.writer.is_held, first, second = True, site.host(), site.host()
-    barrier = asyncio.create_task(site.flusher.barrier())
+    barrier = asyncio.create_task(site.rounds.barrier())
     asyncio.get_running_loop().call_soon(second.write)
     first.write()
     await let_pass(1)
@@ -227,7 +227,7 @@ async def test_checkpoint_begins_at_the_most_parts_and_restarts_the_count():
     for _ in range(2):
         for first in range(2, JOURNAL_PARTS_MAX, len(replicas)):
             accepted = dict.fromkeys(replicas[: JOURNAL_PARTS_MAX - first])
-            site.flusher.receive(ReceivedRound(1, memoryview(b"x"), id, accepted))
+            site.rounds.receive(ReceivedRound(1, memoryview(b"x"), id, accepted))
         for _ in range(2):
             hosted.write()
             await let_pass(1)
@@ -241,10 +241,10 @@ async def test_release_makes_a_checkpoint_only_while_one_of_its_logs_has_entries
     site = await started()
     logs = [site.host().log, (await site.journaled()).log]
 
-    await site.flusher.release(logs)
+    await site.rounds.logs.release(logs)
     assert site.needed() == 0
     await site.journaled()
-    await site.flusher.release(logs)
+    await site.rounds.logs.release(logs)
 
     assert site.needed() == 1
 
@@ -254,7 +254,7 @@ async def test_forgotten_log_is_not_written_behind():
     site = await started()
     gone, kept = await site.journaled(), await site.journaled()
 
-    await site.flusher.forget([gone.log])
+    await site.rounds.logs.forget([gone.log])
     await let_pass(WRITE_BEHIND_INTERVAL_MS)
 
     assert (gone.disk.counts["append"], kept.log.unwritten_bytes) == (0, 0)
@@ -264,8 +264,8 @@ async def test_forgotten_log_is_not_written_behind():
 async def test_forget_waits_for_a_sync_that_a_checkpoint_has_requested_meanwhile():
     site = await started()
     gone, site.syncer.is_held = await site.journaled(), True
-    forgetting = await begun(site.flusher.forget([gone.log]))
-    checkpoint = asyncio.create_task(site.flusher.checkpoint())
+    forgetting = await begun(site.rounds.logs.forget([gone.log]))
+    checkpoint = asyncio.create_task(site.rounds.logs.checkpoint())
 
     await step(site.syncer)
     assert not forgetting.done()
@@ -281,13 +281,13 @@ async def test_entry_written_during_a_checkpoint_delays_creation_only_if_its_log
 ):
     site = await started()
     _, site.syncer.is_held = await site.journaled(), True
-    checkpoint = await begun(site.flusher.checkpoint())
+    checkpoint = await begun(site.rounds.logs.checkpoint())
     late = await site.journaled()
-    forgetting = await begun(site.flusher.forget([late.log] if is_forgotten else []))
+    forgetting = await begun(site.rounds.logs.forget([late.log] if is_forgotten else []))
     site.syncer.resume()
     await asyncio.gather(checkpoint, forgetting)
 
-    await site.flusher.before_creation()
+    await site.rounds.logs.before_creation()
 
     assert site.needed() == entries
 
@@ -301,7 +301,7 @@ async def test_stop_waits_for_the_requested_rounds_and_begins_no_background_work
     site.writer.is_held = True
     logs = [await site.journaled(), await site.journaled()]
 
-    site.flusher.stop()
+    site.rounds.stop()
     await let_pass(2 * WRITE_BEHIND_INTERVAL_MS)
     assert [each.applied for each in logs] == [0, 0]
     site.writer.resume()
@@ -315,7 +315,7 @@ async def test_stop_waits_for_the_thread_of_the_journal():
     site = await started()
     site.writer.is_held = True
 
-    site.flusher.stop()
+    site.rounds.stop()
     await let_pass(1)
     assert not site.running.done()
     site.writer.resume()
@@ -337,14 +337,14 @@ async def test_stop_delivers_the_syncs_of_the_parts_that_it_applies():
     site = await started()
     following = Following(site, 1)
 
-    site.flusher.stop()
+    site.rounds.stop()
     await site.running
 
     assert following.told == [2]
 
 
 @in_virtual_time
-async def test_cancelled_flusher_begins_no_round_and_replicates_nothing():
+async def test_no_round_begins_and_nothing_is_replicated_after_cancellation():
     site = await started()
     led = site.host()
     for _ in range(2):
@@ -356,7 +356,7 @@ async def test_cancelled_flusher_begins_no_round_and_replicates_nothing():
     await site.journaled()
     await let_pass(1_000)
 
-    assert (led.parts, site.flusher.waits()) == ([True], [])
+    assert (led.parts, site.rounds.waits()) == ([True], [])
 
 
 class Buggy(Hosted):
@@ -368,7 +368,7 @@ def test_bug_in_a_callback_during_the_stop_reaches_the_event_loop():
     @in_virtual_time
     async def stop_during_a_round():
         site = await started()
-        site.flusher.stop()
+        site.rounds.stop()
         Buggy(site, 1).write()
         await let_pass(1)
 
