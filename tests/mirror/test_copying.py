@@ -11,7 +11,7 @@ from ottla.mirror.groups import OffsetCopier
 from ottla.mirror.origin import Stop
 from ottla.mirror.settings import Selection
 from ottla.model.administration import ConfigResource
-from ottla.model.errors import OttlaError
+from ottla.model.errors import OttlaError, RequestTimedOutError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import MIB
 from tests.mirror.fake_source import FakeSource
@@ -165,6 +165,31 @@ async def test_missed_tombstones_are_stated_before_the_copy_goes_on(move, lasts_
     await move.copy("web")
 
     assert bool((await move.status("web")).warnings) == is_stated
+
+
+async def test_copy_waits_while_its_warning_about_tombstones_cannot_be_stored(move):
+    log = move.old.create("web", cleanup_policy="compact", delete_retention_ms="0")
+    log.write(b"a", key=b"k")
+    await move.copy("web")
+    log.write(None, key=b"k")
+    log.write(b"b", key=b"other")
+    del log.batches[:2]
+
+    class WithoutController(type(move.target)):
+        failures = 0
+
+        async def save(self, copy, settings):
+            if self.failures < 2 and copy.origin.may_lack_tombstones:
+                self.failures += 1
+                copied.append(await move.records("web"))
+                raise RequestTimedOutError("there is no controller")
+            return await super().save(copy, settings)
+
+    copied, move.target = [], WithoutController(move.new.admin)
+    await move.copy("web")
+
+    assert copied == [[(0, b"a")]] * 2
+    assert (await move.status("web")).warnings
 
 
 # --- Groups ---

@@ -110,6 +110,22 @@ async def test_copy_that_is_created_during_a_promotion_of_all_blocks_it(move, we
     assert "the copy of other was created a moment ago" in text
 
 
+async def test_copy_of_another_source_is_reported_before_a_mirror_starts(move, web):
+    move.old.cluster_id = "another"
+
+    found = await preflight(move.target, move.old, Selection())
+
+    assert any("web is not copied, because it is a copy of another" in w for w in found.warnings)
+
+
+async def test_copy_of_another_source_does_not_count_as_migrated(move, web):
+    move.old.cluster_id = "another"
+
+    (text,) = (await survey(move.target, move.old, [], others=["web"])).blockers()
+
+    assert "web is not copied, because it is a copy of another cluster" in text
+
+
 async def test_promotion_of_selected_topics_can_be_repeated(move, web):
     move.old.create("unwanted")
     await mirror_again(move, topics=("web",))
