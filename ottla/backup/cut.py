@@ -53,7 +53,6 @@ from ottla.model.errors import (
     RequestTimedOutError,
     RetriableError,
     UnknownTopicOrPartitionError,
-    UnsupportedVersionError,
 )
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage, TopicImage
@@ -181,7 +180,6 @@ class Cutter:
         self._session = leaders.session
         self._metadata_offset = 0
         """The latest that any broker has reported."""
-        self._has_old_brokers = False
         self._unavailable: dict[TopicPartition, str] = {}
         self._uncountable: set[TopicPartition] = set()
         """Logs with damage. Their copy finds it too."""
@@ -195,10 +193,7 @@ class Cutter:
         request = ExportMetadataRequest(
             min_metadata_offset=self._metadata_offset, max_metadata_level=LATEST_LEVEL
         )
-        try:
-            response = await self._session.call_any(lambda b: b.backups.ExportMetadata, request)
-        except UnsupportedVersionError as error:
-            raise _too_old(error) from error
+        response = await self._session.call_any(lambda b: b.backups.ExportMetadata, request)
         image = decode_metadata(response.snapshot).image
         self._metadata_offset = image.metadata_offset
         unavailable = {p: why for p, why in self._unavailable.items() if image.partition(p)}
@@ -360,12 +355,7 @@ class Cutter:
             self._hold_ms = LONG_HOLD_MS
             raise _NotConsistentError(
                 "transactions continued while the ends of the logs were read; "
-                + (
-                    "brokers of 0.3.0 cannot hold them, so finish the upgrade, or use the command "
-                    "of that version"
-                    if self._has_old_brokers
-                    else "run the command closer to the brokers, or when they have less load"
-                )
+                "run the command closer to the brokers, or when they have less load"
             )
         return ends
 
@@ -393,10 +383,6 @@ class Cutter:
         time_ms = max((each.now_ms for each in responses), default=0)
         if not self._awaits_markers:
             return time_ms
-        self._has_old_brokers = not all(each.has_settled_all for each in responses)
-        if self._has_old_brokers:
-            request = SettleTransactionsRequest(time_ms=time_ms, hold_ms=hold_ms)
-            responses = await self._ask_leaders(metadata, request)
         left = {each.partition for each in metadata.partitions() if each.topic == TRANSACTION_STATE}
         if left := left.difference(*(each.partitions for each in responses)):
             raise _NotConsistentError(
@@ -433,14 +419,11 @@ class Cutter:
         image = metadata.image
         leaders = set(map(metadata.leader_of, metadata.partitions()))
         serving = [each for each, broker in image.brokers.items() if not broker.fenced]
-        try:
-            responses = await self._leaders.call_brokers(
-                sorted(leaders - {NO_BROKER}) or serving[:1],
-                lambda broker: broker.backups.SettleTransactions,
-                request,
-            )
-        except UnsupportedVersionError as error:
-            raise _too_old(error) from error
+        responses = await self._leaders.call_brokers(
+            sorted(leaders - {NO_BROKER}) or serving[:1],
+            lambda broker: broker.backups.SettleTransactions,
+            request,
+        )
         self._metadata_offset = max(
             [self._metadata_offset, *(r.metadata_offset for r in responses)]
         )
@@ -456,10 +439,4 @@ def _was_hidden(partition: TopicPartition, metadata: Metadata) -> bool:
 def _were_created(partitions: Collection[TopicPartition]) -> _NotConsistentError:
     return _NotConsistentError(
         f"{named(sorted(partitions))} did not exist yet; retry when the cluster changes less often"
-    )
-
-
-def _too_old(error: OttlaError) -> BackupError:
-    return BackupError(
-        f"a broker does not support backups ({error}); upgrade all to 0.3.0 or later"
     )

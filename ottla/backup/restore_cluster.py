@@ -266,7 +266,6 @@ class _LogWriter:
             topic.configs,
             broker_configs=self._image.settings_of_broker(None, {}),
             producer_id_expiration_ms=LogConfig().producer_id_expiration_ms,
-            metadata_level=self._image.metadata_level,
         ).log
         replicas: list[list[PartitionLog]] = [[] for _ in topic.partitions]
         for broker_id, manager in self._managers.items():

@@ -24,7 +24,6 @@ from ottla.config.broker_config import BrokerConfig
 from ottla.model.acls import Operation
 from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB
-from ottla.model.metadata_levels import STORED_DELAYS
 from ottla.model.topic_names import SCHEDULED_RECORDS
 from ottla.record.builder import Headers
 from ottla.runtime.logging import Event, Severity
@@ -67,7 +66,6 @@ def wire_scheduler(
         forwarder=forwarder,
         target_of=Targets(control.metadata, settings_of).of,
         random_bytes=partial(control.surroundings.random.randbytes, 16),
-        stores_delays=lambda: control.metadata.image.metadata_level >= STORED_DELAYS,
     )
     created = CoordinatorTopic(topics, control.metadata, topic)
     return Scheduler(control.metadata, replicas, created, context)

@@ -22,7 +22,6 @@ from ottla.config.topic_settings import (
 )
 from ottla.model.errors import InvalidConfigError
 from ottla.model.image import ClusterImage
-from ottla.model.metadata_levels import LATER_KEY_INDEXES
 from ottla.model.topic_names import INTERNAL_TOPICS
 
 OWN_DEFAULTS: Final = {
@@ -42,7 +41,6 @@ _UNSUPPORTED: Final = {
 }
 """The settings that cannot be true, with the reasons."""
 
-_BELOW_LEVEL: Final = f"below metadata level {LATER_KEY_INDEXES}"
 _TIMESTAMP_TYPE: Final = "message.timestamp.type"
 _STAMPED: Final = "LogAppendTime"
 
@@ -52,7 +50,6 @@ class ExistingTopic(Struct, frozen=True):
 
     configs: Mapping[str, str]
     partition_count: int
-    metadata_level: int
     has_archived_records: bool
 
     @classmethod
@@ -61,7 +58,7 @@ class ExistingTopic(Struct, frozen=True):
         if (topic := image.topics.get(name)) is None:
             return None
         is_archived = any(each.archive and not each.archive.is_empty for each in topic.partitions)
-        return cls(topic.configs, len(topic.partitions), image.metadata_level, is_archived)
+        return cls(topic.configs, len(topic.partitions), is_archived)
 
 
 def missing_defaults(configs: Mapping[str, str]) -> dict[str, str]:
@@ -126,11 +123,6 @@ def _check_change(name: str, configs: Mapping[str, str], before: ExistingTopic) 
             f"no history of its keys; run `ottla topic copy {name} NEW_TOPIC --key-index --config "
             "cleanup.policy=delete`"
         )
-    if was_indexed and is_table and not was_table and before.metadata_level < LATER_KEY_INDEXES:
-        raise InvalidConfigError(
-            f"compact cannot be added to the cleanup.policy of the indexed topic {name!r} "
-            f"{_BELOW_LEVEL}; finish the upgrade first"
-        )
     if is_indexed and not was_indexed and (reason := _obstacle_to_index(before)):
         raise InvalidConfigError(
             f"{KEY_INDEX.key} cannot be enabled for the existing topic {name!r} {reason}; run "
@@ -143,4 +135,4 @@ def _obstacle_to_index(topic: ExistingTopic) -> str | None:
         return f"with {topic.partition_count} partitions, which may not be chosen by key"
     if topic.has_archived_records:
         return "with archived records, which an index cannot cover"
-    return _BELOW_LEVEL if topic.metadata_level < LATER_KEY_INDEXES else None
+    return None

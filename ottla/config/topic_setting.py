@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from enum import Enum
 from typing import Final
 
@@ -10,7 +11,7 @@ from msgspec import Struct
 
 from ottla.config.deletion import Deletes
 from ottla.model.errors import InvalidConfigError
-from ottla.model.metadata_levels import FIRST_LEVEL
+from ottla.model.metadata_levels import FIRST_LEVEL, VERSIONS
 
 Value = bool | int | float | str | tuple[str, ...]
 """What the text of a setting stands for."""
@@ -49,7 +50,7 @@ class TopicSetting(Struct, frozen=True, kw_only=True):
     """Effect and unit, in one or two sentences."""
     metadata_level: int = FIRST_LEVEL
     """The level from which every broker obeys it. Below that, the controller rejects it and its
-    synonym, and a backup command cannot export a cluster that uses either."""
+    synonym."""
     deletes: Deletes | None = None
     """Declares that a wrong value of the synonym on one broker could lose data."""
     unit: str = ""
@@ -88,6 +89,17 @@ class TopicSetting(Struct, frozen=True, kw_only=True):
                 return f"a whole number from {self.minimum} to {self.maximum}{unit}{cap}"
             case SettingType.DOUBLE:
                 return f"a number from {self.minimum} to {self.maximum}"
+
+    def check_level(self, configs: Mapping[str, str | None], level: int) -> None:
+        """Raise :exc:`InvalidConfigError` if ``configs`` set it below its metadata level."""
+        if level >= self.metadata_level:
+            return
+        for key in (self.key, self.synonym):
+            if configs.get(key) is not None:
+                raise InvalidConfigError(
+                    f"{key} needs Ottla {VERSIONS[self.metadata_level]} on all brokers; run "
+                    "`ottla cluster finish-upgrade` first"
+                )
 
     def parse(self, text: str) -> Value:
         """Return what ``text`` stands for; :exc:`InvalidConfigError` if it is not a value."""

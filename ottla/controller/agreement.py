@@ -29,7 +29,6 @@ from ottla.model.delays import Delays
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage
 from ottla.model.limits import CLOCK_TOLERANCE_MS
-from ottla.model.metadata_levels import BROKER_VIEWS
 
 JUMP_MS: Final = 24 * 3_600_000
 """A larger step of the confirmed time postpones deletions. A night's sleep of a laptop does not."""
@@ -70,11 +69,8 @@ class Electorate(Struct, frozen=True, kw_only=True):
         """
         # A restored broker that has never started has no host.
         registered = {each.broker_id: each for each in image.brokers.values() if each.host}
-        # A voter that has not registered yet is waited for. A broker of an older version is not,
-        # because it never sends a view.
-        members = {me, *(each for each in voters if each not in registered)} | {
-            each for each, broker in registered.items() if broker.metadata_level >= BROKER_VIEWS
-        }
+        # A voter that has not registered yet is waited for.
+        members = {me, *voters, *registered}
         hosts = {each: registered[each].host for each in members if each in registered}
         if len(set(hosts.values())) == 1:
             hosts = {}  # One name may stand for several machines, as behind a proxy.

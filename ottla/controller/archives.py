@@ -32,7 +32,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import Offset
 from ottla.model.image import ClusterImage, PartitionImage, TopicImage
-from ottla.model.metadata_levels import ARCHIVE, VERSIONS
 from ottla.model.replacing import replace
 
 CLAIMS_MAX: Final = 16
@@ -44,8 +43,6 @@ def decide_on_archive(
 ) -> Decision[None]:
     """Decide on a request of a leader, or of the broker that is the controller."""
     image = state.image
-    if image.metadata_level < ARCHIVE:
-        raise InvalidRequestError(f"the archive needs Ottla {VERSIONS[ARCHIVE]} on all brokers")
     if isinstance(request, RenewArchiveClaim):
         claimed = _claimed(image, request, is_embedded=has_embedded_archive(broker_configs))
         return decided(state, None, (archive_records.cluster_archive_changed(claimed),))

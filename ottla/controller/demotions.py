@@ -20,20 +20,9 @@ from ottla.controller.requests import SetDemotion
 from ottla.controller.state import MetadataState
 from ottla.controller.topic_rules import ElectionRules, TopicRules
 from ottla.model.demotion import DemotionCause
-from ottla.model.errors import UnsupportedVersionError
 from ottla.model.ids import NO_BROKER
-from ottla.model.image import ClusterImage, PartitionImage
-from ottla.model.metadata_levels import DEMOTIONS
+from ottla.model.image import PartitionImage
 from ottla.model.replacing import replace
-
-
-def check_level(image: ClusterImage) -> None:
-    """Raise :exc:`UnsupportedVersionError` if the cluster cannot store demotions yet."""
-    if image.metadata_level < DEMOTIONS:
-        raise UnsupportedVersionError(
-            f"brokers cannot be demoted at metadata level {image.metadata_level}; finish the "
-            "upgrade first"
-        )
 
 
 def set_demotion(
@@ -49,7 +38,6 @@ def set_demotion(
     if demotion is None:  # Where it is in sync, it relieves those that are still demoted.
         available = available._replace(demoted=available.demoted - {broker.broker_id})
     else:
-        check_level(state.image)
         available = available._replace(demoted=available.demoted | {broker.broker_id})
         since_ms = before.since_ms if before and before.cause is demotion.cause else wall_ms
         demotion = replace(demotion, since_ms=since_ms)

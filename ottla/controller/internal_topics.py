@@ -22,7 +22,6 @@ from ottla.controller.requests import ConfigChanges
 from ottla.controller.topic_rules import ElectionRules
 from ottla.model.administration import ConfigChange
 from ottla.model.image import BrokerImage, ClusterImage
-from ottla.model.metadata_levels import MOVE_GOALS
 from ottla.model.moves import MoveGoal, MoveGoalKind
 from ottla.model.topic_names import CONSUMER_OFFSETS, SCHEDULED_RECORDS, TRANSACTION_STATE
 from ottla.v1.metadata_record_pb2 import MetadataRecord
@@ -61,8 +60,6 @@ def goal_of_new_topic(
     image: ClusterImage, name: str, configs: Mapping[str, str], replicas: int, rules: ElectionRules
 ) -> Step:
     """Return the records for an internal topic, whose creator may not have seen all brokers yet."""
-    if image.metadata_level < MOVE_GOALS:
-        return ()
     factor = _factor(name, configs, usable_broker_count(image), rules)
     return (_goal_record(name, factor),) if replicas < factor else ()
 
@@ -86,8 +83,6 @@ def raised_min_insync(
 
 
 def _goals(image: ClusterImage, rules: ElectionRules, *, brokers_before: int, brokers: int) -> Step:
-    if image.metadata_level < MOVE_GOALS:
-        return ()
     draining = {broker.broker_id for broker in image.brokers.values() if broker.draining}
     pending = {goal.topic: goal.replication_factor for goal in image.move_goals}
     goals = []

@@ -33,24 +33,13 @@ from ottla.model.errors import (
     InvalidRequestError,
     InvalidUpdateVersionError,
     UnknownTopicOrPartitionError,
-    UnsupportedVersionError,
 )
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
-from ottla.model.metadata_levels import MOVE_GOALS
 from ottla.model.moves import MoveGoal, MoveGoalKind
 from ottla.model.replacing import replace
 from ottla.model.wording import counted
-
-
-def check_level(image: ClusterImage) -> None:
-    """Raise :exc:`UnsupportedVersionError` if the cluster cannot store goals yet."""
-    if image.metadata_level < MOVE_GOALS:
-        raise UnsupportedVersionError(
-            f"move goals need metadata level {MOVE_GOALS}, but the cluster is at level "
-            f"{image.metadata_level}; finish the upgrade first"
-        )
 
 
 def accepted_goal(image: ClusterImage, goal: MoveGoal) -> MoveGoal:
@@ -80,7 +69,6 @@ def accepted_goal(image: ClusterImage, goal: MoveGoal) -> MoveGoal:
 def start_moves(state: MetadataState, request: StartMoves) -> Decision[None]:
     """Decide to work towards a goal."""
     image = state.image
-    check_level(image)
     goal = accepted_goal(image, request.goal)
     if goal in image.move_goals:
         return decided(state, None)
@@ -139,7 +127,7 @@ def advance_moves(
 
 def goals_of_new_broker(image: ClusterImage, broker_id: BrokerId) -> Step:
     """Return the records for a broker that registers for the first time."""
-    if image.metadata_level < MOVE_GOALS or not image.topics:
+    if not image.topics:
         return ()
     return (records.move_goal_changed(MoveGoal(MoveGoalKind.FILL, brokers=(broker_id,))),)
 

@@ -26,9 +26,7 @@ from ottla.controller.requests import (
     ReserveSchemaIds,
 )
 from ottla.controller.state import MetadataState
-from ottla.model.image import ClusterImage
 from ottla.model.limits import KIB, MIB
-from ottla.model.metadata_levels import SCHEMAS, VERSIONS
 from ottla.model.registry import (
     IMPORT,
     NO_SUBJECT,
@@ -70,7 +68,6 @@ def change_registry(state: MetadataState, request: RegistryRequest) -> Decision[
     """Decide on any request of the registry."""
     registry = state.image.registry
     try:
-        check_level(state.image)
         match request:
             case RegisterSchema():
                 result, steps = _register(registry, request)
@@ -83,16 +80,6 @@ def change_registry(state: MetadataState, request: RegistryRequest) -> Decision[
     except RegistryError as error:
         return decided(state, RegistryResult(error_code=error.error_code, message=str(error)))
     return decided(state, result, *steps)
-
-
-def check_level(image: ClusterImage) -> None:
-    """Raise :exc:`RegistryError` while the metadata log may not contain schemas."""
-    if image.metadata_level < SCHEMAS:
-        raise RegistryError(
-            Code.NOT_PERMITTED,
-            f"the schema registry needs Ottla {VERSIONS[SCHEMAS]} on all brokers, and the cluster "
-            "still allows older ones; run `ottla cluster finish-upgrade` first",
-        )
 
 
 def check_subject_name(name: str) -> None:

@@ -16,10 +16,9 @@ from ottla.controller import records
 from ottla.controller.decisions import Decision, decided
 from ottla.controller.requests import RecordServerPlan
 from ottla.controller.state import MetadataState
-from ottla.model.errors import InvalidRequestError, PolicyViolationError, UnsupportedVersionError
+from ottla.model.errors import InvalidRequestError, PolicyViolationError
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage
-from ottla.model.metadata_levels import SERVER_PLANS
 from ottla.model.replacing import replace
 from ottla.model.server_plan import SERVERS_MAX, server_number
 
@@ -27,18 +26,8 @@ SERVER_NAME_CHARACTERS_MAX: Final = 253
 """The limit of a DNS name."""
 
 
-def check_level(image: ClusterImage) -> None:
-    """Raise :exc:`UnsupportedVersionError` if the cluster cannot store a plan yet."""
-    if image.metadata_level < SERVER_PLANS:
-        raise UnsupportedVersionError(
-            f"a plan cannot be recorded at metadata level {image.metadata_level}; finish the "
-            "upgrade first"
-        )
-
-
 def record_server_plan(state: MetadataState, request: RecordServerPlan) -> Decision[None]:
     """Decide that a plan replaces the recorded one. Servers that were removed stay removed."""
-    check_level(state.image)
     plan, before = request.plan, state.image.server_plan
     if (
         plan.revision <= 0

@@ -14,7 +14,6 @@ from ottla.config.setting_rules import RULED_KEYS, Conflict, topic_conflicts
 from ottla.model.errors import InvalidConfigError
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage
-from ottla.model.metadata_levels import ARCHIVE
 
 
 def check_topic_settings(
@@ -69,7 +68,7 @@ def _conflicts(
         name,
         configs,
         inherited,
-        has_store=has_store and image.metadata_level >= ARCHIVE,
+        has_store=has_store,
         has_archived_records=any(each.archive and not each.archive.is_empty for each in partitions),
     )
 

@@ -24,7 +24,6 @@ from ottla.model.errors import (
     ThrottlingQuotaExceededError,
 )
 from ottla.model.ids import BrokerId
-from ottla.model.metadata_levels import VOTER_CHANGES
 from ottla.model.replacing import replace
 
 
@@ -47,7 +46,6 @@ def add_voter(state: MetadataState, request: AddVoter, quorum: QuorumFacts) -> D
     broker_id, voters = request.broker_id, quorum.committed_voters
     if broker_id in voters:
         return decided(state, None)
-    _check_level(state)
     broker = state.image.brokers.get(broker_id)
     if broker is None:
         raise BrokerIdNotRegisteredError(
@@ -75,18 +73,9 @@ def remove_voter(state: MetadataState, request: RemoveVoter, quorum: QuorumFacts
     broker_id, voters = request.broker_id, quorum.committed_voters
     if broker_id not in voters:
         return decided(state, None)
-    _check_level(state)
     if voters == {broker_id}:
         raise InvalidRequestError(f"broker {broker_id} is the only voter; add another one first")
     return _change(state, voters - {broker_id}, state.image.voters, quorum)
-
-
-def _check_level(state: MetadataState) -> None:
-    if state.image.metadata_level < VOTER_CHANGES:
-        raise InvalidRequestError(
-            f"changing the voters needs metadata level {VOTER_CHANGES}, but the cluster is at "
-            f"level {state.image.metadata_level}; run 'ottla cluster finish-upgrade' first"
-        )
 
 
 def _change(

@@ -5,8 +5,7 @@ so it is stored, in a record of its own per group and partition. That also has t
 counted last, so that a gap counts once however often it is reported.
 
 A loss ends with its committed offset, with a reset, or a day after it last grew if the group has
-moved on. Until the upgrade to :data:`MISSED_RECORDS` is finished, it is kept only in memory.
-:mod:`ottla.cluster.coordination.coordinator.loss_watch` finds the gaps.
+moved on. :mod:`ottla.cluster.coordination.coordinator.loss_watch` finds the gaps.
 """
 
 from __future__ import annotations
@@ -19,7 +18,6 @@ from ottla.coordinator.offsets import CommittedOffsets
 from ottla.coordinator.requests import GroupRequest
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.image import ClusterImage
-from ottla.model.metadata_levels import MISSED_RECORDS
 from ottla.model.missed_records import MISSED_RECORDS_KEPT_MS, Loss
 from ottla.wire.group_records import read_record_value, write_record_key, write_record_value
 from ottla.wire.missed_records import MissedRecordsKey, MissedRecordsValue, read_missed_key
@@ -129,8 +127,6 @@ class Losses:
             effects.records += self._records_of(group_id, partition)
 
     def _records_of(self, group_id: str, partition: TopicPartition) -> list[GroupRecord]:
-        if self.image.metadata_level < MISSED_RECORDS:
-            return []
         key = MissedRecordsKey(group=group_id, topic=partition.topic, partition=partition.partition)
         stored = self._groups.get(group_id, {}).get(partition)
         value = None if stored is None else write_record_value(stored)

@@ -12,7 +12,6 @@ from ottla.grpc_api.calls import Calls
 from ottla.grpc_common.fields import take_field
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import BATCHES_PER_REQUEST_MAX
-from ottla.model.metadata_levels import ARCHIVE, RESTORED_TOPICS
 from ottla.model.mirroring import PROBLEM_CHARACTERS_MAX, MirrorReport
 from ottla.record.batch import split_batches
 from ottla.v1 import backups_pb2, backups_pb2_grpc
@@ -75,7 +74,7 @@ class BackupsServicer(backups_pb2_grpc.BackupsServicer):
     ) -> backups_pb2.SettleTransactionsResponse:
         async with self._calls.call("SettleTransactions", context):
             hold_ms = request.hold_ms if request.HasField("hold_ms") else None
-            settled = await self._backups.settle_transactions(request.time_ms, hold_ms)
+            settled = await self._backups.settle_transactions(hold_ms)
             return backups_pb2.SettleTransactionsResponse(
                 now_ms=settled.now_ms,
                 partitions=settled.partitions,
@@ -87,8 +86,9 @@ class BackupsServicer(backups_pb2_grpc.BackupsServicer):
         self, request: backups_pb2.ExportMetadataRequest, context: Context
     ) -> backups_pb2.ExportMetadataResponse:
         async with self._calls.call("ExportMetadata", context):
-            level_max = request.max_metadata_level or _level_of_released_command(context)
-            exported = await self._backups.export_metadata(request.min_metadata_offset, level_max)
+            exported = await self._backups.export_metadata(
+                request.min_metadata_offset, request.max_metadata_level
+            )
             return backups_pb2.ExportMetadataResponse(
                 snapshot=exported.snapshot, compacted_topics=exported.compacted_topics
             )
@@ -106,10 +106,3 @@ class BackupsServicer(backups_pb2_grpc.BackupsServicer):
                 request.mirror,
             )
             return backups_pb2.RestoreBatchesResponse(end_offset=end_offset)
-
-
-def _level_of_released_command(context: Context) -> int:
-    """The commands of 0.3.0 and 0.4.0 send the same request, without a level."""
-    metadata: dict[str, str | bytes] = dict(context.invocation_metadata() or ())
-    is_first = str(metadata.get("user-agent")).startswith("ottla-python/0.3.")
-    return RESTORED_TOPICS if is_first else ARCHIVE

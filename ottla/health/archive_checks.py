@@ -9,7 +9,6 @@ from ottla.health.facts import Facts
 from ottla.health.finding import Finding, Severity, first_topics
 from ottla.model.administration import ArchiveStatus
 from ottla.model.ids import TopicPartition
-from ottla.model.metadata_levels import ARCHIVE
 from ottla.model.wording import counted, named
 
 
@@ -106,8 +105,6 @@ def check_store(facts: Facts) -> Iterator[Finding]:
             check="archive",
             problem=f"remote.storage.enable has no effect on {named(topics)}, whose records all "
             "stay on the disks.",
-            remedy="Finish the upgrade of the cluster."
-            if facts.cluster.metadata_level < ARCHIVE
-            else "Set archive.location on all brokers, and restart them.",
+            remedy="Set archive.location on all brokers, and restart them.",
             topics=first_topics(topics),
         )

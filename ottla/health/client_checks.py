@@ -9,7 +9,6 @@ from ottla.client.admin.queue_state import QueueDescription
 from ottla.health.commands import about
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding, Severity
-from ottla.model.metadata_levels import KEPT_JOBS
 from ottla.model.missed_records import missed_text
 from ottla.model.queues import KEEP_UNFINISHED
 from ottla.model.wording import counted, duration, named, plural
@@ -141,8 +140,7 @@ def check_queues(facts: Facts) -> Iterator[Finding]:
 def _may_lose_jobs(queue: QueueDescription, facts: Facts) -> bool:
     topic = facts.topic_settings.get(queue.name, {})
     return (
-        facts.cluster.metadata_level >= KEPT_JOBS
-        and queue.name in queue.topics
+        queue.name in queue.topics
         and queue.configs.get(KEEP_UNFINISHED) == "false"
         and "delete" in topic.get("cleanup.policy", "")
         and any(topic.get(key, "-1") != "-1" for key in ("retention.ms", "retention.bytes"))

@@ -47,7 +47,6 @@ from ottla.model.errors import (
     SecurityDisabledError,
 )
 from ottla.model.load import BrokerLoad
-from ottla.model.metadata_levels import GROUP_SETTINGS
 from ottla.model.replacing import replace
 from ottla.model.unmatchable import quota_problem, rule_problem
 from ottla.runtime.bounded_map import for_each
@@ -144,9 +143,7 @@ class Collector:
             self._queues(topics or ()),
         )
         group_ids = {lag.group.group_id for lag, _ in groups} | {q.name for q in queues}
-        # Brokers of 0.1.0 reject the request, and until their upgrade no group has settings.
-        have_settings = cluster.metadata_level >= GROUP_SETTINGS
-        of_groups = await self._settings("group", sorted(group_ids) if have_settings else ())
+        of_groups = await self._settings("group", sorted(group_ids))
         # Seeing connectors takes the same right as describing the quorum.
         connect = None if quorum is None else await self._connect(topics or (), broker_settings)
         return Facts(

@@ -18,13 +18,12 @@ from ottla.config.archive_settings import ARCHIVE_LOCATION
 from ottla.health.archive_checks import archives_of
 from ottla.health.commands import about
 from ottla.health.disks import Disk, disks_of, size_of
-from ottla.health.facts import Facts, number
+from ottla.health.facts import Facts
 from ottla.health.finding import first_topics
 from ottla.health.kept_topics import why_kept
 from ottla.model.administration import HostedPartition
 from ottla.model.ids import TopicPartition
-from ottla.model.limits import GIB, KIB, MIB
-from ottla.model.metadata_levels import SIZE_LIMITS
+from ottla.model.limits import KIB, MIB
 from ottla.model.queues import KEEP_UNFINISHED
 from ottla.model.replacing import replace
 from ottla.model.wording import as_size, counted, named, plural
@@ -189,13 +188,9 @@ def _limit(
     deletable_bytes: Callable[[HostedPartition], int],
 ) -> _Limit | None:
     """Return the highest limit that frees what is wanted, or else what is needed."""
-    facts, name = shortage.facts, replicas[0].topic_partition.topic
-    segment_bytes = number(facts.topic_settings.get(name, {}), "segment.bytes") or GIB
 
     def slack_bytes(replica: HostedPartition) -> int:
-        """What may stay beyond the limit; brokers before 0.6.0 delete only whole segments."""
-        if facts.cluster.metadata_level < SIZE_LIMITS:
-            return segment_bytes
+        """What may stay beyond the limit."""
         return min(max(replica.size_bytes // 16, 64 * KIB), 32 * MIB)
 
     sizes = [(it.size_bytes - slack_bytes(it), deletable_bytes(it)) for it in replicas]

@@ -15,7 +15,6 @@ from ottla.health.finding import Finding, Severity, first_topics
 from ottla.health.public_settings import shown
 from ottla.model.administration import ConfigResource, ConfigResourceType
 from ottla.model.limits import MIB
-from ottla.model.metadata_levels import ARCHIVE
 from ottla.model.wording import as_size, counted, named
 
 ALIKE: Final = (
@@ -73,8 +72,7 @@ def check_conflicts(facts: Facts) -> Iterator[Finding]:
             owner.name,
             own,
             inherited,
-            has_store=facts.cluster.metadata_level >= ARCHIVE
-            and bool(inherited.get(ARCHIVE_LOCATION)),
+            has_store=bool(inherited.get(ARCHIVE_LOCATION)),
             has_archived_records=owner.name in archived,
         )
         return [each.message for each in found]

@@ -41,7 +41,7 @@ from ottla.model.errors import (
     RecordListTooLargeError,
 )
 from ottla.model.ids import NO_TIMESTAMP_MS
-from ottla.model.limits import BATCH_BYTES_MAX, RECORDS_PER_BATCH_MAX
+from ottla.model.limits import RECORDS_PER_BATCH_MAX
 from ottla.record.batch import (
     CHECKED_FROM,
     CODEC_MASK,
@@ -82,8 +82,6 @@ class AppendRules(Struct, frozen=True, kw_only=True):
 
     max_message_bytes: int
     """``max.message.bytes``: the largest batch, compressed as it is, header included."""
-    copied_bytes_max: int = BATCH_BYTES_MAX
-    """The largest batch that every broker of the cluster can copy."""
     segment_bytes: int
     """``segment.bytes``: a batch never spans two segments."""
     timestamp_type: TimestampType
@@ -114,11 +112,7 @@ def check_client_batch(batch: RecordBatch, rules: AppendRules) -> None:
             f"the batch has base offset {header.base_offset}; send 0, the broker assigns offsets"
         )
     size_bytes = view.nbytes
-    if (
-        size_bytes > rules.max_message_bytes
-        or size_bytes > rules.copied_bytes_max
-        or size_bytes > rules.segment_bytes
-    ):
+    if size_bytes > rules.max_message_bytes or size_bytes > rules.segment_bytes:
         raise _too_large(size_bytes, rules)
     crc = crc32c(view[CHECKED_FROM:])
     if crc != header.crc:
@@ -285,7 +279,7 @@ def _summary(blamed: dict[int, str]) -> str:
 
 def check_batch_size(size_bytes: int, rules: AppendRules) -> None:
     """Raise as :func:`check_client_batch` does for the size of a batch, before it is built."""
-    if size_bytes > min(rules.max_message_bytes, rules.copied_bytes_max, rules.segment_bytes):
+    if size_bytes > min(rules.max_message_bytes, rules.segment_bytes):
         raise _too_large(size_bytes, rules)
 
 
@@ -294,12 +288,6 @@ def _too_large(size_bytes: int, rules: AppendRules) -> OttlaError:
         return MessageTooLargeError(
             f"a batch of {size_bytes} bytes is larger than the topic's max.message.bytes of "
             f"{rules.max_message_bytes}; send smaller batches, or raise that setting"
-        )
-    if size_bytes > rules.copied_bytes_max:
-        return MessageTooLargeError(
-            f"a batch of {size_bytes} bytes is larger than {rules.copied_bytes_max}, the most that "
-            "brokers of an older version can replicate; send smaller batches, or finish the "
-            "upgrade of the cluster (`ottla cluster finish-upgrade`)"
         )
     return RecordListTooLargeError(
         f"a batch of {size_bytes} bytes is larger than the topic's segment.bytes of "

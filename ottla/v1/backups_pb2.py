@@ -15,7 +15,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16ottla/v1/backups.proto\x12\x08ottla.v1\"N\n\x19SettleTransactionsRequest\x12\x0f\n\x07time_ms\x18\x01 \x01(\x03\x12\x14\n\x07hold_ms\x18\x02 \x01(\x05H\x00\x88\x01\x01\x42\n\n\x08_hold_ms\"r\n\x1aSettleTransactionsResponse\x12\x0e\n\x06now_ms\x18\x01 \x01(\x03\x12\x12\n\npartitions\x18\x02 \x03(\x05\x12\x17\n\x0fmetadata_offset\x18\x03 \x01(\x03\x12\x17\n\x0fhas_settled_all\x18\x04 \x01(\x08\"P\n\x15\x45xportMetadataRequest\x12\x1b\n\x13min_metadata_offset\x18\x01 \x01(\x03\x12\x1a\n\x12max_metadata_level\x18\x02 \x01(\r\"D\n\x16\x45xportMetadataResponse\x12\x10\n\x08snapshot\x18\x01 \x01(\x0c\x12\x18\n\x10\x63ompacted_topics\x18\x02 \x03(\t\"\x84\x01\n\x15RestoreBatchesRequest\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12\x11\n\tpartition\x18\x03 \x01(\x05\x12\x0f\n\x07\x62\x61tches\x18\x04 \x01(\x0c\x12&\n\x06mirror\x18\x05 \x01(\x0b\x32\x16.ottla.v1.MirrorReport\":\n\x0cMirrorReport\x12\x19\n\x11source_end_offset\x18\x01 \x01(\x03\x12\x0f\n\x07problem\x18\x02 \x01(\t\",\n\x16RestoreBatchesResponse\x12\x12\n\nend_offset\x18\x01 \x01(\x03\x32\x94\x02\n\x07\x42\x61\x63kups\x12_\n\x12SettleTransactions\x12#.ottla.v1.SettleTransactionsRequest\x1a$.ottla.v1.SettleTransactionsResponse\x12S\n\x0e\x45xportMetadata\x12\x1f.ottla.v1.ExportMetadataRequest\x1a .ottla.v1.ExportMetadataResponse\x12S\n\x0eRestoreBatches\x12\x1f.ottla.v1.RestoreBatchesRequest\x1a .ottla.v1.RestoreBatchesResponseB7\n\x08ottla.v1B\x0c\x42\x61\x63kupsProtoP\x01Z\x10ottla/v1;ottlav1\xaa\x02\x08Ottla.V1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16ottla/v1/backups.proto\x12\x08ottla.v1\"L\n\x19SettleTransactionsRequest\x12\x14\n\x07hold_ms\x18\x02 \x01(\x05H\x00\x88\x01\x01\x42\n\n\x08_hold_msJ\x04\x08\x01\x10\x02R\x07time_ms\"r\n\x1aSettleTransactionsResponse\x12\x0e\n\x06now_ms\x18\x01 \x01(\x03\x12\x12\n\npartitions\x18\x02 \x03(\x05\x12\x17\n\x0fmetadata_offset\x18\x03 \x01(\x03\x12\x17\n\x0fhas_settled_all\x18\x04 \x01(\x08\"P\n\x15\x45xportMetadataRequest\x12\x1b\n\x13min_metadata_offset\x18\x01 \x01(\x03\x12\x1a\n\x12max_metadata_level\x18\x02 \x01(\r\"D\n\x16\x45xportMetadataResponse\x12\x10\n\x08snapshot\x18\x01 \x01(\x0c\x12\x18\n\x10\x63ompacted_topics\x18\x02 \x03(\t\"\x84\x01\n\x15RestoreBatchesRequest\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12\x11\n\tpartition\x18\x03 \x01(\x05\x12\x0f\n\x07\x62\x61tches\x18\x04 \x01(\x0c\x12&\n\x06mirror\x18\x05 \x01(\x0b\x32\x16.ottla.v1.MirrorReport\":\n\x0cMirrorReport\x12\x19\n\x11source_end_offset\x18\x01 \x01(\x03\x12\x0f\n\x07problem\x18\x02 \x01(\t\",\n\x16RestoreBatchesResponse\x12\x12\n\nend_offset\x18\x01 \x01(\x03\x32\x94\x02\n\x07\x42\x61\x63kups\x12_\n\x12SettleTransactions\x12#.ottla.v1.SettleTransactionsRequest\x1a$.ottla.v1.SettleTransactionsResponse\x12S\n\x0e\x45xportMetadata\x12\x1f.ottla.v1.ExportMetadataRequest\x1a .ottla.v1.ExportMetadataResponse\x12S\n\x0eRestoreBatches\x12\x1f.ottla.v1.RestoreBatchesRequest\x1a .ottla.v1.RestoreBatchesResponseB7\n\x08ottla.v1B\x0c\x42\x61\x63kupsProtoP\x01Z\x10ottla/v1;ottlav1\xaa\x02\x08Ottla.V1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -24,19 +24,19 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'\n\010ottla.v1B\014BackupsProtoP\001Z\020ottla/v1;ottlav1\252\002\010Ottla.V1'
   _globals['_SETTLETRANSACTIONSREQUEST']._serialized_start=36
-  _globals['_SETTLETRANSACTIONSREQUEST']._serialized_end=114
-  _globals['_SETTLETRANSACTIONSRESPONSE']._serialized_start=116
-  _globals['_SETTLETRANSACTIONSRESPONSE']._serialized_end=230
-  _globals['_EXPORTMETADATAREQUEST']._serialized_start=232
-  _globals['_EXPORTMETADATAREQUEST']._serialized_end=312
-  _globals['_EXPORTMETADATARESPONSE']._serialized_start=314
-  _globals['_EXPORTMETADATARESPONSE']._serialized_end=382
-  _globals['_RESTOREBATCHESREQUEST']._serialized_start=385
-  _globals['_RESTOREBATCHESREQUEST']._serialized_end=517
-  _globals['_MIRRORREPORT']._serialized_start=519
-  _globals['_MIRRORREPORT']._serialized_end=577
-  _globals['_RESTOREBATCHESRESPONSE']._serialized_start=579
-  _globals['_RESTOREBATCHESRESPONSE']._serialized_end=623
-  _globals['_BACKUPS']._serialized_start=626
-  _globals['_BACKUPS']._serialized_end=902
+  _globals['_SETTLETRANSACTIONSREQUEST']._serialized_end=112
+  _globals['_SETTLETRANSACTIONSRESPONSE']._serialized_start=114
+  _globals['_SETTLETRANSACTIONSRESPONSE']._serialized_end=228
+  _globals['_EXPORTMETADATAREQUEST']._serialized_start=230
+  _globals['_EXPORTMETADATAREQUEST']._serialized_end=310
+  _globals['_EXPORTMETADATARESPONSE']._serialized_start=312
+  _globals['_EXPORTMETADATARESPONSE']._serialized_end=380
+  _globals['_RESTOREBATCHESREQUEST']._serialized_start=383
+  _globals['_RESTOREBATCHESREQUEST']._serialized_end=515
+  _globals['_MIRRORREPORT']._serialized_start=517
+  _globals['_MIRRORREPORT']._serialized_end=575
+  _globals['_RESTOREBATCHESRESPONSE']._serialized_start=577
+  _globals['_RESTOREBATCHESRESPONSE']._serialized_end=621
+  _globals['_BACKUPS']._serialized_start=624
+  _globals['_BACKUPS']._serialized_end=900
 # @@protoc_insertion_point(module_scope)

@@ -7,12 +7,10 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class SettleTransactionsRequest(_message.Message):
-    __slots__ = ("time_ms", "hold_ms")
-    TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    __slots__ = ("hold_ms",)
     HOLD_MS_FIELD_NUMBER: _ClassVar[int]
-    time_ms: int
     hold_ms: int
-    def __init__(self, time_ms: _Optional[int] = ..., hold_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, hold_ms: _Optional[int] = ...) -> None: ...
 
 class SettleTransactionsResponse(_message.Message):
     __slots__ = ("now_ms", "partitions", "metadata_offset", "has_settled_all")

@@ -9,7 +9,6 @@ from ottla.cluster.serving.access.administration import AuthorizedAdministration
 from ottla.cluster.serving.services.administration import BrokerAdministrationService
 from ottla.controller.requests import Request
 from ottla.model.errors import ClusterAuthorizationError, UnsupportedVersionError
-from ottla.model.metadata_levels import DEMOTIONS, FIRST_LEVEL, LATEST_LEVEL, MOVE_GOALS
 from tests.access.checked_services import Cluster, Service
 from tests.cluster.serving.services.test_authorized_produce import ann  # noqa: F401
 
@@ -59,21 +58,8 @@ async def test_permissions_decide_which_requests_reach_the_service(inner, rights
     assert await passed_on(service, inner) == expected
 
 
-@pytest.mark.parametrize(
-    ("level", "unsupported"),
-    [
-        (FIRST_LEVEL, {*MOVES, "SetDemotion", "RecordServerPlan"}),
-        (MOVE_GOALS - 1, {*MOVES, "SetDemotion", "RecordServerPlan"}),
-        (MOVE_GOALS, {"SetDemotion", "RecordServerPlan"}),
-        (DEMOTIONS - 1, {"SetDemotion", "RecordServerPlan"}),
-        (DEMOTIONS, {"RecordServerPlan"}),
-        (LATEST_LEVEL, set()),
-    ],
-)
-async def test_without_acls_only_administrative_requests_of_the_level_reach_the_controller(
-    inner, level, unsupported
-):
-    cluster = Cluster(metadata_level=level)
+async def test_without_acls_only_administrative_requests_reach_the_controller(inner):
+    cluster = Cluster()
     service = BrokerAdministrationService(inner, None, metadata=cluster, measure=None, workers=None)
 
-    assert await passed_on(service, inner) == (READING | CHANGING) - unsupported
+    assert await passed_on(service, inner) == READING | CHANGING

@@ -15,7 +15,6 @@ from ottla.model.dead_letters import AUTHOR_KEYS, COPY_SETTING, TOPIC, TOPIC_SET
 from ottla.model.errors import TopicAuthorizationError, TransactionalIdAuthorizationError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import TOPIC_NAME_CHARACTERS_MAX
-from ottla.model.metadata_levels import DEAD_LETTER_AUTHORS
 from ottla.model.queues import KEEP_UNFINISHED
 from ottla.model.replacing import replace
 from ottla.record.batch import split_batches
@@ -127,7 +126,7 @@ async def test_check_of_letters_keeps_the_rejections_of_other_partitions():
 
 async def altered(changes, *rights, resource=GROUP, **cluster):
     """Return the changes that reach the controller, or the type of the rejection."""
-    cluster = {"metadata_level": DEAD_LETTER_AUTHORS, "topics": ["pay"], **cluster}
+    cluster = {"topics": ["pay"], **cluster}
     cluster = Cluster("alter_configs group pay", *rights, **cluster)
     inner = Service(alter_configs=lambda resources, **_: [changes for _, changes in resources])
     service = AuthorizedConfigsService(inner, cluster.authorizer, cluster)
@@ -163,10 +162,9 @@ async def test_only_settings_that_enable_letters_need_read_on_the_source(
     ("options", "has_author"),
     [
         ({}, True),
-        ({"metadata_level": DEAD_LETTER_AUTHORS - 1}, False),
         ({"super_users": ["User:ann"]}, False),
     ],
-    ids=["user", "earlier metadata level", "super user"],
+    ids=["user", "super user"],
 )
 async def test_user_who_enables_letters_is_stored_as_their_author(options, has_author):
     changes = await altered([TO_TRAP], "write topic dlq.trap", "read topic pay", **options)

@@ -181,7 +181,6 @@ class Scripted:
             "now_ms": self.time_ms + self.address - ME,
             "partitions": range(len(coordinators.partitions) if coordinators else 0),
             "metadata_offset": self.image.metadata_offset,
-            "has_settled_all": True,
         }
         return backups_pb2.SettleTransactionsResponse(**fields | self.settled)
 

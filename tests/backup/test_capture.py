@@ -11,7 +11,6 @@ from ottla.model.errors import (
     NotLeaderOrFollowerError,
     PolicyViolationError,
     UnknownTopicOrPartitionError,
-    UnsupportedVersionError,
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import CONSUMER_OFFSETS, SCHEDULED_RECORDS, TRANSACTION_STATE
@@ -109,7 +108,6 @@ async def test_cut_is_taken_again_after_a_change_while_the_ends_are_read(change)
     ("settled", "is_busy", "reason"),
     [
         ({}, True, "transactions continued while .* run the command closer"),
-        ({"has_settled_all": False}, True, "brokers of 0.3.0 cannot hold them"),
         ({"partitions": [0]}, False, "__transaction_state-1 has no coordinator"),
         ({"metadata_offset": 10}, False, "a broker lags behind the controller"),
     ],
@@ -139,28 +137,6 @@ async def test_transactions_are_held_longer_after_a_hold_was_too_short():
     cluster.always("latest", continue_after_a_short_hold)
 
     assert (await cluster.back_up()).has_whole_commits
-
-
-@in_virtual_time
-async def test_broker_of_0_3_0_is_asked_again_with_the_time():
-    cluster = Scripted()
-    cluster.settled = {"has_settled_all": False}
-
-    await cluster.back_up()
-
-    assert [each.time_ms for each in cluster.requests("settle")[:2]] == [0, 1_000]
-
-
-@pytest.mark.parametrize("kind", ["export", "settle"])
-@in_virtual_time
-async def test_broker_without_backups_is_reported_at_once(kind):
-    cluster = Scripted()
-    cluster.always(kind, raising(UnsupportedVersionError("unknown method")))
-
-    with pytest.raises(BackupError, match="does not support backups"):
-        await cluster.back_up()
-
-    assert now_ms() == 0
 
 
 @in_virtual_time

@@ -80,15 +80,6 @@ def with_one_broker_that_responds(**fields):
 
 
 @in_virtual_time
-async def test_one_broker_of_0_3_0_causes_all_to_be_asked_again_with_the_latest_time():
-    cluster = with_one_broker_that_responds(has_settled_all=False)
-
-    await cluster.back_up()
-
-    assert [each.time_ms for each in cluster.requests("settle")[:4]] == [0, 0, 1_001, 1_001]
-
-
-@in_virtual_time
 async def test_one_broker_that_lags_behind_the_controller_prevents_a_cut():
     with pytest.raises(BackupError, match="a broker lags behind the controller"):
         await with_one_broker_that_responds(metadata_offset=1).back_up()

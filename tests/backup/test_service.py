@@ -19,12 +19,11 @@ from ottla.model.errors import (
     PolicyViolationError,
     RequestTimedOutError,
     UnsupportedCompressionError,
-    UnsupportedVersionError,
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import RESTORED_OFFSETS_PER_REQUEST_MAX
-from ottla.model.metadata_levels import LATEST_LEVEL, RESTORED_TOPICS
+from ottla.model.metadata_levels import LATEST_LEVEL
 from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.record.batch import CONTROL_BIT, TRANSACTIONAL_BIT, with_header
@@ -61,8 +60,8 @@ class Shard:
     def hold(self, hold_ms):
         self.calls.append(("hold", hold_ms))
 
-    async def settle(self, until_ms):
-        self.calls.append(("settle", until_ms))
+    async def settle(self, *, awaits_markers):
+        self.calls.append(("settle", awaits_markers))
         await let_pass(self._settling_ms)
         return START_MS + self._settling_ms
 
@@ -84,17 +83,17 @@ def service_with(partitions=None, shards=None, **parts):
 @pytest.mark.parametrize(
     ("hold_ms", "calls"),
     [
-        (None, [("settle", 7)]),
-        *((ms, [("hold", ms), ("settle", None)]) for ms in (0, BACKUP_WAIT_MAX_MS)),
+        (None, [("settle", False)]),
+        *((ms, [("hold", ms), ("settle", True)]) for ms in (0, BACKUP_WAIT_MAX_MS)),
     ],
 )
 @in_virtual_time
-async def test_settling_reports_the_latest_clock_and_waits_for_a_time_only_without_a_hold(
+async def test_settling_reports_the_latest_clock_and_awaits_markers_only_with_a_hold(
     hold_ms, calls
 ):
     shards, access = {2: Shard(), 0: Shard(BACKUP_WAIT_MAX_MS - 1)}, Access()
 
-    settled = await service_with(shards=shards, access=access).settle_transactions(7, hold_ms)
+    settled = await service_with(shards=shards, access=access).settle_transactions(hold_ms)
 
     assert (settled.now_ms - START_MS, settled.partitions, settled.metadata_offset) == (
         BACKUP_WAIT_MAX_MS - 1,
@@ -109,11 +108,11 @@ async def test_settling_is_bounded():
     service = service_with(shards={0: Shard(BACKUP_WAIT_MAX_MS + 1)})
 
     with pytest.raises(RequestTimedOutError, match="lack their markers"):
-        await service.settle_transactions(0, 0)
+        await service.settle_transactions(0)
     assert now_ms() == BACKUP_WAIT_MAX_MS
     for hold_ms in (-1, BACKUP_WAIT_MAX_MS + 1):
         with pytest.raises(InvalidRequestError):
-            await service.settle_transactions(0, hold_ms)
+            await service.settle_transactions(hold_ms)
 
 
 @in_virtual_time
@@ -181,13 +180,9 @@ async def test_batches_that_would_harm_the_log_are_rejected(leader):
     assert leader.access.checked[:3] == [Operation.WRITE, Operation.ALTER_CONFIGS, "batches"]
 
 
-async def test_restore_needs_its_level_and_a_topic_that_is_still_being_restored(leader):
+async def test_restore_needs_a_topic_that_is_still_being_restored(leader):
     with pytest.raises(InvalidTopicError):
         await leader.restore(data(1), where=TopicPartition(CONSUMER_OFFSETS, 0))
-    await leader.publish(metadata_level=RESTORED_TOPICS - 1)
-    with pytest.raises(UnsupportedVersionError):
-        await leader.restore()
-    await leader.publish(metadata_level=RESTORED_TOPICS)
     leader.access.meanwhile = lambda: leader.alter_topic("copy")
 
     with pytest.raises(PolicyViolationError):

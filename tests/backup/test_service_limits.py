@@ -52,7 +52,6 @@ async def test_export_names_only_the_compacted_topics():
             configs,
             broker_configs={},
             producer_id_expiration_ms=1,
-            metadata_level=image.metadata_level,
         )
 
     (cluster := Scripted()).create("table", configs={"cleanup.policy": "compact"})

@@ -170,17 +170,6 @@ def test_dry_run_prints_the_plan_and_moves_nothing(capsys: CaptureFixture) -> No
         assert served.do(lambda cluster: list(cluster.topics["web"][0].replicas)) == [1]
 
 
-def test_command_makes_the_moves_itself_below_the_level_of_move_goals(capsys):
-    with ServedCluster(brokers=2) as served:
-        served.do(put_everything_on_broker_1)
-
-        printed = done(served, capsys, "cluster", "drain", "1", "--yes", "--json")
-
-        plan, result = map(json.loads, printed.splitlines())
-        assert len(result["moved"]) == len(plan["moves"]) > 0
-        assert served.do(lambda cluster: ("draining", 1, True) in cluster.changes)
-
-
 def test_drain_that_can_move_nothing_fails_and_changes_nothing(capsys):
     with ServedCluster() as served:
         served.do(put_everything_on_broker_1)

@@ -126,6 +126,18 @@ class FakeClusterService(cluster_pb2_grpc.ClusterServicer):
         self.cluster.changes.append(("draining", request.broker_id, request.draining))
         return cluster_pb2.SetDrainingResponse()
 
+    async def StartMoves(self, request, context):
+        """Reach at once the only goal that needs no move: draining an empty broker."""
+        assert request.goal.kind == cluster_pb2.MoveGoal.DRAIN
+        self.cluster.changes.append(("draining", request.goal.brokers[0], True))
+        return cluster_pb2.StartMovesResponse()
+
+    async def DescribeMoves(self, request, context):
+        return cluster_pb2.DescribeMovesResponse()
+
+    async def CancelMoves(self, request, context):
+        return cluster_pb2.CancelMovesResponse()
+
     async def RaiseMetadataLevel(
         self, request: cluster_pb2.RaiseMetadataLevelRequest, context: Any
     ) -> cluster_pb2.RaiseMetadataLevelResponse:

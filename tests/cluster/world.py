@@ -253,7 +253,6 @@ class World:
                 topic_configs,
                 broker_configs=image.settings_of_broker(broker_id, self.static_settings),
                 producer_id_expiration_ms=86_400_000,
-                metadata_level=image.metadata_level,
             ),
             instruments=self.counted,
             log_thread=self.log_thread,

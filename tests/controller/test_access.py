@@ -88,15 +88,6 @@ def test_rule_that_kafka_accepts_is_stored(odd: dict[str, object]) -> None:
     assert create(Metadata(), READ._replace(**odd)) == ["NONE"]
 
 
-def test_rules_wait_for_the_end_of_an_upgrade() -> None:
-    metadata = Metadata(of_first_version=True)
-
-    assert create(metadata, READ) == ["INVALID_REQUEST"]
-    assert change(
-        metadata, CredentialChange(user="ann", mechanism=SHA_256, credential=CREDENTIAL)
-    ) == ["INVALID_REQUEST"]
-
-
 def test_password_replaces_the_one_before_and_can_be_removed() -> None:
     metadata = Metadata()
     new = CREDENTIAL._replace(salt=b"other")

@@ -9,7 +9,6 @@ import pytest
 from ottla.controller.agreement import JUMP_MS, AgreedTime, Electorate
 from ottla.model.image import BrokerImage, ClusterImage
 from ottla.model.limits import CLOCK_TOLERANCE_MS
-from ottla.model.metadata_levels import LATEST_LEVEL
 
 TRUE = 1_700_000_000_000
 HOUR = 3_600_000
@@ -18,7 +17,7 @@ SETTLE_MS = 1_500
 DELAY_MS = 6 * HOUR
 
 
-def electorate(hosts, *, voters=None, me=0, older=()):
+def electorate(hosts, *, voters=None, me=0):
     brokers = {
         number: BrokerImage(
             broker_id=number,
@@ -28,7 +27,6 @@ def electorate(hosts, *, voters=None, me=0, older=()):
             rack="",
             incarnation_id=b"",
             fenced=False,
-            metadata_level=5 if number in older else LATEST_LEVEL,
         )
         for number, host in enumerate(hosts)
     }
@@ -187,10 +185,6 @@ def test_the_first_broker_of_a_new_cluster_waits_for_voters_that_have_not_regist
 
 def test_a_sole_voter_needs_a_second_machine_if_there_is_one():
     assert Counting(electorate("ab", voters=[0])).hears(TRUE, None) is None
-
-
-def test_brokers_of_an_earlier_version_are_not_waited_for():
-    assert Counting(electorate("abc", older=[1, 2])).hears(TRUE) == TRUE
 
 
 def test_a_restored_broker_that_has_never_started_is_not_waited_for():

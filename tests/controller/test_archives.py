@@ -172,11 +172,6 @@ def test_records_in_an_embedded_archive_cannot_be_compacted():
     assert "while it has archived records" in metadata.error_of(cleanup_policy="compact")
 
 
-def test_nothing_is_archived_before_the_upgrade_is_finished():
-    with pytest.raises(InvalidRequestError, match=r"needs Ottla 0\.4\.0"):
-        Metadata(of_first_version=True).submit(RenewArchiveClaim(prefix="prefix", claim="first"))
-
-
 def test_compacted_topic_cannot_be_archived():
     error = (
         Metadata(brokers=1, defaults=WITH_STORE).create("keys", configs=ARCHIVED | COMPACTED).error
@@ -226,9 +221,3 @@ def test_compacted_topic_can_still_drop_the_expired_chunks_from_its_manifest(met
     metadata.change(2, 10)
 
     assert metadata.partition("web").archive.version == 2
-
-
-def test_settings_are_accepted_as_earlier_versions_did_until_the_upgrade_is_finished():
-    metadata = Metadata(brokers=1, defaults=WITH_STORE, of_first_version=True)
-
-    assert metadata.create("keys", configs=ARCHIVED | COMPACTED).error is None

@@ -5,14 +5,13 @@ from uuid import UUID
 
 import pytest
 
-from ottla.controller.export import exported_snapshot
 from ottla.controller.recent_responses import RecentResponses
-from ottla.controller.records import feature_level, topic_created, topic_deleted
-from ottla.controller.snapshot import decode_snapshot, encode_snapshot
+from ottla.controller.records import topic_created, topic_deleted
+from ottla.controller.snapshot import decode_snapshot, encode_snapshot, exported_snapshot
 from ottla.controller.state import MetadataState, replay
 from ottla.model.deleted_topics import DELETED_TOPICS_MAX, DeletedTopics
 from ottla.model.image import ClusterImage
-from ottla.model.metadata_levels import DELETED_TOPICS, METADATA_FEATURE
+from ottla.model.metadata_levels import LATEST_LEVEL
 
 EMPTY = MetadataState(image=ClusterImage(cluster_id=""))
 WEB = UUID(int=7)
@@ -22,12 +21,8 @@ def after(state, *records):
     return replay(state, records, metadata_offset=state.image.metadata_offset + 1)
 
 
-def at_level(level, state=EMPTY):
-    return after(state, feature_level(METADATA_FEATURE, level))
-
-
-def with_deletion(level):
-    return after(at_level(level), topic_created("web", WEB), topic_deleted(WEB))
+def with_deletion():
+    return after(EMPTY, topic_created("web", WEB), topic_deleted(WEB))
 
 
 def restored(state):
@@ -36,7 +31,7 @@ def restored(state):
 
 @pytest.mark.parametrize("seed", range(5))
 def test_just_the_deleted_topics_are_recorded_through_snapshots(seed):
-    random, state, existing, deleted = Random(seed), at_level(DELETED_TOPICS), [], []
+    random, state, existing, deleted = Random(seed), EMPTY, [], []
     for number in range(40):
         if existing and random.random() < 0.4:
             deleted.append(existing.pop(random.randrange(len(existing))))
@@ -49,16 +44,8 @@ def test_just_the_deleted_topics_are_recorded_through_snapshots(seed):
         assert [t for t in (*deleted, *existing) if t in state.image.deleted_topics] == deleted
 
 
-def test_deletion_below_the_level_is_known_but_never_stored():
-    state = with_deletion(DELETED_TOPICS - 1)
-
-    assert WEB in state.image.deleted_topics
-    assert WEB not in restored(state).image.deleted_topics
-    assert WEB not in at_level(DELETED_TOPICS, state).image.deleted_topics
-
-
 def test_backup_has_no_deleted_topics():
-    snapshot = exported_snapshot(with_deletion(DELETED_TOPICS), DELETED_TOPICS)
+    snapshot = exported_snapshot(with_deletion(), LATEST_LEVEL)
 
     assert WEB.bytes not in snapshot
 

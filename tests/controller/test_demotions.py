@@ -4,17 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.controller.export import exported_snapshot
 from ottla.controller.leaders import imbalanced
 from ottla.controller.move_goals import accepted_goal
 from ottla.controller.move_watch import why_not_copying
 from ottla.controller.rebalancing import plan_moves
 from ottla.controller.requests import NewTopic
 from ottla.model.demotion import DemotionCause
-from ottla.model.errors import UnsupportedVersionError
-from ottla.model.metadata_levels import DEMOTIONS
 from ottla.model.moves import MoveGoal, MoveGoalKind
-from ottla.v1.metadata_record_pb2 import MetadataSnapshot
 from tests.controller.metadata import Metadata, brokers
 
 
@@ -146,19 +142,6 @@ def test_only_an_operator_ends_or_replaces_an_operators_demotion():
     kept = metadata.broker(1).demotion.cause
     metadata.reinstate(1)
     assert (kept, metadata.broker(1).demotion) == (DemotionCause.OPERATOR, None)
-
-
-def test_no_broker_is_demoted_before_the_upgrade_is_finished():
-    metadata = cluster(of_first_version=True)
-    with pytest.raises(UnsupportedVersionError, match="finish the upgrade"):
-        metadata.demote(1)
-
-
-def test_an_older_backup_command_gets_the_metadata_without_demotions():
-    metadata = cluster()
-    metadata.demote(1)
-    snapshot = MetadataSnapshot.FromString(exported_snapshot(metadata.machine.state, DEMOTIONS - 1))
-    assert not any(each.HasField("broker_demotion_changed") for each in snapshot.records)
 
 
 def test_a_drain_waits_for_a_demoted_broker_that_it_needs():

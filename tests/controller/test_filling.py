@@ -1,7 +1,5 @@
 """A new broker gets its share of the bytes by itself, and nothing else moves without a request."""
 
-import pytest
-
 from ottla.broker.move_parts import copying_rate
 from ottla.config.fill_settings import FILL_ENABLE
 from ottla.controller.requests import SetFeatureLevel
@@ -231,10 +229,3 @@ def test_upgraded_cluster_fills_a_broker_once_filling_is_switched_on():
 
 def test_upgrade_keeps_a_static_setting():
     assert upgraded(**{FILL_ENABLE: "true"}).replicas()[NEW] == 3
-
-
-@pytest.mark.parametrize("key", ["auto.broker.fill.delay.ms", "default.replication.factor"])
-def test_new_dynamic_settings_wait_for_the_end_of_the_upgrade(key):
-    metadata = cluster(1, 1, 1, of_first_version=True)
-
-    assert "finish the upgrade first" in str(metadata.configure(key, 1))

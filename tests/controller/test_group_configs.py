@@ -9,10 +9,7 @@ from ottla.controller.state_machine import MetadataStateMachine
 from ottla.controller.topics import TopicDefaults
 from ottla.model.administration import ConfigChange, ConfigOperation
 from ottla.model.ids import MetadataOffset
-from ottla.model.metadata_levels import KEPT_JOBS
-from ottla.model.queues import KEEP_UNFINISHED
 from tests.controller.metadata import Metadata
-from tests.controller.test_features import level
 
 SESSION, HEARTBEAT = "consumer.session.timeout.ms", "consumer.heartbeat.interval.ms"
 
@@ -83,10 +80,6 @@ def test_group_needs_a_name(metadata: Metadata) -> None:
     assert alter(metadata, "", **{SESSION: "50000"}) == "INVALID_GROUP_ID"
 
 
-def test_nothing_is_written_while_older_brokers_may_read_the_log() -> None:
-    assert alter(Metadata(of_first_version=True), **{SESSION: "50000"}) == "INVALID_REQUEST"
-
-
 @pytest.mark.parametrize(
     ("key", "value", "stored"),
     [
@@ -118,13 +111,3 @@ def test_share_setting_is_stored_in_canonical_form(metadata, key, value, stored)
 )
 def test_invalid_share_setting_is_rejected(metadata, key, value):
     assert alter(metadata, **{key: value}) == "INVALID_CONFIG"
-
-
-def test_keeping_unfinished_records_needs_the_level_at_which_all_replicas_obey() -> None:
-    metadata = Metadata(of_first_version=True)
-    metadata.submit(level(KEPT_JOBS - 1))
-    assert alter(metadata, **{KEEP_UNFINISHED: "true"}) == "INVALID_REQUEST"
-
-    metadata.submit(level(KEPT_JOBS))
-
-    assert alter(metadata, **{KEEP_UNFINISHED: "true"}) == "NONE"

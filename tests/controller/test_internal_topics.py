@@ -4,9 +4,10 @@ import pytest
 
 from ottla.controller import records
 from ottla.controller.decisions import decided
-from ottla.controller.requests import CancelMoves, NewTopic, SetFeatureLevel
+from ottla.controller.internal_topics import goals_after_upgrade
+from ottla.controller.requests import CancelMoves, NewTopic
+from ottla.controller.topic_rules import ElectionRules
 from ottla.controller.topics import TopicDefaults
-from ottla.model.metadata_levels import LATEST_LEVEL, METADATA_FEATURE
 from ottla.model.moves import MoveGoalKind
 from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS, INTERNAL_TOPICS, TRANSACTION_STATE
@@ -162,13 +163,15 @@ def test_topic_whose_creator_saw_too_few_brokers_gets_the_other_replicas():
     assert (factors(metadata), factors(metadata, TRANSACTION_STATE)) == ({3}, {1})
 
 
-def test_cluster_that_grew_under_an_earlier_version_catches_up_when_its_upgrade_is_finished():
-    metadata = founded(of_first_version=True)
+def test_cluster_that_grew_without_storing_goals_catches_up_after_its_upgrade():
+    metadata = founded()
     metadata.start(2)
     metadata.start(3)
-    assert metadata.goals() == []
+    metadata.submit(CancelMoves())
+    state = metadata.machine.state
 
-    metadata.submit(SetFeatureLevel(name=METADATA_FEATURE, level=LATEST_LEVEL))
+    goals = goals_after_upgrade(state.image, ElectionRules(state.image, {}))
+    metadata.carry_out(decided(state, None, goals))
     metadata.run(seconds=25)
 
     assert factors(metadata) == {3}

@@ -4,12 +4,10 @@ import pytest
 
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.config.key_index_rules import ExistingTopic, check_key_index
-from ottla.controller.export import exported_snapshot
 from ottla.controller.requests import ConfigChanges
 from ottla.controller.topic_rules import ElectionRules, TopicRules
 from ottla.model.administration import ConfigChange, ConfigOperation
-from ottla.model.errors import InvalidConfigError, PolicyViolationError
-from ottla.model.metadata_levels import KEY_INDEXES, LATEST_LEVEL
+from ottla.model.errors import InvalidConfigError
 from ottla.model.topic_names import INTERNAL_TOPICS
 from tests.controller.metadata import Metadata
 
@@ -73,7 +71,6 @@ def test_defaults_of_brokers_never_apply(metadata, change):
             topic.configs,
             broker_configs=defaults,
             producer_id_expiration_ms=1,
-            metadata_level=KEY_INDEXES,
         )
         for defaults in (HOSTILE_DEFAULTS, {})
     )
@@ -104,18 +101,8 @@ def test_compaction_can_be_added_but_not_removed(metadata):
     assert "cannot be removed" in str(metadata.alter("table", removal("cleanup.policy")).error)
 
 
-@pytest.mark.parametrize(
-    ("before", "change"), [({}, INDEXED), (INDEXED, {"cleanup.policy": "compact"})]
-)
-def test_later_index_and_compaction_need_a_finished_upgrade(before, change):
-    topic = ExistingTopic(before, 1, KEY_INDEXES, has_archived_records=False)
-
-    with pytest.raises(InvalidConfigError, match="below metadata level 6"):
-        check_key_index("old", before | change, before=topic)
-
-
 def test_archived_records_prevent_a_later_index():
-    topic = ExistingTopic({}, 1, LATEST_LEVEL, has_archived_records=True)
+    topic = ExistingTopic({}, 1, has_archived_records=True)
 
     with pytest.raises(InvalidConfigError, match="with archived records"):
         check_key_index("old", INDEXED, before=topic)
@@ -138,19 +125,6 @@ def test_ttl_that_could_not_be_kept_is_rejected(metadata, configs, reason):
     assert reason in str(metadata.create("new", configs={**EXPIRING, **configs}).error)
 
 
-def test_ttl_needs_a_finished_upgrade():
-    old = Metadata(brokers=1, of_first_version=True)
-
-    assert "needs Ottla 0.6.0" in str(old.create("new", configs={"key.ttl.ms": "5"}).error)
-
-
-def test_older_backup_command_is_rejected_while_a_topic_has_a_ttl(metadata):
-    metadata.create("codes", configs=EXPIRING)
-
-    with pytest.raises(PolicyViolationError, match=r"key\.ttl\.ms, .* upgrade the command"):
-        exported_snapshot(metadata.machine.state, KEY_INDEXES)
-
-
 def test_table_can_be_given_a_retention(metadata):
     expiring = {**INDEXED, "cleanup.policy": "compact,delete", "retention.ms": "5"}
 
@@ -165,16 +139,3 @@ def test_partitions_cannot_be_added(metadata):
 def test_internal_topics_cannot_be_indexed(metadata):
     for name in INTERNAL_TOPICS:
         assert "internal topic" in str(metadata.create(name, configs=INDEXED).error)
-
-
-def test_index_needs_a_finished_upgrade():
-    created = Metadata(brokers=1, of_first_version=True).create("events", configs=INDEXED)
-
-    assert "key.index needs Ottla 0.5.0" in str(created.error)
-
-
-def test_older_backup_command_is_rejected_only_while_an_indexed_topic_exists(metadata):
-    with pytest.raises(PolicyViolationError, match=r"key\.index, .* upgrade the command"):
-        exported_snapshot(metadata.machine.state, KEY_INDEXES - 1)
-    metadata.delete("events", "table")
-    assert exported_snapshot(metadata.machine.state, KEY_INDEXES - 1)

@@ -3,9 +3,7 @@
 import pytest
 
 from ottla.config.mirroring import MIRROR_KEYS
-from ottla.controller.export import exported_snapshot
-from ottla.model.errors import InvalidConfigError, InvalidPartitionsError, PolicyViolationError
-from ottla.model.metadata_levels import MIRRORED_TOPICS
+from ottla.model.errors import InvalidConfigError, InvalidPartitionsError
 from tests.controller.metadata import Metadata
 from tests.controller.test_protection import alter
 
@@ -49,14 +47,3 @@ def test_copy_gets_only_the_partitions_that_its_source_has(metadata):
 
     assert isinstance(metadata.grow("web", 3).error, InvalidPartitionsError)
     assert metadata.grow("web", 2).error is None
-
-
-def test_copy_is_not_exported_to_a_command_that_would_make_it_writable(metadata):
-    with pytest.raises(PolicyViolationError, match=SOURCE):
-        exported_snapshot(metadata.machine.state, MIRRORED_TOPICS - 1)
-
-
-def test_copy_needs_its_metadata_level():
-    metadata = Metadata(brokers=1, of_first_version=True)
-
-    assert "finish-upgrade" in str(metadata.create("web", configs=MARKS).error)

@@ -15,7 +15,6 @@ from ottla.model.errors import (
     InvalidRequestError,
     InvalidUpdateVersionError,
     UnknownTopicOrPartitionError,
-    UnsupportedVersionError,
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.moves import MoveGoalKind
@@ -374,11 +373,6 @@ def test_invalid_goal_is_rejected(kind, brokers, fields, error):
 
     with pytest.raises(error):
         metadata.request(kind, *brokers, **fields)
-
-
-def test_goal_is_rejected_until_the_upgrade_is_finished():
-    with pytest.raises(UnsupportedVersionError, match="finish the upgrade"):
-        cluster(2, 1, 1, of_first_version=True).request(REBALANCE)
 
 
 # --- Replication factors ---

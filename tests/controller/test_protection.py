@@ -5,7 +5,6 @@ import random
 import pytest
 
 from ottla.config.resolved_settings import resolve_topic_settings
-from ottla.controller.export import exported_snapshot
 from ottla.controller.requests import (
     AlterBrokerConfigs,
     AlterTopicConfigs,
@@ -15,7 +14,6 @@ from ottla.controller.requests import (
 from ottla.controller.topics import TopicDefaults
 from ottla.model.administration import ConfigChange, ConfigOperation
 from ottla.model.errors import PolicyViolationError, TopicDeletionDisabledError
-from ottla.model.metadata_levels import PROTECTED_TOPICS
 from tests.controller.metadata import Metadata
 
 KEY = "deletion.protection"
@@ -149,17 +147,6 @@ def test_no_sequence_of_changes_shortens_the_retention_of_a_protected_topic(seed
             alter_defaults(metadata, source.choice(["", "1", "2"]), {f"log.{key}": value})
         assert kept_ms(1) >= before[0]
         assert kept_ms(2) >= before[1]
-
-
-def test_protection_needs_a_finished_upgrade():
-    metadata = Metadata(brokers=1, of_first_version=True)
-
-    assert "needs Ottla 0.6.0" in str(metadata.create("web", configs={KEY: "true"}).error)
-
-
-def test_older_backup_command_cannot_drop_the_protection():
-    with pytest.raises(PolicyViolationError, match=rf"{KEY}, .* upgrade the command"):
-        exported_snapshot(protected().machine.state, PROTECTED_TOPICS - 1)
 
 
 def test_controller_with_delete_topic_enable_false_deletes_nothing():

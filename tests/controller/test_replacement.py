@@ -69,9 +69,3 @@ def test_late_request_does_not_pause_the_restored_topic():
     metadata.alter("web", ConfigChange(KEY, operation=ConfigOperation.DELETE))
 
     assert isinstance(metadata.alter("web", ConfigChange(KEY, old_id)).error, InvalidConfigError)
-
-
-def test_pause_needs_a_finished_upgrade():
-    metadata = Metadata(brokers=1, of_first_version=True)
-
-    assert "needs Ottla 0.6.0" in str(replace(metadata, "an-id").error)

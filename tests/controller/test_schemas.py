@@ -7,12 +7,8 @@ import pytest
 from ottla.controller import schema_records
 from ottla.controller.decisions import decided
 from ottla.controller.requests import (
-    AlterTopicConfigs,
-    ConfigChanges,
     ConfigureRegistry,
-    CreateTopics,
     DeleteSchemaVersions,
-    NewTopic,
     RegisterSchema,
     ReserveSchemaIds,
 )
@@ -23,7 +19,6 @@ from ottla.controller.schemas import (
     SUBJECT_VERSIONS_MAX,
 )
 from ottla.controller.state_machine import MetadataStateMachine
-from ottla.model.administration import ConfigChange
 from ottla.model.registry import (
     EMPTY_REGISTRY,
     LATEST,
@@ -323,19 +318,3 @@ def test_versions_of_a_subject_are_bounded(cluster):
     cluster.carry_out(decided(cluster.machine.state, None, *steps))
 
     assert cluster.add("a", "y") == Code.NOT_PERMITTED
-
-
-def test_nothing_about_schemas_is_stored_until_the_upgrade_is_finished():
-    cluster = Cluster(of_first_version=True, brokers=1)
-    cluster.submit(CreateTopics(topics=(NewTopic("old"),)))
-    entries = len(cluster.log)
-    change = ConfigChange("schema.id.required", "value")
-
-    results = [
-        *cluster.submit(CreateTopics(topics=(NewTopic("a", configs={change.key: "value"}),))),
-        *cluster.submit(AlterTopicConfigs(topics=(ConfigChanges(name="old", changes=(change,)),))),
-    ]
-
-    assert cluster.add("a", "x") == cluster.configure(mode="IMPORT") == Code.NOT_PERMITTED
-    assert ["finish-upgrade" in str(each.error) for each in results] == [True, True]
-    assert len(cluster.log) == entries

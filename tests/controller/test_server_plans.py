@@ -2,14 +2,13 @@
 
 import pytest
 
-from ottla.controller.export import exported_snapshot
 from ottla.controller.recent_responses import RecentResponses
 from ottla.controller.requests import RecordServerPlan, UnregisterBroker
-from ottla.controller.snapshot import decode_snapshot, encode_snapshot
+from ottla.controller.snapshot import decode_snapshot, encode_snapshot, exported_snapshot
 from ottla.controller.state import MetadataState
-from ottla.model.errors import InvalidRequestError, PolicyViolationError, UnsupportedVersionError
+from ottla.model.errors import InvalidRequestError, PolicyViolationError
 from ottla.model.image import ClusterImage
-from ottla.model.metadata_levels import SERVER_PLANS
+from ottla.model.metadata_levels import LATEST_LEVEL
 from ottla.model.server_plan import ServerPlan
 from tests.controller.metadata import Metadata
 
@@ -80,11 +79,6 @@ def test_invalid_plan_is_rejected(metadata, wrong):
         record(metadata, **({"revision": 10} | wrong))
 
 
-def test_plan_is_not_recorded_before_the_upgrade_is_finished():
-    with pytest.raises(UnsupportedVersionError, match="finish the upgrade first"):
-        record(Metadata(of_first_version=True), 10)
-
-
 def test_snapshot_keeps_the_plan(metadata):
     record(metadata, 10, removed=(3,))
 
@@ -94,9 +88,9 @@ def test_snapshot_keeps_the_plan(metadata):
     assert restored.server_plan == metadata.machine.image.server_plan is not None
 
 
-def test_older_backup_command_gets_a_snapshot_without_the_plan(metadata):
+def test_backup_command_gets_a_snapshot_without_the_plan(metadata):
     record(metadata, 10, removed=(3,))
 
-    snapshot = exported_snapshot(metadata.machine.state, SERVER_PLANS - 1)
+    snapshot = exported_snapshot(metadata.machine.state, LATEST_LEVEL)
 
     assert decode_snapshot(snapshot, empty=EMPTY).state.image.server_plan is None

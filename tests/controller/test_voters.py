@@ -98,15 +98,6 @@ def test_only_voter_cannot_be_removed():
         Cluster().submit(RemoveVoter(broker_id=1))
 
 
-@pytest.mark.parametrize(("request_", "founders"), [(ADD, {1}), (REMOVE, {1, 2, 3})])
-def test_voters_do_not_change_before_the_upgrade_is_finished(request_, founders):
-    cluster = Cluster(of_first_version=True)
-    cluster.founders = frozenset(founders)
-
-    with pytest.raises(InvalidRequestError, match="finish-upgrade"):
-        cluster.submit(request_)
-
-
 def test_added_voter_needs_readmission_after_losing_its_directory():
     cluster = Cluster()
     cluster.submit(ADD)

@@ -24,8 +24,6 @@ from ottla.coordinator.requests import (
 )
 from ottla.model.errors import MemberIdRequiredError, OttlaError, RebalanceInProgressError
 from ottla.model.ids import TopicId
-from ottla.model.metadata_levels import MIXED_GROUPS
-from ottla.model.replacing import replace
 from ottla.wire.codec import write_message
 from ottla.wire.messages.consumer_protocol_subscription import (
     ConsumerProtocolSubscription,
@@ -42,11 +40,10 @@ Steps = Generator[GroupRequest[Any] | None, object, None]
 """Yields its requests, and is sent their answers. ``None``: it does something else for a while."""
 
 
-def shell_for_both(level: int = MIXED_GROUPS, **settings: Any) -> Shell:
+def shell_for_both(**settings: Any) -> Shell:
     defaults = {"initial_rebalance_delay_ms": 0, "consumer_assignment_interval_ms": 0}
     shell = Shell(GroupSettings(**defaults | settings, consumer_session_timeout_ms=SESSION_MS))
     shell.make_topics(t=PARTITIONS)
-    shell.image = replace(shell.image, metadata_level=level)
     shell.perform(shell.shard.image_changed(shell.image, shell.now_ms))
     return shell
 

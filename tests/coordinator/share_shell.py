@@ -11,7 +11,6 @@ from ottla.coordinator.share.requests import (
     WriteShareState,
 )
 from ottla.model.ids import TopicPartition
-from ottla.model.metadata_levels import SHARE_GROUPS
 from ottla.model.replacing import replace
 from ottla.model.share_state import SharePartitionId, ShareStateRead, ShareStateWrite
 from tests.coordinator.shell import Shell
@@ -28,7 +27,7 @@ class ShareShell(Shell):
     def make_topics(self, **partitions):
         configs = self.image.group_configs
         super().make_topics(**partitions)
-        self.change_image(metadata_level=SHARE_GROUPS, group_configs=configs)
+        self.change_image(group_configs=configs)
 
     def change_image(self, **changes):
         self.image = replace(self.image, **changes)

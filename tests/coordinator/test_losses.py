@@ -6,19 +6,15 @@ import pytest
 
 from ottla.coordinator.losses import Gap, UpdateLosses
 from ottla.model.ids import TopicPartition
-from ottla.model.metadata_levels import MISSED_RECORDS
 from ottla.model.missed_records import MISSED_RECORDS_KEPT_MS
-from ottla.model.replacing import replace
 from tests.coordinator.shell import Shell
 
 WEB = TopicPartition("web", 0)
 
 
-def shell_at(level):
+def new_shell():
     shell = Shell()
     shell.make_topics(web=1, other=1)
-    shell.image = replace(shell.image, metadata_level=level)
-    shell.perform(shell.shard.image_changed(shell.image, shell.now_ms))
     return shell
 
 
@@ -33,7 +29,7 @@ def counted(shell):
 
 @pytest.mark.parametrize("seed", range(10))
 def test_each_missed_offset_counts_once_through_repeats_resets_and_new_coordinators(seed):
-    chance, shell = random.Random(seed), shell_at(MISSED_RECORDS)
+    chance, shell = random.Random(seed), new_shell()
     committed, log_start, missed = 0, 0, set()
     shell.commit("g", "web", committed)
 
@@ -63,7 +59,7 @@ def test_each_missed_offset_counts_once_through_repeats_resets_and_new_coordinat
 def test_loss_outlasts_a_day_only_while_the_group_has_not_moved_on(
     committed, is_empty, after_a_day
 ):
-    shell = shell_at(MISSED_RECORDS)
+    shell = new_shell()
     shell.commit("g", "web", 0)
     report(shell, range(5))
     shell.commit("g", "web", committed)
@@ -76,11 +72,10 @@ def test_loss_outlasts_a_day_only_while_the_group_has_not_moved_on(
     assert (before, counted(shell)) == (5, after_a_day)
 
 
-@pytest.mark.parametrize(("level", "records"), [(MISSED_RECORDS - 1, 0), (MISSED_RECORDS, 1)])
-def test_loss_is_stored_only_after_the_upgrade(level, records):
-    shell = shell_at(level)
+def test_loss_is_stored_in_one_record():
+    shell = new_shell()
     shell.commit("g", "web", 0)
     length = len(shell.log)
     report(shell, range(5))
 
-    assert (counted(shell), len(shell.log) - length) == (5, records)
+    assert (counted(shell), len(shell.log) - length) == (5, 1)

@@ -10,7 +10,6 @@ from ottla.model.errors import (
     PolicyViolationError,
     UnknownTopicOrPartitionError,
 )
-from ottla.model.metadata_levels import MOVED_GROUPS
 from ottla.model.replacing import replace
 from tests.coordinator.shell import NOBODY_LEADS, Member, Shell, commit_of, image_of, stable
 
@@ -26,7 +25,7 @@ def with_copies(*names, shell=None, partitions=2):
         )
         for name, topic in shell.image.topics.items()
     }
-    shell.image = replace(shell.image, topics=topics, metadata_level=MOVED_GROUPS)
+    shell.image = replace(shell.image, topics=topics)
     shell.perform(shell.shard.image_changed(shell.image, shell.now_ms))
     return shell
 

@@ -10,8 +10,6 @@ from ottla.coordinator.new_partitions import REPEATED_CHECKS_MAX, SEEN_KEY, SIGH
 from ottla.coordinator.requests import CommitOffsets, OffsetToCommit
 from ottla.model.errors import UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
-from ottla.model.metadata_levels import CREATION_NUMBERS
-from ottla.model.replacing import replace
 from tests.controller.metadata import Metadata
 from tests.coordinator.share_shell import ShareShell
 from tests.coordinator.shell import Member, stable
@@ -149,15 +147,13 @@ def test_idle_shard_with_many_groups_spares_its_successor_many_new_topics(cluste
     assert [key for key, _, _ in cluster.log[count:]] == [SEEN_KEY]
 
 
-@pytest.mark.parametrize(("level", "count"), [(CREATION_NUMBERS - 1, 0), (CREATION_NUMBERS, 2)])
-def test_each_topic_of_a_request_has_its_own_number_after_the_upgrade(cluster, level, count):
+def test_each_topic_of_a_request_has_its_own_number(cluster):
     state = cluster.metadata.machine.state
-    state = replace(state, image=replace(state.image, metadata_level=level))
     request = CreateTopics(topics=(NewTopic(name="a"), NewTopic(name="b")))
 
     decision = create_topics(state, request, defaults=TopicDefaults(), new_topic_id=uuid4)
 
-    assert len({each.partition_changed.creation_number for each in decision.records} - {0}) == count
+    assert len({each.partition_changed.creation_number for each in decision.records} - {0}) == 2
 
 
 def test_commit_of_a_member_for_a_deleted_topic_does_not_apply_to_its_successor(cluster):

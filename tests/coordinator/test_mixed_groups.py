@@ -10,7 +10,6 @@ from ottla.coordinator.classic.consumer_protocol import read_subscription, write
 from ottla.coordinator.requests import DescribeClassicGroup, DescribeConsumerGroup, FetchOffsets
 from ottla.model.errors import GroupIdNotFoundError, InconsistentGroupProtocolError
 from ottla.model.ids import TopicPartition
-from ottla.model.metadata_levels import MIXED_GROUPS
 from ottla.model.replacing import replace
 from tests.coordinator.mixed_walk import (
     PARTITIONS,
@@ -169,7 +168,6 @@ def test_rejected_heartbeat_does_not_convert_the_group():
 @pytest.mark.parametrize(
     ("of_cluster", "of_member", "reason"),
     [
-        ({"level": MIXED_GROUPS - 1}, {}, "upgrade of this cluster is not finished"),
         ({"migration_policy": "disabled"}, {}, "policy is disabled"),
         ({}, {"protocol_type": "connect"}, "protocol type 'connect'"),
         ({}, {"protocols": {"stream": subscription(user_data=b"tasks")}}, "assignor 'stream'"),

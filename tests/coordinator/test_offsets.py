@@ -24,7 +24,6 @@ from ottla.model.errors import (
     UnknownMemberIdError,
 )
 from ottla.model.ids import Offset, TopicId, TopicPartition
-from ottla.model.metadata_levels import COMMIT_EPOCHS
 from ottla.model.replacing import replace
 from ottla.wire.group_records import (
     OffsetCommitKey,
@@ -296,7 +295,7 @@ def test_commit_keeps_the_log_epoch_that_it_states_or_gets_the_current_one(state
     shell = Shell()
     shell.make_topics(t=1)
     topic = replace(shell.image.topics["t"], partitions=(replace(NOBODY_LEADS, leader_epoch=5),))
-    image = replace(shell.image, topics={"t": topic}, metadata_level=COMMIT_EPOCHS)
+    image = replace(shell.image, topics={"t": topic})
     shell.perform(shell.shard.image_changed(image, shell.now_ms))
 
     offset = OffsetToCommit(topic_partition=T0, offset=Offset(7), log_epoch=stated)

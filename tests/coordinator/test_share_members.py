@@ -14,7 +14,6 @@ from ottla.coordinator.requests import (
 )
 from ottla.coordinator.share.requests import DeleteShareOffsets
 from ottla.model import errors
-from ottla.model.metadata_levels import SHARE_GROUPS
 from tests.coordinator.share_shell import JOBS, ShareShell
 from tests.coordinator.shell import DAY_MS, Member, commit_of
 
@@ -122,14 +121,6 @@ def test_member_continues_with_the_next_coordinator_until_its_session_expires(sh
     assert shell.heartbeat("a", epoch).assignment == {shell.topic_id(): range(2)}
     shell.wait(1_000)
     assert shell.members() == ["a"]
-
-
-def test_share_groups_are_rejected_until_the_upgrade_is_finished(shell):
-    shell.change_image(metadata_level=SHARE_GROUPS - 1)
-
-    with pytest.raises(errors.UnsupportedVersionError, match="finish-upgrade"):
-        shell.join()
-    assert not shell.log
 
 
 def test_share_group_is_listed_by_its_type(shell):

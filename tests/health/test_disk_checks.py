@@ -133,13 +133,6 @@ def test_older_broker_does_not_tell_its_own_files_from_others():
     assert "files other than topics 650.0 GB" in found(answer(web=300 * GB, contents=None)).problem
 
 
-def test_older_brokers_are_not_expected_to_delete_part_of_a_segment():
-    facts = facts_of(settings=EXPIRING | {"segment.bytes": str(900 * GB)})
-    older = replace(facts, cluster=replace(facts.cluster, metadata_level=5))
-
-    assert [bool(next(check_space(each)).command) for each in (facts, older)] == [True, False]
-
-
 def test_nothing_is_blamed_if_the_broker_did_not_list_its_replicas():
     finding = found(answer(partitions=(), contents=None))
 

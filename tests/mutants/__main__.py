@@ -89,12 +89,10 @@ PACKAGES = {
         [
             "ottla/backup/*.py",
             "ottla/cluster/serving/services/backups.py",
-            "ottla/controller/export.py",
         ],
         [
             "tests/backup/test_*.py",
             "tests/cluster/replicas/archive/test_reading.py",
-            "tests/controller/test_export.py",
         ],
         with_slow_tests=True,
     ),

@@ -26,13 +26,12 @@ from tests.record.test_validation import HOUR_MS, NOW_MS, batch, rules, stamped
     ("limit", "error", "remedy"),
     [
         ("max_message_bytes", MessageTooLargeError, "max.message.bytes"),
-        ("copied_bytes_max", MessageTooLargeError, "older version"),
         ("segment_bytes", RecordListTooLargeError, "segment.bytes"),
     ],
 )
 def test_batch_one_byte_beyond_a_limit_is_rejected_with_that_limit(limit, error, remedy):
     size = len(batch().view)
-    exact = replace(rules(), max_message_bytes=size, copied_bytes_max=size, segment_bytes=size)
+    exact = replace(rules(), max_message_bytes=size, segment_bytes=size)
 
     for check, checked in ((check_client_batch, batch()), (check_batch_size, size)):
         check(checked, exact)

@@ -38,7 +38,6 @@ from ottla.model.limits import (
     REPLICAS_FOR_FAILOVER,
     REPLICAS_IN_SYNC_FOR_FAILOVER,
 )
-from ottla.model.metadata_levels import MOVE_GOALS
 from ottla.model.moves import MoveGoal, MoveGoalKind
 from ottla.model.wording import counted, named, plural
 
@@ -82,11 +81,6 @@ def grow(connection: Connection, *, at_once: int, dry_run: bool, yes: bool, as_j
 
 
 def _check_can_grow(image: ClusterImage) -> None:
-    if image.metadata_level < MOVE_GOALS:
-        raise CommandError(
-            f"a cluster can grow from metadata level {MOVE_GOALS} on, but this one is at level "
-            f"{image.metadata_level}; upgrade all brokers and finish the upgrade first"
-        )
     brokers = usable_brokers(image)
     if len(brokers) < REPLICAS_FOR_FAILOVER:
         example = image.brokers[brokers[0] if brokers else min(image.brokers)]

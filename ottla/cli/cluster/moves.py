@@ -13,9 +13,8 @@ import sys
 from collections.abc import Sequence
 
 from ottla.cli.admin_call import with_admin
-from ottla.cli.cluster.cluster_view import look_at
 from ottla.cli.cluster.moves_progress import MovesProgress
-from ottla.cli.cluster.reassignment_run import Moves
+from ottla.cli.cluster.reassignment_run import wait_for_moves
 from ottla.cli.connection import Connection
 from ottla.cli.output import ByteCount, print_json, print_table, say
 from ottla.client.admin.admin import Admin
@@ -26,12 +25,11 @@ def show_moves(connection: Connection, *, wait: bool, as_json: bool) -> None:
     """Print the goals and the moves in progress, and ``wait`` until none is left."""
 
     async def call(admin: Admin) -> None:
-        moves = Moves(admin, await look_at(admin))
-        described = await moves.describe()
+        described = await admin.describe_moves()
         _print(described, as_json=as_json)
         if wait and (described.goals or described.moves):
             with MovesProgress(total=0) as progress:
-                await moves.wait(progress, goals=lambda _: True, moves=lambda _: True)
+                await wait_for_moves(admin, progress, goals=lambda _: True, moves=lambda _: True)
             say("all moves have ended")
 
     with_admin(connection, call)

@@ -27,7 +27,6 @@ from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage
 from ottla.model.limits import REPLICAS_FOR_FAILOVER, REPLICAS_IN_SYNC_FOR_FAILOVER
-from ottla.model.metadata_levels import SERVER_PLANS
 from ottla.model.moves import MoveGoal, MoveGoalKind
 from ottla.model.wording import counted, named
 
@@ -45,7 +44,7 @@ async def agree_on_plan(
     hosts = {each.broker_id: each.address.host for each in cluster.brokers if each.address.host}
     check_may_install(wanted, name, installed, Witnessed(plan=cluster.server_plan, hosts=hosts))
     recorded = 0 if cluster.server_plan is None else cluster.server_plan.revision
-    if cluster.metadata_level >= SERVER_PLANS and recorded != wanted.cluster.revision:
+    if recorded != wanted.cluster.revision:
         await admin.record_server_plan(to_record(wanted, name), replaces_revision=recorded)
 
 
@@ -69,8 +68,6 @@ async def converge(admin: Admin, cluster: Cluster, *, is_joining: bool) -> bool:
         await _grow(admin, changes.replicas)
     if changes.leaving:
         await _unregister(admin, changes.leaving)
-        if image.metadata_level < SERVER_PLANS:
-            say("a removed server can rejoin until you finish the upgrade and repeat this command")
     return True
 
 

@@ -19,7 +19,6 @@ from ottla.controller.move_watch import down_brokers, moves_in_progress
 from ottla.model.administration import PlannedMove
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
-from ottla.model.image import ClusterImage
 from ottla.model.moves import MoveGoal, MoveGoalKind, added_replicas, removed_replicas
 from ottla.model.wording import counted
 
@@ -35,7 +34,7 @@ def reassign(
 ) -> None:
     """Move partitions to brokers, and ``wait`` until they are there."""
 
-    async def begin(admin: Admin) -> tuple[ClusterImage, list[PlannedMove], dict[str, OttlaError]]:
+    async def begin(admin: Admin) -> tuple[list[PlannedMove], dict[str, OttlaError]]:
         await admin.describe_topics([topic])  # raises if it does not exist
         image = await look_at(admin)
         moves = []
@@ -53,17 +52,15 @@ def reassign(
             )
         if down:
             say(f"warning: {down}; the reassignment finishes only once it is back")
-        return image, moves, await begin_moves(admin, moves)
+        return moves, await begin_moves(admin, moves)
 
-    image, moves, errors = with_admin(connection, begin)
+    moves, errors = with_admin(connection, begin)
     begun = [move for move in moves if str(move.topic_partition) not in errors]
     if errors and not begun:
         raise CommandError("\n".join(f"{name}: {error}" for name, error in errors.items()))
     if wait:
         again = f"ottla topic describe {topic}"
-        outcome = with_admin(
-            connection, lambda admin: wait_for(admin, begun, image, go_on_with=again)
-        )
+        outcome = with_admin(connection, lambda admin: wait_for(admin, begun, go_on_with=again))
         report(outcome, as_json=as_json)
     elif as_json:
         print_json({"begun": [str(move.topic_partition) for move in begun]})

@@ -6,45 +6,32 @@ controller, and others need a permission per topic, so a type that is not listed
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import Final
 
-from msgspec import Struct
-
-from ottla.controller import demotions, move_goals, requests, server_plans
+from ottla.controller import requests
 from ottla.model.acls import Operation
 from ottla.model.errors import ClusterAuthorizationError
-from ottla.model.image import ClusterImage
 
-
-class Requirements(Struct, frozen=True):
-    """What a broker checks before it sends a request to the controller."""
-
-    operation: Operation
-    """The permission that the caller needs on the cluster."""
-    check_level: Callable[[ClusterImage], None] | None = None
-    """Raises below the metadata level from which every controller supports the request."""
-
-
-_REQUIREMENTS: Final[Mapping[type, Requirements]] = {
-    requests.StartMoves: Requirements(Operation.ALTER, move_goals.check_level),
-    requests.DescribeMoves: Requirements(Operation.DESCRIBE, move_goals.check_level),
-    requests.CancelMoves: Requirements(Operation.ALTER, move_goals.check_level),
-    requests.ListReportedLogs: Requirements(Operation.DESCRIBE),
-    requests.SetDraining: Requirements(Operation.ALTER),
-    requests.SetDemotion: Requirements(Operation.ALTER, demotions.check_level),
-    requests.UnregisterBroker: Requirements(Operation.ALTER),
-    requests.RecordServerPlan: Requirements(Operation.ALTER, server_plans.check_level),
-    requests.ReadmitVoter: Requirements(Operation.ALTER),
-    requests.SetFeatureLevel: Requirements(Operation.ALTER),
+_OPERATIONS: Final[Mapping[type, Operation]] = {
+    requests.StartMoves: Operation.ALTER,
+    requests.DescribeMoves: Operation.DESCRIBE,
+    requests.CancelMoves: Operation.ALTER,
+    requests.ListReportedLogs: Operation.DESCRIBE,
+    requests.SetDraining: Operation.ALTER,
+    requests.SetDemotion: Operation.ALTER,
+    requests.UnregisterBroker: Operation.ALTER,
+    requests.RecordServerPlan: Operation.ALTER,
+    requests.ReadmitVoter: Operation.ALTER,
+    requests.SetFeatureLevel: Operation.ALTER,
 }
 
 
-def requirements_of(request: requests.TypedRequest[object]) -> Requirements:
-    """Return a request's requirements; raises :exc:`ClusterAuthorizationError` if not listed."""
+def operation_of(request: requests.TypedRequest[object]) -> Operation:
+    """Return the permission needed on the cluster, or raise :exc:`ClusterAuthorizationError`."""
     kind = type(request)
-    if kind not in _REQUIREMENTS:
+    if kind not in _OPERATIONS:
         raise ClusterAuthorizationError(
             f"{kind.__name__} is not an administrative request, so no client may submit it"
         )
-    return _REQUIREMENTS[kind]
+    return _OPERATIONS[kind]

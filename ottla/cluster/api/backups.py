@@ -32,11 +32,10 @@ class ExportedMetadata(Struct, frozen=True):
 class BackupsService(Protocol):
     """Serves ``ottla backup`` and ``ottla restore``."""
 
-    async def settle_transactions(self, time_ms: int, hold_ms: int | None) -> Settled:
+    async def settle_transactions(self, hold_ms: int | None) -> Settled:
         """Return when the commits that were decided here have all their markers.
 
-        With ``hold_ms``, all commits count, and further requests wait for that long. Without it,
-        only those up to ``time_ms`` count.
+        Further requests wait for ``hold_ms``. Without it, they continue, and no marker is awaited.
         """
 
     async def export_metadata(self, min_metadata_offset: int, level_max: int) -> ExportedMetadata:

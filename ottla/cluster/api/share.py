@@ -176,7 +176,6 @@ class DeliveryService(Protocol):
         Raises:
             InvalidGroupIdError, InvalidRequestError: an id is empty or too long.
             ShareSessionLimitReachedError: the broker has too many sessions.
-            UnsupportedVersionError: the cluster's metadata level has no share groups.
             GroupAuthorizationError: the caller may not read the group.
         """
 

@@ -40,7 +40,6 @@ from ottla.model.errors import InconsistentGroupProtocolError, RebalanceInProgre
 from ottla.model.ids import TopicId
 from ottla.model.image import ClusterImage
 from ottla.model.limits import CLASSIC_GROUP_MEMBERS_MAX
-from ottla.model.metadata_levels import MIXED_GROUPS
 
 _UPGRADING: Final = ("bidirectional", "upgrade")
 _DOWNGRADING: Final = ("bidirectional", "downgrade")
@@ -58,8 +57,6 @@ def _check_mixing(group: ConsumerGroup, protocol_type: str | None, policies: Seq
     policy = group.shared.settings.migration_policy
     if protocol_type != CONSUMER_PROTOCOL_TYPE:
         reason = f"the protocol type {protocol_type!r} is not that of consumers"
-    elif group.shared.image.metadata_level < MIXED_GROUPS:
-        reason = "the upgrade of this cluster is not finished"
     elif policy not in policies:
         reason = f"group.consumer.migration.policy is {policy}"
     else:

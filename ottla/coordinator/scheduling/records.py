@@ -42,7 +42,7 @@ class Payload(Struct, frozen=True, array_like=True):
     value: bytes | None
     headers: Sequence[tuple[str, bytes | None]]
     delay_ms: int | None = None
-    """The requested delay, if no due time was specified; from the level ``STORED_DELAYS`` on."""
+    """The requested delay, if no due time was specified."""
 
     def delivered_headers(self, stored_key: bytes) -> Headers:
         """Return the headers with the schedule's id, by which consumers recognise a duplicate."""

@@ -1,8 +1,4 @@
-"""The requests and responses of share groups; see :mod:`ottla.coordinator.requests`.
-
-All of them fail with ``UNSUPPORTED_VERSION`` until the cluster has the metadata level of share
-groups.
-"""
+"""The requests and responses of share groups; see :mod:`ottla.coordinator.requests`."""
 
 from __future__ import annotations
 

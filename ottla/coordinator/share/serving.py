@@ -45,7 +45,6 @@ from ottla.model.errors import (
     Result,
     UnknownTopicIdError,
     UnknownTopicOrPartitionError,
-    UnsupportedVersionError,
 )
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.image import ClusterImage
@@ -55,22 +54,12 @@ from ottla.model.limits import (
     PARTITIONS_PER_REQUEST_MAX,
     TOPIC_NAME_CHARACTERS_MAX,
 )
-from ottla.model.metadata_levels import SHARE_GROUPS, VERSIONS
 from ottla.model.share_state import SharePartitionId, ShareState, ShareStateRead, ShareStateWrite
 from ottla.model.wording import counted
 from ottla.wire.group_records import write_record_key, write_record_value
 from ottla.wire.share_records import ShareStateEpochKey, ShareStateEpochValue
 
 _ID_CHARACTERS_MAX: Final = GROUP_STRING_BYTES_MAX // 4
-
-
-def check_share_groups_enabled(image: ClusterImage) -> None:
-    """Raise :exc:`UnsupportedVersionError` while older brokers may still join the cluster."""
-    if image.metadata_level < SHARE_GROUPS:
-        raise UnsupportedVersionError(
-            f"share groups need Ottla {VERSIONS[SHARE_GROUPS]} on all brokers; finish the upgrade "
-            "with 'ottla cluster finish-upgrade'"
-        )
 
 
 class ShareServing:
@@ -84,7 +73,6 @@ class ShareServing:
 
     def serve(self, request: ShareRequest, now_ms: int, effects: Effects) -> object:
         """Return the response to a request, or raise the error that is its response."""
-        check_share_groups_enabled(self._image)
         answer: object
         match request:
             case WriteShareState():

@@ -298,7 +298,7 @@ async def test_others_are_left_alone(kafka_server: AdminServer) -> None:
         (BROKER, "1", (("node.id", SET, "2"),), INVALID_CONFIG),
         (BROKER, "9", (("log.roll.ms", SET, "2"),), 102),
         (LOGGER, "1", (("root", SET, "DEBUG"),), INVALID_REQUEST),
-        (GROUP, "g", (("consumer.session.timeout.ms", SET, "1"),), INVALID_REQUEST),
+        (GROUP, "g", (("consumer.session.timeout.ms", SET, "1"),), INVALID_CONFIG),
         (CLIENT_METRICS, "m", (("interval.ms", SET, "1"),), INVALID_CONFIG),
         (99, "x", (("a", SET, "1"),), INVALID_REQUEST),
     ],

@@ -7,7 +7,7 @@ import pytest
 from ottla.cluster.quorum.raft.driver import Proposed
 from ottla.controller.raft.consensus import Outcome
 from ottla.controller.requests import SetFeatureLevel
-from ottla.model.metadata_levels import METADATA_FEATURE, VOTER_CHANGES
+from ottla.model.metadata_levels import LATEST_LEVEL, METADATA_FEATURE
 from ottla.wire.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
 from ottla.wire.messages.remove_raft_voter import RemoveRaftVoterRequest, RemoveRaftVoterResponse
 
@@ -18,7 +18,7 @@ OTHER_DIRECTORY = {"voter_directory_id": UUID(int=9)}
 @pytest.fixture
 async def server(kafka_server):
     """Brokers 1 and 2 are the voters, and 3 is an observer."""
-    raised = SetFeatureLevel(name=METADATA_FEATURE, level=VOTER_CHANGES)
+    raised = SetFeatureLevel(name=METADATA_FEATURE, level=LATEST_LEVEL)
     await kafka_server.plane.driver.submit(raised, timeout_ms=10_000)
     return kafka_server
 

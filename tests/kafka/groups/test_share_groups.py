@@ -2,7 +2,6 @@
 
 import pytest
 
-from ottla.model.metadata_levels import SHARE_GROUPS
 from ottla.wire.messages import alter_share_group_offsets as alter
 from ottla.wire.messages import delete_share_group_offsets as delete
 from ottla.wire.messages import describe_share_group_offsets as describe
@@ -18,7 +17,6 @@ UNKNOWN_PARTITION, UNSUPPORTED, NOT_EMPTY, NOT_FOUND = 3, 35, 68, 69
 @pytest.fixture
 async def server():
     opened = await CoordinatorServer().open()
-    await opened.publish(metadata_level=SHARE_GROUPS)
     yield opened
     await opened.stop()
 
@@ -65,15 +63,6 @@ async def test_member_is_described_with_the_assignment_that_it_got(server):
     assert (group.group_state, missing.error_code) == ("Stable", NOT_FOUND)
     assert (described.topic_name, described.topic_id) == ("web", assigned.topic_id)
     assert described.partitions == assigned.partitions != []
-
-
-async def test_running_coordinator_admits_members_once_the_upgrade_is_finished(server):
-    await server.publish(metadata_level=SHARE_GROUPS - 1)
-    assert (await join(server)).error_code == UNSUPPORTED
-
-    await server.publish(metadata_level=SHARE_GROUPS)
-
-    assert (await join(server)).error_code == 0
 
 
 @pytest.mark.parametrize("version", [0, 1])

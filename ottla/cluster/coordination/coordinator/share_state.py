@@ -16,7 +16,6 @@ from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import GroupsService
 from ottla.coordinator.requests import GroupRequest
 from ottla.coordinator.share.requests import ReadShareState, WriteShareState
-from ottla.coordinator.share.serving import check_share_groups_enabled
 from ottla.model.errors import OttlaError, Result
 from ottla.model.ids import BrokerId
 from ottla.model.share_state import ShareState, ShareStateRead, ShareStateWrite
@@ -95,7 +94,6 @@ class BrokerShareStateStore:
     async def _submit(
         self, request: GroupRequest[T], call: Callable[[BrokerId, int], Awaitable[T]]
     ) -> T:
-        check_share_groups_enabled(self._metadata.image)
         deadline = Deadline(SHARE_STATE_RETRY_MS)
         backoff = Backoff(SHARE_STATE_BACKOFF_MIN_MS, SHARE_STATE_BACKOFF_MAX_MS)
         while True:

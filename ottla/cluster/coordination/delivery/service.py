@@ -22,7 +22,6 @@ from ottla.cluster.coordination.delivery.group import DeliveryGroup
 from ottla.cluster.coordination.delivery.partition import SharePartition
 from ottla.cluster.coordination.delivery.session import BrokerShareSession
 from ottla.cluster.serving.services.produce import check_partitions
-from ottla.coordinator.share.serving import check_share_groups_enabled
 from ottla.delivery.history import AttemptHistory
 from ottla.model.errors import (
     BrokerNotAvailableError,
@@ -165,7 +164,6 @@ class BrokerDeliveryService:
             self._history.add(key, *machine.take_attempts(), wall_ms=self.context.clock.wall_ms())
 
     def check_group(self, group_id: str) -> None:
-        check_share_groups_enabled(self.context.metadata.image)
         if not 0 < len(group_id.encode(errors="replace")) <= GROUP_STRING_BYTES_MAX:
             raise InvalidGroupIdError(
                 f"the group id has {len(group_id)} characters; use 1 to {GROUP_STRING_BYTES_MAX} "

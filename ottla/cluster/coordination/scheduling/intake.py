@@ -37,12 +37,11 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import NO_TIMESTAMP_MS, Offset
 from ottla.model.limits import KIB, MIB
-from ottla.model.replacing import replace
 from ottla.model.topic_names import SCHEDULED_RECORDS
 from ottla.record.batch import CODEC_MASK, BatchHeader, RecordBatch
 from ottla.record.builder import Headers
 from ottla.record.records import Record, iterate_records
-from ottla.record.schedule_headers import Scheduling, parse_request
+from ottla.record.schedule_headers import parse_request
 from ottla.record.validation import check_client_batch
 from ottla.runtime.logging import Event, emit
 from ottla.runtime.memory import decompression_slots
@@ -184,8 +183,6 @@ class Intake:
         parsed = parse_request(record.key, record.value, record.headers, wall_ms=wall_ms)
         if (denial := self._write_denial(parsed.topic, record.headers)) is not None:
             raise denial  # first: a caller without access learns nothing about the target
-        if isinstance(parsed, Scheduling) and not self._scheduler.context.stores_delays():
-            parsed = replace(parsed, delay_ms=None)
         return to_store(parsed, self._target, new_id)
 
     def _target(self, topic: str) -> Target:

@@ -94,9 +94,8 @@ async def change_scheduled(
 
 def _change(schedule: Schedule, topic: str, read: Sequence[Due], action: JobAction) -> int:
     wall_ms = schedule.context.log.clock.wall_ms()
-    delay_ms = 0 if schedule.context.stores_delays() else None
     records = [
-        GroupRecord(due.key, stored_value(wall_ms, replace(due.payload, delay_ms=delay_ms)))
+        GroupRecord(due.key, stored_value(wall_ms, replace(due.payload, delay_ms=0)))
         if action is JobAction.RUN_NOW
         else GroupRecord(due.key, None)
         for due in read

@@ -86,7 +86,6 @@ class ScheduleContext(Struct, frozen=True, kw_only=True):
     target_of: Callable[[str], Target | None]
     random_bytes: Callable[[], bytes]
     """Returns 16."""
-    stores_delays: Callable[[], bool]
     counts: Counts = field(default_factory=Counts)
 
 

@@ -18,14 +18,12 @@ from ottla.coordinator.scheduling.records import Target
 from ottla.metrics.samples import ScheduledSample
 from ottla.model.errors import (
     CoordinatorNotAvailableError,
-    InvalidTopicError,
     LeaderNotAvailableError,
     NotLeaderOrFollowerError,
     RequestTimedOutError,
 )
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.image import ClusterImage
-from ottla.model.metadata_levels import SCHEDULING
 from ottla.model.topic_names import INTERNAL_TOPICS, SCHEDULED_RECORDS
 from ottla.runtime.waiting import wait_for_event
 
@@ -59,7 +57,7 @@ class Targets:
                 name,
                 topic.topic_id,
                 [part.leader != NO_BROKER for part in topic.partitions],
-                min(rules.max_message_bytes, rules.copied_bytes_max, rules.segment_bytes),
+                min(rules.max_message_bytes, rules.segment_bytes),
                 settings.is_compacted,
                 settings.schema_check(name, image),
                 settings.has_key_index,
@@ -106,10 +104,8 @@ class Scheduler:
         """Create ``__scheduled_records`` unless it exists.
 
         Raises:
-            InvalidTopicError: the cluster's metadata level is too low.
             LeaderNotAvailableError: the topic could not be created.
         """
-        self._check_level()
         try:
             await self._topic.ensure()
         except CoordinatorNotAvailableError as error:
@@ -117,7 +113,6 @@ class Scheduler:
 
     async def loaded(self) -> Schedule:
         """Return the current schedule once it is loaded; raise a client's error otherwise."""
-        self._check_level()
         self._follow(self._metadata.image)
         if (schedule := self.schedule) is not None:
             if not schedule.settled.is_set():
@@ -143,14 +138,7 @@ class Scheduler:
             pending, overdue_ms / 1000, counts.delivered, counts.failed, counts.dropped
         )
 
-    def _check_level(self) -> None:
-        if self._metadata.image.metadata_level < SCHEDULING:
-            raise InvalidTopicError(
-                f"scheduled records need metadata level {SCHEDULING}; finish the upgrade of the "
-                "cluster first (`ottla cluster finish-upgrade`)"
-            )
-
-    def _follow(self, image: ClusterImage) -> None:
+    def _follow(self, _: ClusterImage) -> None:
         if self._running is not None:
             schedule, task = self._running
             if schedule.is_current:
@@ -161,6 +149,5 @@ class Scheduler:
         partition = self._partitions.partitions.get(_PARTITION)
         if partition is None or not partition.is_leader or self._tasks is None:
             return
-        if image.metadata_level >= SCHEDULING:
-            schedule = self.schedule_type(partition, self.context)
-            self._running = schedule, self._tasks.create_task(schedule.run())
+        schedule = self.schedule_type(partition, self.context)
+        self._running = schedule, self._tasks.create_task(schedule.run())

@@ -53,10 +53,8 @@ from ottla.model.errors import (
     OperationNotAttemptedError,
     OttlaError,
     UnknownTopicOrPartitionError,
-    UnsupportedVersionError,
 )
 from ottla.model.ids import NO_TIMESTAMP_MS, BrokerId, ProducerId, TopicPartition
-from ottla.model.metadata_levels import TRANSACTIONS
 from ottla.model.replacing import replace
 from ottla.model.topic_names import TRANSACTION_STATE
 from ottla.model.transactions import ProducerIdentity
@@ -102,12 +100,6 @@ class BrokerTransactionsService:
     async def coordinator_of(self, transactional_id: str) -> BrokerId:
         if not transactional_id:
             raise InvalidRequestError("the transactional id is empty; specify one, or omit it")
-        level = self._metadata.image.metadata_level
-        if level < TRANSACTIONS:
-            raise UnsupportedVersionError(
-                "brokers of a version without transactions may still be in the cluster; once all "
-                "are upgraded, run `ottla cluster finish-upgrade`"
-            )
         image = await self._topic.ensure()
         count = len(image.topics[TRANSACTION_STATE].partitions)
         return find_coordinator(

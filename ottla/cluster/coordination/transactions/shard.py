@@ -88,19 +88,16 @@ class HostedTransactions(HostedShard[TransactionShard]):
         else:
             self._is_open.set()
 
-    async def settle(self, until_ms: int | None) -> int:
-        """Wait until every commit that is decided is complete, and all records are committed.
+    async def settle(self, *, awaits_markers: bool) -> int:
+        """Wait until all records are committed, and optionally until decided commits are complete.
 
-        Commands of 0.3.0 specify ``until_ms``: only commits up to that time count, and no other
-        may get it. Returns the time on this shard's clock; raises as :meth:`submit`.
+        Returns the time on this shard's clock; raises as :meth:`submit`.
         """
-        while until_ms is not None and (ahead_ms := until_ms - self._timestamp_ms()) >= 0:  # noqa: ASYNC110 -- waits for a time
-            await asyncio.sleep((ahead_ms + 1) / 1000)
-        committing = self.transactions(
-            states={TransactionState.PREPARE_COMMIT.value}, producer_ids=(), older_than_ms=None
-        )
-        for transactional_id, metadata in list(committing):
-            if until_ms is None or metadata.updated_at_ms <= until_ms:
+        if awaits_markers:
+            committing = self.transactions(
+                states={TransactionState.PREPARE_COMMIT.value}, producer_ids=(), older_than_ms=None
+            )
+            for transactional_id, _ in list(committing):
                 await self.ended(transactional_id)
         timeout_ms = self._context.commit_timeout_ms
         await self.log.wait_committed(end_offset=self.log.end_offset, timeout_ms=timeout_ms)

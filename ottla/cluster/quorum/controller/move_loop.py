@@ -1,7 +1,6 @@
 """The loop that performs the steps of :class:`~ottla.controller.mover.Mover`.
 
-The controller runs it (:mod:`ottla.cluster.quorum.controller.replica_moves`). Until an upgrade is
-finished, goals cannot be stored, and the command line runs the same loop through an admin client.
+The controller runs it (:mod:`ottla.cluster.quorum.controller.replica_moves`).
 """
 
 from __future__ import annotations

@@ -21,7 +21,6 @@ from ottla.model.errors import InvalidUpdateVersionError, OttlaError
 from ottla.model.ids import ControllerEpoch, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, PARTITIONS_PER_REQUEST_MAX
-from ottla.model.metadata_levels import MOVE_GOALS
 from ottla.model.shared_map import changed_keys
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
@@ -72,20 +71,15 @@ class ReplicaMoves:
     async def run(self) -> None:
         """Move replicas until cancelled."""
         while True:
-            is_idle = self._mover.is_idle or not self._is_active
+            is_idle = self._mover.is_idle or not self._controller.is_active
             await wait_for_event(self._woken, None if is_idle else STEP_INTERVAL_MS)
             self._woken.clear()
             if self._has_taken_over:
                 self._has_taken_over = False
                 self._mover.reset()
-            if self._is_active:
+            if self._controller.is_active:
                 await self._step()
                 await asyncio.sleep(STEP_PAUSE_MS / 1000)
-
-    @property
-    def _is_active(self) -> bool:
-        # Brokers of earlier versions cannot be measured.
-        return self._controller.is_active and self._image.metadata_level >= MOVE_GOALS
 
     async def _step(self) -> None:
         try:
@@ -107,7 +101,7 @@ class ReplicaMoves:
         self._wake_if_needed(image, since=before)
 
     def _wake_if_needed(self, image: ClusterImage, *, since: ClusterImage | None) -> None:
-        if self._is_active and (
+        if self._controller.is_active and (
             image.move_goals or not self._mover.is_idle or _has_reassignment(image, since)
         ):
             self._woken.set()

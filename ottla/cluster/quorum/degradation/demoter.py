@@ -22,7 +22,6 @@ from ottla.model.delays import Delays
 from ottla.model.demotion import DemotionCause
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId
-from ottla.model.metadata_levels import DEMOTIONS
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
 
@@ -107,7 +106,7 @@ class Demoter:
     @property
     def _is_judging(self) -> bool:
         image = self._applied.image
-        return image.metadata_level >= DEMOTIONS and len(image.brokers) > 1 and self._is_enabled()
+        return len(image.brokers) > 1 and self._is_enabled()
 
     def _should_resign(self) -> bool:
         available, due = available_brokers(self._applied.image), self._due

@@ -16,7 +16,6 @@ from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.model.errors import StorageError
 from ottla.model.ids import NO_BROKER, NO_UNCLEAN_EPOCH, BrokerId, Offset, TopicId, TopicPartition
 from ottla.model.image import ClusterImage, PartitionImage, TopicImage
-from ottla.model.metadata_levels import STOPPING_IN_SYNC
 from ottla.model.shared_map import changed_keys, removed_keys
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.directory.partition_metadata import UnidentifiedLogError
@@ -225,7 +224,6 @@ class ImageComparison(Struct, frozen=True, kw_only=True):
             or _demoted_brokers(image) != _demoted_brokers(done)
             or _standby_brokers(image) != _standby_brokers(done)
             or image.broker_configs is not done.broker_configs
-            or image.metadata_level != done.metadata_level
             or (image.archive is None) != (done.archive is None)
         ):
             return list(self.hosted)
@@ -291,13 +289,7 @@ def _demoted_brokers(image: ClusterImage) -> set[BrokerId]:
 
 
 def _standby_brokers(image: ClusterImage) -> frozenset[BrokerId]:
-    """Return the brokers that may be added to in-sync sets which have too few serving ones.
-
-    An earlier controller would reject the whole proposal, and so keep other followers out too.
-    """
-    controller = image.brokers.get(image.controller_id)
-    if max(image.metadata_level, controller.metadata_level if controller else 0) < STOPPING_IN_SYNC:
-        return frozenset()
+    """Return the brokers that may be added to in-sync sets which have too few serving ones."""
     return frozenset(b.broker_id for b in image.brokers.values() if b.shutting_down)
 
 
@@ -326,6 +318,5 @@ def same_partitions(one: ClusterImage, other: ClusterImage) -> bool:
         one.topics is other.topics
         and one.brokers is other.brokers
         and one.broker_configs is other.broker_configs
-        and one.metadata_level == other.metadata_level
         and (one.archive is None) == (other.archive is None)
     )

@@ -24,8 +24,7 @@ from ottla.config.topic_settings import (
 from ottla.model.errors import LeaderNotAvailableError, OttlaError, PolicyViolationError
 from ottla.model.ids import BrokerId, TopicId
 from ottla.model.image import ClusterImage, TopicImage
-from ottla.model.limits import BATCH_BYTES_MAX, KIB, MIB
-from ottla.model.metadata_levels import ARCHIVE, LARGE_BATCHES
+from ottla.model.limits import BATCH_BYTES_MAX
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.record.batch import TimestampType
@@ -33,9 +32,6 @@ from ottla.record.compression import Codec
 from ottla.record.validation import AppendRules, RecordCheck
 from ottla.schemas.required_ids import RequiredIds
 from ottla.storage.log_config import CompactionConfig, LogConfig
-
-FIRST_BATCH_BYTES_MAX: Final = 8 * MIB - 64 * KIB
-"""The largest batch that brokers of 0.1.0 can store and replicate."""
 
 KEY_SWEEP_MIN_MS: Final = 10_000
 """However short ``key.ttl.ms`` is, segments are rolled and deleted at most this often."""
@@ -122,7 +118,7 @@ class PartitionSettings(Struct, frozen=True, kw_only=True):
         *,
         broker_configs: Mapping[str, str],
         producer_id_expiration_ms: int,
-        metadata_level: int,
+        metadata_level: int = 0,  # noqa: ARG003 -- unused
         has_archive: bool = False,
     ) -> PartitionSettings:
         """Resolve what the topic sets, else what the broker sets, else the defaults.
@@ -135,7 +131,6 @@ class PartitionSettings(Struct, frozen=True, kw_only=True):
             settings.remote_storage_enable
             and not settings.remote_log_copy_disable
             and "compact" not in settings.cleanup_policy
-            and metadata_level >= ARCHIVE
             and (has_archive or bool(broker_configs.get(ARCHIVE_LOCATION)))
         )
         if is_restoring := is_being_restored(topic_configs):
@@ -164,7 +159,7 @@ class PartitionSettings(Struct, frozen=True, kw_only=True):
         is_limited = settings.max_topic_bytes >= 0
         return cls(
             log=log,
-            rules=_append_rules(log, metadata_level),
+            rules=_append_rules(log),
             codec=_CODECS[settings.compression_type],
             min_insync_replicas=settings.min_insync_replicas,
             is_compacted=is_compacted,
@@ -228,12 +223,9 @@ def _with_ttl(log: LogConfig, ttl_ms: int | None) -> LogConfig:
     return replace(log, retention_ms=_lower(ttl_ms, log.retention_ms), segment_ms=segment_ms)
 
 
-def _append_rules(log: LogConfig, metadata_level: int) -> AppendRules:
+def _append_rules(log: LogConfig) -> AppendRules:
     return AppendRules(
         max_message_bytes=log.max_message_bytes,
-        copied_bytes_max=(
-            BATCH_BYTES_MAX if metadata_level >= LARGE_BATCHES else FIRST_BATCH_BYTES_MAX
-        ),
         segment_bytes=log.segment_bytes,
         timestamp_type=log.timestamp_type,
         timestamp_before_max_ms=log.timestamp_before_max_ms,
@@ -283,7 +275,6 @@ class _Resolved(NamedTuple):
 
     configs: Mapping[str, str]
     broker_configs: Mapping[BrokerId | None, Mapping[str, str]]
-    metadata_level: int
     has_archive: bool
     settings: PartitionSettings
 
@@ -314,7 +305,6 @@ class TopicSettingsCache:
             known is not None
             and known.configs == topic.configs
             and known.broker_configs is image.broker_configs
-            and known.metadata_level == image.metadata_level
             and known.has_archive == (image.archive is not None)
         ):
             return known.settings
@@ -327,7 +317,6 @@ class TopicSettingsCache:
         self._resolved[topic.topic_id] = _Resolved(
             topic.configs,
             image.broker_configs,
-            image.metadata_level,
             image.archive is not None,
             settings,
         )

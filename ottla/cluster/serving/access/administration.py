@@ -17,7 +17,7 @@ from ottla.cluster.api.admin import (
     DescribedConfig,
     DescribedQuorum,
 )
-from ottla.cluster.api.admin_requests import requirements_of
+from ottla.cluster.api.admin_requests import operation_of
 from ottla.cluster.api.services import (
     ClusterService,
     MetadataChange,
@@ -222,7 +222,7 @@ class AuthorizedConfigsService:
     ) -> tuple[ConfigResource, Sequence[ConfigChange]]:
         if resource.type is not ConfigResourceType.GROUP:
             return resource, changes
-        return resource, with_authors(self._authorizer, self._cluster.image, changes)
+        return resource, with_authors(self._authorizer, changes)
 
     def _refusals(
         self, operation: Operation, resources: Sequence[tuple[ConfigResource, Sequence[V]]]
@@ -436,7 +436,7 @@ class AuthorizedAdministrationService:
         return self._inner
 
     async def submit(self, request: TypedRequest[V]) -> V:
-        return await self._check(requirements_of(request).operation).submit(request)
+        return await self._check(operation_of(request)).submit(request)
 
     def describe_quorum(self) -> DescribedQuorum:
         return self._check(Operation.DESCRIBE).describe_quorum()

@@ -34,7 +34,6 @@ from ottla.model.errors import (
 )
 from ottla.model.image import ClusterImage
 from ottla.model.limits import TOPIC_NAME_CHARACTERS_MAX
-from ottla.model.metadata_levels import DEAD_LETTER_AUTHORS
 from ottla.record.batch import RecordBatch, crc_matches
 from ottla.record.builder import Headers
 from ottla.record.records import iterate_records
@@ -116,11 +115,9 @@ def settings_refusal(
     )
 
 
-def with_authors(
-    authorizer: Authorizer, image: ClusterImage, changes: Sequence[ConfigChange]
-) -> Sequence[ConfigChange]:
+def with_authors(authorizer: Authorizer, changes: Sequence[ConfigChange]) -> Sequence[ConfigChange]:
     """Return a group's changes, and those that store who enables its dead letters."""
-    if image.metadata_level < DEAD_LETTER_AUTHORS or authorizer.is_super_user():
+    if authorizer.is_super_user():
         return changes
     principal, host = CALLER.get()
     authors = (AUTHOR_KEYS[key] for key, _ in _enabled(changes))

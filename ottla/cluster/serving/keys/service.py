@@ -70,7 +70,6 @@ from ottla.model.keys import (
     incarnation_of,
 )
 from ottla.model.limits import KIB, PRODUCE_TIMEOUT_MAX_MS
-from ottla.model.metadata_levels import KEY_LISTINGS, VERSIONS
 from ottla.model.publishers import publisher_id
 from ottla.model.topic_names import INTERNAL_TOPICS, check_topic_name
 from ottla.record.builder import size_upper_bound
@@ -281,11 +280,6 @@ class BrokerKeysService:
         return KeyHistory(target.incarnation, partition, page.records, page.has_more)
 
     async def _list(self, asked: KeyTopic, cursor: str, limit: int, target: _Target) -> KeyPage:
-        if self._host.catch_up.image.metadata_level < KEY_LISTINGS:
-            raise PolicyViolationError(
-                f"listing keys needs Ottla {VERSIONS[KEY_LISTINGS]} on all brokers; finish the "
-                "upgrade first"
-            )
         topic, incarnation = target.topic, target.incarnation
         read = partial(
             read_page,

@@ -17,10 +17,8 @@ from ottla.model.errors import (
     OttlaError,
     RequestTimedOutError,
     UnknownTopicOrPartitionError,
-    UnsupportedVersionError,
 )
 from ottla.model.image import ClusterImage, TopicImage
-from ottla.model.metadata_levels import PUBLISHERS
 from ottla.model.topic_names import INTERNAL_TOPICS, check_topic_name
 
 METADATA_WAIT_MS: Final = 500
@@ -51,11 +49,6 @@ class Targets:
         self._access.check(Operation.WRITE, Resource(ResourceType.TOPIC, name))
         if name in INTERNAL_TOPICS:
             raise InvalidTopicError(f"{name} is an internal topic; only brokers write to it")
-        if self._metadata.image.metadata_level < PUBLISHERS:
-            raise UnsupportedVersionError(
-                f"publishing needs metadata level {PUBLISHERS}, but the cluster has level "
-                f"{self._metadata.image.metadata_level}; finish the upgrade of the cluster first"
-            )
         needed = max(publication.partition_count, (publication.partition or 0) + 1)
         if _partition_count(self._metadata.image, name) < needed:
             await self._wait_for_partitions(name, needed)

@@ -39,10 +39,9 @@ from ottla.controller.requests import (
     RegistryResult,
     ReserveSchemaIds,
 )
-from ottla.controller.schemas import check_level, check_mode, check_subject_name
+from ottla.controller.schemas import check_mode, check_subject_name
 from ottla.model.acls import Operation
 from ottla.model.errors import RefusedError, RequestTimedOutError
-from ottla.model.metadata_levels import SCHEMAS
 from ottla.model.registry import (
     IMPORT,
     LATEST,
@@ -359,7 +358,6 @@ class BrokerSchemaService:
         force: bool,
     ) -> SubjectVersion | None:
         """Check and submit a version; return ``None`` if the subject has changed meanwhile."""
-        check_level(self._catch_up.image)
         registry, subject = self._registry, candidate.subject
         level = CompatibilityLevel(registry.compatibility_of(subject))
         content = await candidate.content(registry)
@@ -436,9 +434,6 @@ class BrokerSchemaService:
         _log(None, f"reserved the ids below {next_id}")
 
     async def _submit(self, request: RegistryRequest) -> RegistryResult:
-        if self._catch_up.image.metadata_level < SCHEMAS:
-            await self._catch_up.wait()
-            check_level(self._catch_up.image)
         result = await self._controller.submit(request, timeout_ms=CHANGE_TIMEOUT_MS)
         if result.error_code:
             raise RegistryError(Code(result.error_code), result.message)

@@ -16,7 +16,7 @@ from functools import partial
 from typing import Final, Protocol, TypeVar
 
 from ottla.cluster.api.admin import DescribedQuorum
-from ottla.cluster.api.admin_requests import requirements_of
+from ottla.cluster.api.admin_requests import operation_of
 from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.broker_sessions import SessionAnswer
@@ -133,9 +133,7 @@ class BrokerAdministrationService:
         self._workers = workers
 
     async def submit(self, request: TypedRequest[Answer]) -> Answer:
-        check_level = requirements_of(request).check_level
-        if check_level is not None:
-            check_level(self._metadata.image)
+        operation_of(request)  # rejects the requests that only brokers may send
         answer = await self._controller.submit(request, timeout_ms=ADMIN_TIMEOUT_DEFAULT_MS)
         if isinstance(request, SetDemotion):
             verb = "demoted" if request.demotion else "reinstated"

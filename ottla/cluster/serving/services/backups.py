@@ -36,7 +36,7 @@ from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
 from ottla.cluster.serving.services.produce import PRODUCE_TIMEOUT_DEFAULT_MS
 from ottla.cluster.serving.services.throttled_records import wait_to_write
 from ottla.config.topic_settings import RESTORE_INCOMPLETE
-from ottla.controller.export import exported_snapshot
+from ottla.controller.snapshot import exported_snapshot
 from ottla.controller.state import MetadataState
 from ottla.model.acls import CLUSTER, Operation, Resource, ResourceType
 from ottla.model.errors import (
@@ -53,11 +53,9 @@ from ottla.model.errors import (
     RequestTimedOutError,
     ThrottlingQuotaExceededError,
     UnknownTopicIdError,
-    UnsupportedVersionError,
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import BATCH_BYTES_MAX, RESTORED_OFFSETS_PER_REQUEST_MAX
-from ottla.model.metadata_levels import RESTORED_TOPICS
 from ottla.model.mirroring import MirrorReport
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.record.batch import CONTROL_BIT, TRANSACTIONAL_BIT, RecordBatch, crc_matches
@@ -104,7 +102,7 @@ class BrokerBackupsService:
         self._workers = workers
         self._clock = clock
 
-    async def settle_transactions(self, time_ms: int, hold_ms: int | None) -> Settled:
+    async def settle_transactions(self, hold_ms: int | None) -> Settled:
         self._access.check(Operation.ALTER, CLUSTER)
         shards = dict(self._transactions.shards)
         if hold_ms is not None:
@@ -114,10 +112,12 @@ class BrokerBackupsService:
                 )
             for shard in shards.values():
                 shard.hold(hold_ms)
-        until_ms = time_ms if hold_ms is None else None
         try:
             async with asyncio.timeout(BACKUP_WAIT_MAX_MS / 1000):
-                times_ms = [await shard.settle(until_ms) for shard in shards.values()]
+                times_ms = [
+                    await shard.settle(awaits_markers=hold_ms is not None)
+                    for shard in shards.values()
+                ]
         except TimeoutError:
             raise RequestTimedOutError(
                 f"committed transactions lack their markers after {BACKUP_WAIT_MAX_MS} ms; check "
@@ -214,11 +214,6 @@ class BrokerBackupsService:
 
     def _led(self, topic_partition: TopicPartition, topic_id: bytes) -> Partition:
         name = topic_partition.topic
-        if self._metadata.image.metadata_level < RESTORED_TOPICS:
-            raise UnsupportedVersionError(
-                f"restoring a topic needs metadata level {RESTORED_TOPICS}; finish the upgrade of "
-                "the cluster first"
-            )
         if name in INTERNAL_TOPICS:
             raise InvalidTopicError(f"{name} is an internal topic; only brokers write to it")
         partition = self._partitions.led(topic_partition)

@@ -30,7 +30,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.image import TopicImage
-from ottla.model.metadata_levels import COMMIT_EPOCHS
 from ottla.record.subscription_ids import (
     EARLIEST_OFFSET,
     PlainPosition,
@@ -100,10 +99,9 @@ class PlainSubscription(BaseSubscription):
         self.topic = topic
         if self._varints:
             self._add([EARLIEST_OFFSET] * (len(topic.partitions) - len(self._varints)))
-            if self._shared.metadata.image.metadata_level >= COMMIT_EPOCHS:
-                # This broker may not have seen all partitions of a position yet.
-                epochs = [partition.leader_epoch for partition in topic.partitions]
-                self._epochs = encode_epochs([*epochs, *[0] * (len(self._varints) - len(epochs))])
+            # This broker may not have seen all partitions of a position yet.
+            epochs = [partition.leader_epoch for partition in topic.partitions]
+            self._epochs = encode_epochs([*epochs, *[0] * (len(self._varints) - len(epochs))])
 
     def _add(self, offsets: Sequence[int]) -> None:
         for offset in offsets:

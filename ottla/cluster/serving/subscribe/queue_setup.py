@@ -26,7 +26,6 @@ from ottla.model.errors import (
     TopicAuthorizationError,
 )
 from ottla.model.image import TopicImage
-from ottla.model.metadata_levels import KEPT_JOBS
 from ottla.model.queues import (
     COPY_RECORD,
     DEAD_LETTER_DEFAULTS,
@@ -83,11 +82,7 @@ class QueueSetup:
         settings = {DEAD_LETTER_TOPIC: letters, COPY_RECORD: "true"}
         await self._alter(group, settings, validate_only=True)
         image = self._metadata.image
-        if (
-            group == topic.name
-            and image.metadata_level >= KEPT_JOBS
-            and KEEP_UNFINISHED not in image.group_configs.get(group, {})
-        ):
+        if group == topic.name and KEEP_UNFINISHED not in image.group_configs.get(group, {}):
             with suppress(TopicAuthorizationError):
                 await self._alter(group, {KEEP_UNFINISHED: "true"})
         if letters not in image.topics:

@@ -45,7 +45,6 @@ from ottla.model import errors
 from ottla.model.acls import Operation, Resource, ResourceType
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage, TopicImage
-from ottla.model.metadata_levels import COMMIT_EPOCHS
 from ottla.model.multimap import MultiMap
 from ottla.model.share_delivery import AcknowledgeType
 from ottla.model.shared_map import changed_keys
@@ -215,7 +214,7 @@ class BrokerSubscribeService:
                 subscription.end(
                     errors.UnknownTopicOrPartitionError(f"topic {known.name!r} was deleted")
                 )
-            elif topic is not known and _may_skip_records(subscription, topic, image):
+            elif topic is not known and _may_skip_records(subscription, topic):
                 subscription.end(
                     errors.BrokerNotAvailableError(
                         f"an unclean election may have lost records of topic {known.name!r}; "
@@ -490,15 +489,11 @@ def _relayed(record: Record) -> calls.RelayedRecord:
     )
 
 
-def _may_skip_records(
-    subscription: BaseSubscription, topic: TopicImage, image: ClusterImage
-) -> bool:
+def _may_skip_records(subscription: BaseSubscription, topic: TopicImage) -> bool:
     """Return whether its offsets may mean other records now. A queue's leader checks its own."""
     pairs = zip(subscription.topic.partitions, topic.partitions, strict=False)
-    return (
-        image.metadata_level >= COMMIT_EPOCHS
-        and not subscription.request.queue
-        and any(before.unclean_epoch != after.unclean_epoch for before, after in pairs)
+    return not subscription.request.queue and any(
+        before.unclean_epoch != after.unclean_epoch for before, after in pairs
     )
 
 

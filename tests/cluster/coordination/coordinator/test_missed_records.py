@@ -17,7 +17,6 @@ from ottla.config.resume_settings import RESUME_AT_LOG_START
 from ottla.coordinator.requests import CommitOffsets, DeleteGroup, FetchOffsets, OffsetToCommit
 from ottla.coordinator.shard import GroupShard
 from ottla.model.ids import TopicPartition
-from ottla.model.metadata_levels import MISSED_RECORDS
 from ottla.model.missed_records import MISSED_RECORDS_KEPT_MS
 from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS
@@ -83,7 +82,6 @@ async def group():
         new_machine=partial(GroupShard, GroupSettings(), new_member_id=new_member_id)
     )
     await world.start()
-    await world.publish(metadata_level=MISSED_RECORDS)
     await world.create_offsets_topic()
     await world.led()
     await world.change_partition(

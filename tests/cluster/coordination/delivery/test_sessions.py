@@ -21,7 +21,6 @@ from ottla.model.errors import (
     RequestTimedOutError,
     ShareSessionLimitReachedError,
     UnknownTopicOrPartitionError,
-    UnsupportedVersionError,
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.share_delivery import Acknowledgement, AcknowledgeType
@@ -463,12 +462,6 @@ async def test_an_unknown_group_or_partition_fails_once(sharing):
     assert isinstance((await stranger.fetch())[0].error, GroupIdNotFoundError)
     assert isinstance((await lost.fetch())[0].error, UnknownTopicOrPartitionError)
     assert await stranger.fetch(wait_ms=0) == await lost.fetch(wait_ms=0) == []
-
-
-async def test_sessions_need_metadata_level_3(sharing):
-    await sharing.publish(metadata_level=2)
-    with pytest.raises(UnsupportedVersionError, match="finish-upgrade"):
-        sharing.member()
 
 
 @pytest.mark.parametrize("is_hurried", [False, True])

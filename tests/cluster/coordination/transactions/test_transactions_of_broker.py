@@ -18,10 +18,8 @@ from ottla.model.errors import (
     NotLeaderOrFollowerError,
     OperationNotAttemptedError,
     UnknownTopicOrPartitionError,
-    UnsupportedVersionError,
 )
 from ottla.model.ids import NO_BROKER, BrokerId, ProducerEpoch, ProducerId, TopicPartition
-from ottla.model.metadata_levels import FIRST_LEVEL
 from ottla.model.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from ottla.model.transactions import ProducerIdentity, TransactionState
 from tests.cluster.coordination.transactions.transaction_world import TransactionWorld
@@ -358,11 +356,6 @@ async def test_ids_are_listed_by_pattern(world: TransactionWorld) -> None:
         await matching("(")
 
 
-async def test_empty_id_and_cluster_that_is_being_upgraded_have_no_coordinator(
-    world: TransactionWorld,
-) -> None:
+async def test_empty_id_has_no_coordinator(world: TransactionWorld) -> None:
     with pytest.raises(InvalidRequestError):
         await world.transactions.coordinator_of("")
-    await world.publish(metadata_level=FIRST_LEVEL)
-    with pytest.raises(UnsupportedVersionError, match="finish-upgrade"):
-        await world.transactions.coordinator_of(ID)

@@ -24,7 +24,6 @@ from ottla.config.transaction_settings import TransactionSettings
 from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.model.errors import BrokerNotAvailableError, OttlaError
 from ottla.model.ids import BrokerEpoch, BrokerId, TopicPartition
-from ottla.model.metadata_levels import LATEST_LEVEL
 from ottla.model.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from ottla.model.transactions import TransactionState
 from tests.cluster.coordination.coordinator.group_world import LeaseOfTest, TopicsOfWorld
@@ -125,7 +124,6 @@ class TransactionWorld(World):
 
     async def start(self) -> None:
         await super().start()
-        await self.publish(metadata_level=LATEST_LEVEL)
         await self.create_topic("web", partitions=2)
         self._running = asyncio.create_task(self.shards.run())
         await self.transactions.coordinator_of("payments")

@@ -12,8 +12,6 @@ from ottla.cluster.quorum.degradation.demoter import RESIGN_INTERVAL_MS, Demoter
 from ottla.controller.agreement import BrokerView
 from ottla.controller.degradation import Degradation
 from ottla.model.delays import Delays
-from ottla.model.metadata_levels import DEMOTIONS
-from ottla.model.replacing import replace
 from ottla.simulation.loop import let_pass, now_ms
 from tests.cluster.quorum.controller.controllers import with_cluster
 
@@ -142,11 +140,3 @@ def test_a_broker_that_measures_nothing_is_judged_as_silent():
         return await judge.hears(slow_disk=None, for_ms=BEAT_MS)
 
     assert judging(scenario) == []
-
-
-def test_nothing_is_reported_before_the_upgrade_is_finished():
-    async def scenario(judge):
-        judge.node.metadata.publish(replace(judge.node.image, metadata_level=DEMOTIONS - 1))
-        return judge.demoter.report()
-
-    assert judging(scenario) is None

@@ -10,7 +10,6 @@ from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.cluster.replicas.partitions.shared import Waiters
 from ottla.cluster.replicas.rounds.pending import Pending
 from ottla.model.errors import NotLeaderOrFollowerError
-from ottla.model.metadata_levels import LATEST_LEVEL
 from ottla.model.replacing import replace
 from ottla.replication.follower import LinkOpened
 from ottla.replication.leader import FollowerFetched, IsrMember, PartitionLeader
@@ -28,7 +27,6 @@ def settings_of(**configs):
         {key.replace("_", "."): str(value) for key, value in configs.items()},
         broker_configs={},
         producer_id_expiration_ms=86_400_000,
-        metadata_level=LATEST_LEVEL,
     )
 
 

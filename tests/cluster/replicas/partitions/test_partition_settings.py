@@ -6,7 +6,6 @@ import pytest
 
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.model.limits import BATCH_BYTES_MAX
-from ottla.model.metadata_levels import LARGE_BATCHES, LATEST_LEVEL
 from ottla.record.batch import TimestampType
 from ottla.record.compression import Codec
 
@@ -16,7 +15,6 @@ def settings(broker: dict[str, str] | None = None, **topic: str) -> PartitionSet
         {key.replace("_", "."): value for key, value in topic.items()},
         broker_configs=broker or {},
         producer_id_expiration_ms=5,
-        metadata_level=LATEST_LEVEL,
     )
 
 
@@ -55,15 +53,6 @@ def test_rules_for_batches_and_the_log_agree() -> None:
     assert resolved.log.timestamp_type is TimestampType.LOG_APPEND_TIME
     assert resolved.rules.timestamp_after_max_ms == resolved.log.timestamp_after_max_ms == 3
     assert resolved.rules.segment_bytes == resolved.log.segment_bytes
-
-
-@pytest.mark.parametrize(("level", "is_large"), [(LARGE_BATCHES - 1, False), (LARGE_BATCHES, True)])
-def test_large_batches_are_allowed_from_their_metadata_level_on(level, is_large) -> None:
-    resolved = PartitionSettings.of(
-        {}, broker_configs={}, producer_id_expiration_ms=5, metadata_level=level
-    )
-
-    assert (resolved.rules.copied_bytes_max == BATCH_BYTES_MAX) is is_large
 
 
 STORE = {"archive.location": "/archive"}

@@ -33,7 +33,6 @@ from ottla.model.errors import (
     OperationNotAttemptedError,
     OutOfOrderSequenceError,
     RequestTimedOutError,
-    UnsupportedVersionError,
 )
 from ottla.model.image import ClusterImage, PartitionImage, QuotaEntity, TopicImage
 from ottla.model.limits import MIB
@@ -96,20 +95,17 @@ TOPICS = [
 ]
 
 
-def new_service(*, level=3, bytes_max=256 * MIB, wall_ms=NOW_MS, machine_ahead_ms=0, **quotas):
+def new_service(*, bytes_max=256 * MIB, wall_ms=NOW_MS, machine_ahead_ms=0, **quotas):
     metadata = MetadataCache(
         ClusterImage(
             cluster_id="c",
             topics={each.name: each for each in TOPICS},
-            metadata_level=level,
             client_quotas={QuotaEntity("ANONYMOUS"): quotas} if quotas else {},
         )
     )
 
     def settings_of(configs, _):
-        return PartitionSettings.of(
-            configs, broker_configs={}, producer_id_expiration_ms=1, metadata_level=level
-        )
+        return PartitionSettings.of(configs, broker_configs={}, producer_id_expiration_ms=1)
 
     sent, clock = HeldForwarder(), ManualClock()
     clock.wall_set_by_ms, clock.machine_ahead_ms = wall_ms - clock.wall_ms(), machine_ahead_ms
@@ -288,13 +284,6 @@ async def test_invalid_request_is_rejected_before_anything_is_sent(publication, 
 
     await settled()
     assert (sent, service.memory.used_bytes) == ([], 0)
-
-
-async def test_publishing_is_rejected_until_the_upgrade_is_finished():
-    service, _ = new_service(level=2)
-
-    with pytest.raises(UnsupportedVersionError, match="finish the upgrade"):
-        await service.publish(of(b"a"))
 
 
 async def test_rejected_shared_batch_fails_only_the_request_that_caused_it():

@@ -7,7 +7,6 @@ import errno
 import pytest
 
 from ottla.cluster.api.services import PartitionAppended, PartitionToAppend
-from ottla.cluster.replicas.partitions.settings import FIRST_BATCH_BYTES_MAX
 from ottla.model.errors import (
     CorruptMessageError,
     DiskFullError,
@@ -30,7 +29,7 @@ from ottla.model.limits import (
     PRODUCE_TIMEOUT_MAX_MS,
     TAIL_APPEND_BYTES_MAX,
 )
-from ottla.model.metadata_levels import FIRST_LEVEL, JOURNAL, LATEST_LEVEL
+from ottla.model.metadata_levels import JOURNAL
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, split_batches, with_header
 from ottla.record.compression import Codec
@@ -449,19 +448,6 @@ async def test_batch_that_is_too_large_once_recompressed_is_refused(world: World
     result = await world.append(batch(bytes(10_000), codec=Codec.GZIP), name="plain")
 
     assert error_of(result) is MessageTooLargeError
-
-
-async def test_larger_batches_than_old_brokers_can_copy_wait_for_the_end_of_the_upgrade(
-    world: World,
-) -> None:
-    await world.create_topic("documents", max_message_bytes="20000000")
-    large = batch(bytes(FIRST_BATCH_BYTES_MAX))
-
-    await world.publish(metadata_level=FIRST_LEVEL)
-    assert error_of(await world.append(large, name="documents")) is MessageTooLargeError
-
-    await world.publish(metadata_level=LATEST_LEVEL)
-    await world.appended(large, name="documents")
 
 
 async def test_refusal_of_the_server_is_the_result_of_its_partition(world: World) -> None:
