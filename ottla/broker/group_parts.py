@@ -37,8 +37,8 @@ from ottla.cluster.serving.services.transaction_verification import TransactionV
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.coordinator.memory import CoordinatorMemory
-from ottla.coordinator.new_partitions import TopicGrowth
 from ottla.coordinator.shard import GroupShard
+from ottla.coordinator.topic_history import TopicHistory
 from ottla.model.ids import BrokerId
 from ottla.model.image import BrokerImage
 from ottla.model.limits import GROUP_LOGS_READ_AT_ONCE_MAX
@@ -72,7 +72,7 @@ def wire_groups(
                 machine,
                 settings,
                 new_member_id=new_member_id,
-                growth=TopicGrowth(),
+                history=TopicHistory(),
                 memory=memory,
                 confirmed_retention_ms=lambda: (
                     60_000 * confirmed.number("offsets.retention.minutes")

@@ -9,8 +9,9 @@ records sent until then. So offset 0 is committed for a group
 * for a new topic that its members subscribe to, by name or by pattern.
 
 Classic members do not send their patterns; they rejoin some minutes later with the names that they
-found in the metadata. So the topics of the last hour are remembered, and a group that had members
-when one was created also starts it at 0.
+found in the metadata. So the topics of the last hour are remembered
+(:mod:`ottla.coordinator.topic_history`), and a group that had members when one was created also
+starts it at 0.
 
 Partitions may also appear while a shard has no coordinator. So the controller numbers them in the
 order of their creation, and the log has the highest number that its groups have seen. A new
@@ -35,21 +36,13 @@ from ottla.coordinator.group_table import Group, GroupTable
 from ottla.coordinator.offsets import CommittedOffsets
 from ottla.coordinator.requests import CommitOffsets, CommittedOffset, OffsetToCommit
 from ottla.coordinator.share.group import ShareGroup
+from ottla.coordinator.topic_history import NEW_TOPICS_REMEMBERED_MS, TopicHistory, creation_number
 from ottla.model.ids import NO_OFFSET, Offset, TopicPartition
-from ottla.model.image import ClusterImage, TopicImage
+from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
-from ottla.model.shared_map import changed_keys
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.wire.group_records import read_record_value, write_record_key, write_record_value
 from ottla.wire.seen_partitions import SeenPartitionsKey, SeenPartitionsValue, Sighting
-
-NEW_TOPICS_REMEMBERED_MS: Final = 60 * 60_000
-"""How long a coordinator treats a topic as new. Members of classic groups that subscribe by pattern
-have found it by then: by default they refresh every five minutes.
-"""
-
-NEW_TOPICS_REMEMBERED_MAX: Final = 10_000
-"""New topics that a coordinator remembers: a megabyte per shard."""
 
 SIGHTINGS_MAX: Final = 64
 """Times of new topics in the log: a kilobyte. Beyond that, the closest ones are merged."""
@@ -63,36 +56,6 @@ _FIRST_OFFSET = Offset(0)
 _CREATION_NUMBER: Final = attrgetter("creation_number")
 
 
-class TopicGrowth:
-    """Compares images of the cluster. All shards of a broker share one, for they ask the same."""
-
-    def __init__(self) -> None:
-        """Begin without a comparison."""
-        self._before: Mapping[str, TopicImage] = {}
-        self._after: Mapping[str, TopicImage] = {}
-        self._new: Mapping[str, range] = {}
-
-    def between(self, before: ClusterImage, after: ClusterImage) -> Mapping[str, range]:
-        """Return, by topic, the numbers of the partitions that only the later image has."""
-        if before.topics is not self._before or after.topics is not self._after:
-            self._before, self._after = before.topics, after.topics
-            self._new = dict(_new_partitions(before.topics, after.topics))
-        return self._new
-
-
-def _new_partitions(
-    before: Mapping[str, TopicImage], after: Mapping[str, TopicImage]
-) -> Iterator[tuple[str, range]]:
-    for name in changed_keys(before, after):
-        old, topic = before.get(name), after.get(name)
-        if topic is None or name in INTERNAL_TOPICS:
-            continue
-        is_same = old is not None and old.topic_id == topic.topic_id
-        known = len(old.partitions) if old is not None and is_same else 0
-        if len(topic.partitions) > known:
-            yield name, range(known, len(topic.partitions))
-
-
 def _has_classic_consumers(group: Group) -> bool:
     if isinstance(group, ClassicGroup):
         return not group.is_empty and group.is_of_consumers
@@ -102,12 +65,15 @@ def _has_classic_consumers(group: Group) -> bool:
 class NewPartitions:
     """Lets the groups of one shard begin new partitions at their first record."""
 
-    def __init__(self, groups: GroupTable, offsets: CommittedOffsets) -> None:
+    def __init__(
+        self, groups: GroupTable, offsets: CommittedOffsets, history: TopicHistory
+    ) -> None:
         """Commit offsets for these groups."""
         self._groups = groups
         self._offsets = offsets
-        self._made_ms: dict[str, int] = {}
-        """When topics were made, the oldest first."""
+        self._history = history
+        self._inherited: list[Sighting] = []
+        """When the topics appeared that were recent when this shard was loaded."""
         self._seen = SeenPartitionsValue()
         self._stored: GroupRecord | None = None
         self._is_changed = False
@@ -132,7 +98,7 @@ class NewPartitions:
 
     def loaded(self, image: ClusterImage, now_ms: int) -> Mapping[str, range]:
         """Recall the recent topics; return the partitions that the log's groups have not seen."""
-        seen, missed, recent, highest = self._seen, {}, [], 0
+        seen, missed, highest = self._seen, {}, 0
         for name, topic in image.topics.items():
             partitions = topic.partitions
             if name in INTERNAL_TOPICS or not partitions:
@@ -141,14 +107,16 @@ class NewPartitions:
             known = bisect_right(partitions, seen.creation_number, key=_CREATION_NUMBER)
             if known < len(partitions):
                 missed[name] = range(known, len(partitions))
-            first = partitions[0].creation_number
-            if known and (count := bisect_right(seen.sightings, first, key=_CREATION_NUMBER)):
-                recent.append((min(seen.sightings[count - 1].time_ms, now_ms), name))
-        self._made_ms = {name: time_ms for time_ms, name in sorted(recent)}
-        self._remember((), now_ms)
         if highest < seen.creation_number:  # A restored cluster may use the higher ones again.
             seen.creation_number, self._is_changed = highest, True
             del seen.sightings[bisect_right(seen.sightings, highest, key=_CREATION_NUMBER) :]
+        self._inherited = [
+            replace(each, time_ms=min(each.time_ms, now_ms)) for each in seen.sightings
+        ]
+        if missed:
+            first_missed = seen.creation_number + 1
+            self._inherited.append(Sighting(creation_number=first_missed, time_ms=now_ms))
+        self._expire_inherited(now_ms)
         return missed
 
     def start(
@@ -157,7 +125,7 @@ class NewPartitions:
         """Commit offset 0 in the ``new`` partitions for the groups that read their topics."""
         if not new:
             return
-        self._remember([name for name, numbers in new.items() if numbers.start == 0], now_ms)
+        self._expire_inherited(now_ms)
         timestamp_ms = self._groups.time.timestamp_ms(now_ms)
         highest = max(image.topics[name].partitions[-1].creation_number for name in new)
         self._see(highest, timestamp_ms)
@@ -183,20 +151,28 @@ class NewPartitions:
         return CommitOffsets(group_id=group_id, offsets=begun, is_mirrored=is_copy)
 
     def complete(
-        self, group: Group | None, found: Sequence[CommittedOffset]
+        self, group: Group | None, found: Sequence[CommittedOffset], image: ClusterImage
     ) -> Sequence[CommittedOffset]:
         """Add to what a group has committed the beginnings of topics made while it had members."""
-        if not self._made_ms or group is None or not _has_classic_consumers(group):
+        if group is None or not _has_classic_consumers(group):
             return found
         since_ms = self._groups.members_since_ms(group.group_id)
         return [
             replace(one, offset=_FIRST_OFFSET)
             if one.offset == NO_OFFSET
             and one.error is None
-            and self._made_ms.get(one.topic_partition.topic, since_ms) > since_ms
+            and self._is_created_after(one.topic_partition.topic, since_ms, image)
             else one
             for one in found
         ]
+
+    def _is_created_after(self, name: str, time_ms: int, image: ClusterImage) -> bool:
+        if (topic := image.topics.get(name)) is None or name in INTERNAL_TOPICS:
+            return False
+        if (created_ms := self._history.created_ms(topic.topic_id)) is not None:
+            return created_ms > time_ms
+        count = bisect_right(self._inherited, creation_number(topic), key=_CREATION_NUMBER)
+        return count > 0 and self._inherited[count - 1].time_ms > time_ms
 
     def _is_read(self, group: Group, topic: str) -> bool:
         if isinstance(group, ShareGroup):
@@ -208,9 +184,9 @@ class NewPartitions:
                 return topic in group.topics
         return self._offsets.has_topic(group.group_id, topic)
 
-    def _see(self, creation_number: int, time_ms: int) -> None:
+    def _see(self, highest: int, time_ms: int) -> None:
         seen = self._seen
-        if creation_number <= seen.creation_number:
+        if highest <= seen.creation_number:
             return
         kept = [
             it for it in seen.sightings if abs(time_ms - it.time_ms) <= NEW_TOPICS_REMEMBERED_MS
@@ -219,16 +195,9 @@ class NewPartitions:
         if len(kept) > SIGHTINGS_MAX:
             gaps_ms = [later.time_ms - earlier.time_ms for earlier, later in pairwise(kept)]
             del kept[gaps_ms.index(min(gaps_ms)) + 1]
-        self._seen = SeenPartitionsValue(creation_number=creation_number, sightings=kept)
+        self._seen = SeenPartitionsValue(creation_number=highest, sightings=kept)
         self._is_changed = True
 
-    def _remember(self, made: Sequence[str], now_ms: int) -> None:
-        for name in made:
-            self._made_ms.pop(name, None)
-            self._made_ms[name] = now_ms
-        while self._made_ms:
-            oldest = next(iter(self._made_ms))
-            is_old = now_ms - self._made_ms[oldest] > NEW_TOPICS_REMEMBERED_MS
-            if not is_old and len(self._made_ms) <= NEW_TOPICS_REMEMBERED_MAX:
-                return
-            del self._made_ms[oldest]
+    def _expire_inherited(self, now_ms: int) -> None:
+        while self._inherited and now_ms - self._inherited[0].time_ms > NEW_TOPICS_REMEMBERED_MS:
+            del self._inherited[0]

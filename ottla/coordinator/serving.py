@@ -306,7 +306,7 @@ class GroupServing:
             request.group_id, request.partitions, self.image, require_stable=request.require_stable
         )
         present = self._groups.get(request.group_id)
-        effects.answer(token, self._new_partitions.complete(present, found))
+        effects.answer(token, self._new_partitions.complete(present, found, self.image))
 
     def _delete_offsets(self, token: Token, request: DeleteOffsets, effects: Effects) -> None:
         group = self._known_committing(request)

@@ -40,7 +40,7 @@ from ottla.coordinator.group_table import GroupTable
 from ottla.coordinator.loading import ShardLoading
 from ottla.coordinator.losses import Losses, UpdateLosses
 from ottla.coordinator.memory import CoordinatorMemory
-from ottla.coordinator.new_partitions import SEEN_KEY, NewPartitions, TopicGrowth
+from ottla.coordinator.new_partitions import SEEN_KEY, NewPartitions
 from ottla.coordinator.offsets import CommittedOffsets
 from ottla.coordinator.request_rules import check_group_id
 from ottla.coordinator.requests import (
@@ -56,6 +56,7 @@ from ottla.coordinator.share.group import ShareGroup
 from ottla.coordinator.share.requests import ShareRequest
 from ottla.coordinator.share.serving import ShareServing
 from ottla.coordinator.stored_time import ClockReading
+from ottla.coordinator.topic_history import TopicHistory
 from ottla.model.errors import OttlaError
 from ottla.model.ids import ProducerId, TopicId, TopicPartition
 from ottla.model.image import ClusterImage
@@ -75,13 +76,13 @@ class GroupShard:
         settings: GroupSettings,
         *,
         new_member_id: Callable[[str], str],
-        growth: TopicGrowth | None = None,
+        history: TopicHistory | None = None,
         confirmed_retention_ms: Callable[[], int] = int,
         memory: CoordinatorMemory | None = None,
     ) -> None:
         """Make a shard that is to be loaded.
 
-        ``new_member_id`` makes a unique id, out of a readable prefix. ``growth`` may be shared with
+        ``new_member_id`` makes a unique id, out of a readable prefix. ``history`` is shared with
         other shards that see the same images. Offsets are kept for ``confirmed_retention_ms``, if
         that is longer than the setting.
         """
@@ -89,11 +90,13 @@ class GroupShard:
         self._confirmed_retention_ms = confirmed_retention_ms
         self._image = _NO_IMAGE
         self._memory = memory or CoordinatorMemory()
-        self._offsets = CommittedOffsets(settings.offset_metadata_characters_max, self._memory)
+        self._history = history or TopicHistory()
+        self._offsets = CommittedOffsets(
+            settings.offset_metadata_characters_max, self._memory, self._history
+        )
         self._groups = GroupTable(settings, self._offsets, new_member_id, self._memory)
         self._losses = Losses(self._offsets)
-        self._growth = growth or TopicGrowth()
-        self._new_partitions = NewPartitions(self._groups, self._offsets)
+        self._new_partitions = NewPartitions(self._groups, self._offsets, self._history)
         self._shares = ShareServing(self._groups)
         self._serving = GroupServing(settings, self._groups, self._offsets, self._new_partitions)
         self._sweep = ExpirySweep(settings)
@@ -174,10 +177,12 @@ class GroupShard:
         before, self._image = self._image, image
         self._serving.image = self._losses.image = image
         for topic_id in removed_keys(before.topic_names, image.topic_names):
-            self._deleted_topics.setdefault(before.topic_names[topic_id], set()).add(topic_id)
+            name = before.topic_names[topic_id]
+            self._history.note_deletion(name, before.topics[name])
+            self._deleted_topics.setdefault(name, set()).add(topic_id)
         if self._loading is None:
             self._forget_deleted_topics(effects)
-        new = self._growth.between(before, image) if self._loading is None else {}
+        new = self._history.note_growth(before, image, now_ms) if self._loading is None else {}
         self._new_partitions.start(new, image, now_ms, effects)
         concerned = self._concerned_groups(before, image)
         self._shares.image_changed(image, concerned, new, now_ms, effects)

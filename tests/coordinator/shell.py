@@ -25,6 +25,7 @@ from ottla.coordinator.requests import (
     SyncGroup,
 )
 from ottla.coordinator.shard import GroupShard
+from ottla.coordinator.topic_history import TopicHistory
 from ottla.model.errors import MemberIdRequiredError, OttlaError
 from ottla.model.ids import NO_BROKER, LeaderEpoch, Offset, PartitionEpoch, TopicId, TopicPartition
 from ottla.model.image import ClusterImage, PartitionImage, TopicImage
@@ -53,6 +54,7 @@ class Shell:
         self.requested: dict[Token, Any] = {}
         self.answers: dict[Token, object] = {}
         self.cancelled: set[Token] = set()
+        self.history = TopicHistory()
         self._tokens = 0
         self._ids = 0
         self.shard = self._new_shard()
@@ -97,6 +99,7 @@ class Shell:
     def reload(self) -> None:
         """Read the log into a new shard, as another broker does, or this one after a failure."""
         self.perform(self.shard.resign(OttlaError("moved")))
+        self.history = TopicHistory()
         self.shard = self.replayed(self.log)
         self.perform(self.shard.loaded(self.now_ms))
 
@@ -129,7 +132,12 @@ class Shell:
             self.answers[answer.token] = answer.value
 
     def _new_shard(self) -> GroupShard:
-        shard = GroupShard(self.settings, new_member_id=self.new_member_id, memory=self.memory)
+        shard = GroupShard(
+            self.settings,
+            new_member_id=self.new_member_id,
+            memory=self.memory,
+            history=self.history,
+        )
         shard.image_changed(self.image, self.now_ms)
         return shard
 
