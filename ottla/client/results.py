@@ -13,7 +13,6 @@ from __future__ import annotations
 import logging
 import math
 import time
-from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
@@ -47,6 +46,7 @@ from ottla.model.errors import (
     RecordListTooLargeError,
 )
 from ottla.model.keys import ABSENT, ANY_INCARNATION, KEY_RESPONSE_BYTES_MAX, KEYS_PER_RESPONSE_MAX
+from ottla.runtime.cache import Cache
 
 T = TypeVar("T")
 
@@ -111,7 +111,7 @@ class ResultStore:
         """Returns a client of the topic for the running event loop."""
         self._local = LocalClient(self.new_client)
         self._clock_error_ms = 0
-        self._unfinished: OrderedDict[bytes, int] = OrderedDict()
+        self._unfinished: Cache[bytes, int] = Cache(_UNFINISHED_MAX)
 
     @classmethod
     def of(cls, topic: str, options: Mapping[str, Any], lifetime_max_s: float) -> ResultStore:
@@ -189,7 +189,7 @@ class ResultStore:
         if_offset: int | AnyOffset = ANY,
     ) -> int:
         """Write a value, or delete the key with ``None``. Return the record's offset."""
-        self._unfinished.pop(key, None)
+        self._unfinished.discard(key)
         write = partial(_put, key, value, headers_for(lifetime_s * 1000), if_offset)
         return self._write(write, 0 if value is None else lifetime_s)
 
@@ -217,7 +217,8 @@ class ResultStore:
         headers = headers_for(lifetime_s * 1000, progress)
 
         async def write(client: Keys) -> None:
-            offset = self._unfinished.pop(key, ABSENT)
+            known = self._unfinished.discard(key)
+            offset = ABSENT if known is None else known
             while True:
                 with suppress(ConflictError, OutcomeUnknownError):
                     offset = await _put(key, value, headers, offset, client)
@@ -227,9 +228,7 @@ class ResultStore:
                     return
                 offset = last.offset if last else ABSENT
             if progress is Progress.UNFINISHED:
-                self._unfinished[key] = offset
-                if len(self._unfinished) > _UNFINISHED_MAX:
-                    self._unfinished.popitem(last=False)
+                self._unfinished.put(key, offset)
 
         self._write(write, lifetime_s)
 

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from ottla.model.ids import TopicPartition
+from ottla.runtime.cache import Cache
 
 SAMPLES_MAX: Final = 30
 
@@ -31,21 +32,20 @@ class LagTrends:
     """The samples of the groups that one user has open."""
 
     def __init__(self) -> None:
-        self._groups: dict[str, deque[Sample]] = {}
+        self._groups: Cache[int, deque[Sample]] = Cache(GROUPS_MAX)
+        """By the hash of a group id, which may be long."""
 
     def add(self, group_id: str, now_ms: int, lags: Mapping[TopicPartition, int]) -> None:
         """Add a sample."""
-        samples = self._groups.pop(group_id, deque(maxlen=SAMPLES_MAX))
+        samples = self._groups.get(hash(group_id)) or deque(maxlen=SAMPLES_MAX)
         if samples and now_ms - samples[-1].at_ms > PAUSE_MAX_MS:
             samples.clear()
         samples.append(Sample(now_ms, lags))
-        self._groups[group_id] = samples  # the most recently viewed group is last
-        while len(self._groups) > GROUPS_MAX:
-            del self._groups[next(iter(self._groups))]
+        self._groups.put(hash(group_id), samples)
 
     def growth(self, group_id: str) -> Mapping[TopicPartition, float]:
         """Return the growth of each lag in records per second; negative if it shrinks."""
-        samples = self._groups.get(group_id, ())
+        samples = self._groups.peek(hash(group_id))
         if not samples:
             return {}
         last = samples[-1]

@@ -17,11 +17,18 @@ from ottla.record.filters import RecordFilter
 ASKED: Final = ("from", "until", "partition", *FILTERS, "case", "committed", "columns")
 """The parameters that select records and their fields."""
 
+SEARCHED_CHARACTERS_MAX: Final = 1_000
+"""Of a text or a field to find. Each becomes a much larger regular expression, which is cached."""
+
 Places = Mapping[TopicPartition, int]
 
 
 def filter_of(asked: Mapping[str, str]) -> RecordFilter:
     """Return the conditions among the parameters."""
+    if (length := max(len(asked["find"]), len(asked["field"]))) > SEARCHED_CHARACTERS_MAX:
+        raise InvalidRequestError(
+            f"a search for {length} characters is too long; use at most {SEARCHED_CHARACTERS_MAX}"
+        )
     return RecordFilter(
         key=asked["key"],
         text=asked["find"],

@@ -153,14 +153,19 @@ def offset_tombstone(group_id: str, topic_partition: TopicPartition) -> GroupRec
 def offset_key(group_id: str, topic_partition: TopicPartition) -> bytes:
     """Return the key of a commit."""
     topic, partition = topic_partition
-    return _start_of_offset_key(group_id, topic) + _PARTITION.pack(partition)
+    is_short = len(group_id) + len(topic) <= _REMEMBERED_CHARACTERS_MAX
+    start = (_remembered_start if is_short else _start_of_offset_key)(group_id, topic)
+    return start + _PARTITION.pack(partition)
 
 
-@lru_cache(maxsize=1024)
 def _start_of_offset_key(group_id: str, topic: str) -> bytes:
     """Return what comes before the partition, which is the same for many commits in a row."""
     key = write_record_key(OffsetCommitKey(group=group_id, topic=topic, partition=0))
     return key[: -_PARTITION.size]
+
+
+_REMEMBERED_CHARACTERS_MAX: Final = 400
+_remembered_start: Final = lru_cache(maxsize=1024)(_start_of_offset_key)
 
 
 def split_offset_key(key: bytes) -> tuple[bytes, int] | None:

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from ottla.cluster.api.access import CLIENT_ID, Caller
 from ottla.model.errors import AuthenticationError, AuthenticationUnavailableError
-from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX, USER_NAME_CHARACTERS_MAX
-from ottla.runtime.cache import ExpiringCache
+from ottla.model.limits import SMALL_CACHE_BYTES_MAX, USER_NAME_CHARACTERS_MAX
+from ottla.runtime.cache import ExpiringCache, entry_bytes
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, emit
 from ottla.runtime.system_clock import SystemClock
@@ -85,7 +85,7 @@ class Callers:
         self._requires_user = requires_user
         self._session_max_ms = session_max_ms
         self._logged_in: ExpiringCache[Caller, bool] = ExpiringCache(
-            ACCESS_DECISIONS_REMEMBERED_MAX, clock or SystemClock()
+            SMALL_CACHE_BYTES_MAX, clock or SystemClock(), weigh=entry_bytes
         )
 
     async def caller_of(self, context: Context) -> Identified:

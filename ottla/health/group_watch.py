@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections import Counter, OrderedDict
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
@@ -14,6 +14,8 @@ from ottla.client.admin.lags import GroupLag, PartitionLag
 from ottla.health.facts import Backlog
 from ottla.model.group_states import REBALANCING
 from ottla.model.ids import TopicPartition
+from ottla.model.limits import MIB
+from ottla.runtime.cache import Cache, entry_bytes
 
 WATCH_MS: Final = 6_000
 """Longer than a healthy rebalance, and than the five seconds between automatic commits."""
@@ -21,9 +23,11 @@ WATCH_MS: Final = 6_000
 BACKLOG_AGE_MAX_MS: Final = 600_000
 """Twice the time that clients allow an application between two polls."""
 
-GROUPS_MAX: Final = 100_000
-"""The most groups that are watched, which is more than one run of the checks reaches. With fewer,
-each group would displace the next one."""
+SEEN_BYTES_MAX: Final = 64 * MIB
+"""The memory for watched groups. It holds about 100,000, which is more than one run of the checks
+reaches. With less, each group would displace the next one."""
+
+_PARTITION_BYTES: Final = 250
 
 REMEMBERED_MS: Final = 3_600_000
 """How long a group is remembered that is no longer observed, for example because it is deleted."""
@@ -58,12 +62,12 @@ class GroupWatch:
     """Remembers the groups that were last seen behind or rebalancing."""
 
     def __init__(self) -> None:
-        self._seen: OrderedDict[str, _Seen] = OrderedDict()
+        self._seen: Cache[str, _Seen] = Cache(SEEN_BYTES_MAX, weigh=_seen_bytes)
 
     def observe(self, lag: GroupLag, now_ms: int) -> Observation:
         """Compare a group with what was seen of it before."""
         group = lag.group
-        before = self._seen.pop(group.group_id, _Seen())
+        before = self._seen.discard(group.group_id) or _Seen()
         # A topic that the members no longer read is not their backlog.
         # A consumer may work through its partitions one at a time.
         progress = Counter[str]()
@@ -86,8 +90,9 @@ class GroupWatch:
         if group.state in REBALANCING:
             rebalance = _since(before.rebalance, group.epoch, now_ms)
         if offsets or rebalance:
-            self._seen[group.group_id] = _Seen(since_ms, offsets, rebalance, now_ms)
-        self._forget_oldest(now_ms)
+            self._seen.put(group.group_id, _Seen(since_ms, offsets, rebalance, now_ms))
+        while self._seen.evict_oldest_if(lambda seen: now_ms - seen.at_ms >= REMEMBERED_MS):
+            pass
 
         unmoved = {each: at for each, (_, at) in offsets.items() if now_ms - at >= WATCH_MS}
         watched_ms = now_ms - max(unmoved.values(), default=since_ms or now_ms)
@@ -106,12 +111,9 @@ class GroupWatch:
             needs_second_look=bool(offsets or rebalance),
         )
 
-    def _forget_oldest(self, now_ms: int) -> None:
-        while self._seen:
-            name, oldest = next(iter(self._seen.items()))
-            if len(self._seen) <= GROUPS_MAX and now_ms - oldest.at_ms < REMEMBERED_MS:
-                return
-            del self._seen[name]
+
+def _seen_bytes(group_id: str, seen: _Seen) -> int:
+    return entry_bytes(group_id) + _PARTITION_BYTES * (1 + len(seen.offsets))
 
 
 def _owner(partition: PartitionLag) -> str:

@@ -57,7 +57,7 @@ memory.
 """
 
 CLIENT_RATES_MAX: Final = 10_000
-"""Clients or users whose rates a broker tracks per direction: one or two megabytes. Beyond that,
+"""Clients or users whose rates a broker tracks per direction: about three megabytes. Beyond that,
 the rates of those that have been idle longest are reset.
 """
 
@@ -278,9 +278,9 @@ GRPC_METADATA_BYTES_MAX: Final = 72 * KIB
 """All headers of a gRPC call: the largest token that a Kafka listener accepts, and gRPC's default
 of 8 KiB for the rest."""
 
-ACCESS_DECISIONS_REMEMBERED_MAX: Final = 100_000
-"""Authorization decisions that are cached until the ACLs change: one per principal, address,
-operation and resource in use.
+SMALL_CACHE_BYTES_MAX: Final = 2 * MIB
+"""A cache with an entry per client: enough for thousands. Those with an entry per client and topic
+grow with the broker's memory; see :mod:`ottla.model.memory_budget`.
 """
 
 # --- HTTP port ----------------------------------------------------------------------

@@ -33,6 +33,9 @@ GRPC_ITEM_BYTES: Final = 128
 _KEPT_BYTES_MAX: Final = 64 * MIB
 """This many bytes are enough for the messages of a few busy streams."""
 
+_CACHE_BYTES_MAX: Final = 64 * MIB
+"""This many bytes are enough for about 100,000 pairs of a client and a topic."""
+
 _FORWARDING_BYTES_MAX: Final = 128 * MIB
 """This many bytes are enough for the runs of dozens of busy partitions."""
 
@@ -61,6 +64,16 @@ class MemoryBudget(Struct, frozen=True):
     def share_cache_bytes(self) -> int:
         """The memory for batches that are read for share groups and delivered piece by piece."""
         return min(_KEPT_BYTES_MAX, self.limit_bytes // 32)
+
+    @property
+    def cache_bytes(self) -> int:
+        """The memory for each cache of produce routes, authorization decisions or quotas."""
+        return min(_CACHE_BYTES_MAX, self.limit_bytes // 64)
+
+    @property
+    def session_partitions(self) -> int:
+        """The partitions of all Kafka fetch sessions, at about 300 bytes each."""
+        return self.limit_bytes // 16 // 300
 
     @property
     def forwarding_bytes(self) -> int:

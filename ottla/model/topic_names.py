@@ -42,13 +42,18 @@ def check_topic_name(name: str) -> None:
         raise InvalidTopicError(
             f"a topic cannot be named {name!r}: that name is reserved for directories"
         )
-    if len(name) > TOPIC_NAME_CHARACTERS_MAX:
-        raise InvalidTopicError(
-            f"a topic name of {len(name)} characters is too long; use at most "
-            f"{TOPIC_NAME_CHARACTERS_MAX}"
-        )
+    check_topic_name_length(name)
     if not _LEGAL.match(name):
         raise InvalidTopicError(
             f"topic name {name!r} has an invalid character; use only a-z, A-Z, 0-9, '.', '_' and "
             "'-'"
+        )
+
+
+def check_topic_name_length(name: str) -> None:
+    """Raise :exc:`InvalidTopicError` if a name is too long. Check this before keeping any name."""
+    if len(name) > TOPIC_NAME_CHARACTERS_MAX:
+        raise InvalidTopicError(
+            f"a topic name of {len(name)} characters is too long; use at most "
+            f"{TOPIC_NAME_CHARACTERS_MAX}"
         )

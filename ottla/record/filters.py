@@ -287,9 +287,12 @@ def _equals(found: object, text: str, *, is_decoded: bool) -> bool:
     return is_decoded and _moment(text) is not None and _moment(text) == _moment(found)
 
 
-@lru_cache(maxsize=64)
 def _moment(text: str) -> datetime | None:
-    return iso_moment_of(text) if len(text) <= _MOMENT_CHARACTERS_MAX and ":" in text else None
+    is_possible = len(text) <= _MOMENT_CHARACTERS_MAX and ":" in text
+    return _remembered_moment(text) if is_possible else None
+
+
+_remembered_moment: Final = lru_cache(maxsize=64)(iso_moment_of)
 
 
 def field_texts(value: bytes, path: str) -> list[str | None]:

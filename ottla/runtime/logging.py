@@ -30,7 +30,6 @@ import logging
 import sys
 import time
 import traceback
-from collections import OrderedDict
 from collections.abc import Hashable
 from contextlib import suppress
 from enum import Enum, IntEnum
@@ -39,6 +38,7 @@ from typing import Final, TextIO
 
 from msgspec import Struct
 
+from ottla.runtime.cache import Cache
 from ottla.runtime.recent_events import RECENT_EVENTS
 from ottla.runtime.syslog import with_priority
 
@@ -153,7 +153,7 @@ class _RateLimit(logging.Filter):
         self._second = 0
         self._passed: dict[str, int] = {}
         self._suppressed: dict[str, int] = {}
-        self._troubles: OrderedDict[Hashable, float] = OrderedDict()
+        self._troubles: Cache[int, float] = Cache(DIAGNOSTICS_TROUBLES_MAX)
         """The time at which each problem was logged."""
 
     def filter(self, record: logging.LogRecord) -> bool:
@@ -172,22 +172,16 @@ class _RateLimit(logging.Filter):
                 self._suppressed[name] = self._suppressed.get(name, 0) + 1
                 return False
             if about is not None:
-                self._remember(trouble, record.created)
+                self._troubles.put(trouble, record.created)
             suppressed = self._suppressed.pop(name, 0)
         if suppressed:
             record.ottla_suppressed = suppressed
         return True
 
-    def _is_known(self, trouble: Hashable, now_s: float) -> bool:
+    def _is_known(self, trouble: int, now_s: float) -> bool:
         """Whether it was logged a short while ago."""
-        logged_s = self._troubles.get(trouble)
+        logged_s = self._troubles.peek(trouble)
         return logged_s is not None and 0 <= now_s - logged_s < DIAGNOSTICS_SILENCE_MS / 1000
-
-    def _remember(self, trouble: Hashable, now_s: float) -> None:
-        self._troubles.pop(trouble, None)
-        self._troubles[trouble] = now_s
-        if len(self._troubles) > DIAGNOSTICS_TROUBLES_MAX:
-            self._troubles.popitem(last=False)
 
 
 class _JsonFormatter(logging.Formatter):

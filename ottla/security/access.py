@@ -32,9 +32,10 @@ from ottla.model.acls import (
     ResourceType,
 )
 from ottla.model.ip_addresses import canonical_host
-from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX, TOPIC_NAME_CHARACTERS_MAX
+from ottla.model.limits import TOPIC_NAME_CHARACTERS_MAX
 from ottla.model.topic_names import SCHEDULED_RECORDS
 from ottla.runtime.cache import Memo
+from ottla.runtime.memory import memory_budget
 from ottla.security.peer import spellings_of
 
 _IMPLIED_BY: Final = {
@@ -82,7 +83,7 @@ class AccessRules:
         self._allow_without_rule = allow_without_rule
         self._acls = AclSet.of(acls)
         self._remembered: Memo[tuple[str, str, Operation, Resource], bool] = Memo(
-            ACCESS_DECISIONS_REMEMBERED_MAX
+            memory_budget().cache_bytes
         )
 
     def allows(self, principal: str, host: str, operation: Operation, resource: Resource) -> bool:
@@ -91,7 +92,7 @@ class AccessRules:
         found = self._remembered.get(requested)
         if found is None:
             found = self.decide(*requested).is_allowed
-            if len(resource.name) <= TOPIC_NAME_CHARACTERS_MAX:  # Others can have 32 KiB each.
+            if len(resource.name) <= TOPIC_NAME_CHARACTERS_MAX:  # Others would displace many.
                 self._remembered.put(requested, found)
         return found
 

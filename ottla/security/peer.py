@@ -17,10 +17,11 @@ import contextlib
 import re
 import ssl
 from collections.abc import Callable
-from functools import lru_cache
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from ottla.model.errors import AuthenticationError
+from ottla.model.limits import SMALL_CACHE_BYTES_MAX
+from ottla.runtime.cache import remembered
 from ottla.runtime.private_names import require_private_names
 from ottla.security.identity import authentication_of
 
@@ -58,9 +59,6 @@ _MORE_DIGITS: Final = 0x80
 _ATTRIBUTE: Final = re.compile(r"([A-Z]+|[0-9.]+)=((?:\\.|[^,+\\])*)([,+]|\Z)", re.DOTALL)
 _SUBJECT: Final = re.compile(f"(?:{_ATTRIBUTE.pattern})+", re.DOTALL)
 
-_REMEMBERED_MAX: Final = 1_000
-"""Reading a subject takes some 20 microseconds, and every gRPC call brings its certificate."""
-
 
 class _Element(NamedTuple):
     """One value in DER."""
@@ -84,9 +82,12 @@ def principal_of(certificate: bytes) -> str:
         ) from error
 
 
-@lru_cache(maxsize=_REMEMBERED_MAX)
+@remembered(SMALL_CACHE_BYTES_MAX)
 def principal_in(pem: bytes) -> str:
-    """Return what :func:`principal_of` does, for a certificate in PEM form."""
+    """Return what :func:`principal_of` does, for a certificate in PEM form.
+
+    Reading a subject takes some 20 microseconds, and every gRPC call brings its certificate.
+    """
     return principal_of(ssl.PEM_cert_to_DER_cert(pem.decode("ascii")))
 
 
@@ -109,7 +110,7 @@ def authentication_on(transport: asyncio.BaseTransport) -> dict[str, list[bytes]
     return authentication_of(ssl.DER_cert_to_PEM_cert(certificate), common_name_of(certificate))
 
 
-@lru_cache(maxsize=_REMEMBERED_MAX)
+@remembered(SMALL_CACHE_BYTES_MAX)
 def spellings_of(principal: str) -> tuple[str, ...]:
     """Return ``principal``, followed by the other spellings that it had before 0.3.0.
 

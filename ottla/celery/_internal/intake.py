@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import logging
-from collections import OrderedDict, deque
+from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -29,6 +29,7 @@ from ottla.client.tasks import ClientTasks
 from ottla.client.worker.consumer import ShareConsumer
 from ottla.client.worker.delivery import ACCEPTED, RETURNED, Delivery, Outcome
 from ottla.model.errors import OttlaError, RequestTimedOutError
+from ottla.runtime.cache import Cache
 from ottla.runtime.waiting import wait_for_event
 
 ACCEPTED_MAX: Final = 20_000
@@ -100,7 +101,7 @@ class Intake:
         self._tags = itertools.count(1)
         self._handed: dict[int, _Handed] = {}
         self._tag_of: dict[_RecordId, int] = {}
-        self._accepted: OrderedDict[_RecordId, None] = OrderedDict()
+        self._accepted: Cache[_RecordId, bool] = Cache(ACCEPTED_MAX)
         self._changed = asyncio.Event()
         self._arrived = asyncio.Event()
         self._tasks = ClientTasks("relay", self._failed)
@@ -142,9 +143,7 @@ class Intake:
             return
         del self._tag_of[handed.record_id]
         if outcome is ACCEPTED:
-            self._accepted[handed.record_id] = None
-            if len(self._accepted) > ACCEPTED_MAX:
-                self._accepted.popitem(last=False)
+            self._accepted.put(handed.record_id, value=True)
         source, is_locked = handed.source, False
         if handed.delivery is not None:
             source.handed -= 1
@@ -227,7 +226,7 @@ class Intake:
         source.awaited_since_s, source.stuck_until_s = None, 0
         for delivery in deliveries:
             record_id = _id_of(delivery)
-            if record_id in self._accepted:
+            if self._accepted.peek(record_id):
                 source.consumer.settle(delivery, ACCEPTED)
             elif (tag := self._tag_of.get(record_id)) is not None:
                 self._forget_lock(self._handed[tag])

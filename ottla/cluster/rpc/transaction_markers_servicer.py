@@ -8,8 +8,7 @@ are numbered, and one that arrives after a later one is rejected. For the other 
 
 from __future__ import annotations
 
-from collections import OrderedDict
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 import grpc
 
@@ -18,15 +17,14 @@ from ottla.cluster.rpc.transaction_messages import marker, outcomes_message, par
 from ottla.grpc_common.errors import abort, to_message
 from ottla.model.errors import OttlaError, TransactionCoordinatorFencedError
 from ottla.model.ids import BrokerId
+from ottla.model.limits import SMALL_CACHE_BYTES_MAX
+from ottla.runtime.cache import Cache, entry_bytes
 from ottla.security.identity import check_broker
 from ottla.v1 import transaction_markers_pb2 as pb
 from ottla.v1 import transaction_markers_pb2_grpc as pb_grpc
 
 if TYPE_CHECKING:
     from ottla.grpc_common.errors import Context
-
-COORDINATORS_REMEMBERED_MAX: Final = 1_000
-"""Incarnations of brokers: each restart begins another."""
 
 
 class TransactionMarkersServicer(pb_grpc.TransactionMarkersServicer):
@@ -37,7 +35,7 @@ class TransactionMarkersServicer(pb_grpc.TransactionMarkersServicer):
     ) -> None:
         self._markers = markers
         self._transactions = transactions
-        self._latest: OrderedDict[bytes, int] = OrderedDict()
+        self._latest: Cache[bytes, int] = Cache(SMALL_CACHE_BYTES_MAX, weigh=entry_bytes)
         """The highest number of a request, by the incarnation of the broker that sent it."""
 
     def add_to(self, server: grpc.aio.Server) -> None:
@@ -75,10 +73,8 @@ class TransactionMarkersServicer(pb_grpc.TransactionMarkersServicer):
         return pb.AddPartitionsResponse(partitions=outcomes_message(outcomes))
 
     def _check_number(self, request: pb.WriteMarkersRequest) -> None:
-        latest = self._latest.pop(request.incarnation_id, 0)
-        self._latest[request.incarnation_id] = max(latest, request.number)
-        if len(self._latest) > COORDINATORS_REMEMBERED_MAX:
-            self._latest.popitem(last=False)
+        latest = self._latest.get(request.incarnation_id) or 0
+        self._latest.put(request.incarnation_id, max(latest, request.number))
         if request.number <= latest:
             raise TransactionCoordinatorFencedError(
                 f"marker request {request.number} of broker {request.broker_id} arrived after "

@@ -126,6 +126,7 @@ class Subscriptions:
     def remove(self, profile: MemberProfile) -> str | None:
         """Do not count a subscription any more; return its expression if no member has it now."""
         self._interests = None
+        self._topic_ids = {}  # or it would keep every subscription that a member ever had
         for name in profile.topic_names:
             self._names[name] -= 1
             if not self._names[name]:
@@ -138,8 +139,6 @@ class Subscriptions:
         if subscribed.members:
             return None
         del self._expressions[pattern]
-        # Its topics may be remembered in combination with many names.
-        self._topic_ids = {}
         return pattern
 
     def has_room_for(self, expression: str) -> bool:

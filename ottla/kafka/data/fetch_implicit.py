@@ -29,7 +29,7 @@ from ottla.kafka.data.fetch_partitions import (
     replica_id_of,
 )
 from ottla.kafka.data.fetch_responses import Failures, Results, failed_entry, fetched_entry
-from ottla.kafka.data.fetch_sessions import FetchSessions
+from ottla.kafka.data.fetch_sessions import TOPIC_WEIGHT, FetchSessions
 from ottla.kafka.handling import RequestContext
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
@@ -274,7 +274,7 @@ class ImplicitSessions:
                 self._replace(context, session)
                 split.changed = set(dict(split.runs))
             session.request = request
-        weight = _SESSION_WEIGHT + partition_count + len(split.runs)
+        weight = _SESSION_WEIGHT + partition_count + TOPIC_WEIGHT * len(split.runs)
         if weight != session.weight and not self._bound.resize_implicit(weight - session.weight):
             return None
         session.weight = weight

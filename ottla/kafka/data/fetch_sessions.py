@@ -16,12 +16,16 @@ exceeds the limit for all sessions, or when it has been idle for a while and is 
 A consumer whose session is gone, as after a restart, gets an error and starts a new one, which
 costs only a round trip.
 
+A session outlives its connection, so the weight of all sessions is bounded. Implicit sessions may
+have half of it, so that they cannot keep other consumers from starting a session. No session has a
+name that is invalid for a topic: its consumer is served without one.
+
 This state machine does no I/O: the caller supplies the time and the session ids.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from typing import Final
 
 from msgspec import Struct
@@ -32,9 +36,12 @@ from ottla.model.errors import (
     FetchSessionIdNotFoundError,
     FetchSessionTopicIdError,
     InvalidFetchSessionEpochError,
+    InvalidTopicError,
     OttlaError,
 )
 from ottla.model.replacing import replace
+from ottla.model.topic_names import check_topic_name
+from ottla.runtime.memory import memory_budget
 from ottla.wire.messages.fetch import FetchPartition
 
 FETCH_SESSIONS_MAX: Final = 1_000
@@ -42,10 +49,13 @@ FETCH_SESSIONS_MAX: Final = 1_000
 without a session lists all its partitions in every fetch, and is otherwise served the same way.
 """
 
-FETCH_SESSION_PARTITIONS_MAX: Final = 200_000
-"""Partitions in all fetch sessions of a broker together: about 60 MB. Implicit sessions may have
-half of them, so that they cannot keep other consumers from starting a session.
+TOPIC_WEIGHT: Final = 6
+"""A session's *weight* is its memory, counted in partitions. A topic takes this much, with the
+longest name and an error that repeats it.
 """
+
+_CHARACTERS_PER_WEIGHT: Final = 75
+"""Of other text, at up to four bytes each."""
 
 FETCH_SESSION_EVICTED_AFTER_MS: Final = 120_000
 """A fetch session that was used within this time is not evicted, as in Kafka; the new consumer
@@ -69,6 +79,7 @@ class SessionRequest(Struct, frozen=True, kw_only=True):
     by_topic_id: bool
     partitions: Named
     forgotten: Forgotten = ()
+    rack: str = ""
 
 
 class _Cached:
@@ -94,8 +105,14 @@ class Session:
         self.is_busy = False
         self.topics: dict[TopicKey, dict[int, _Cached]] = {}
         self.partition_count = 0
+        self._text_weight = 0
         self.reader: SessionReader | None = None
         """Set by the handler; closed when the session ends."""
+
+    @property
+    def weight(self) -> int:
+        """As how many partitions the session counts."""
+        return self.partition_count + TOPIC_WEIGHT * len(self.topics) + self._text_weight
 
     @property
     def partitions(self) -> Named:
@@ -125,6 +142,7 @@ class Session:
 
     def update(self, request: SessionRequest) -> None:
         """Add, move and forget partitions, and advance the epoch."""
+        self._text_weight = (len(self.principal) + len(request.rack)) // _CHARACTERS_PER_WEIGHT
         for key, named in request.partitions:
             if not named:
                 continue
@@ -187,33 +205,33 @@ class FetchSessions:
         *,
         new_id: Callable[[], int],
         sessions_max: int = FETCH_SESSIONS_MAX,
-        partitions_max: int = FETCH_SESSION_PARTITIONS_MAX,
+        weight_max: int | None = None,
     ) -> None:
         """``new_id`` returns a positive number that is hard to guess."""
         self._new_id = new_id
         self._sessions_max = sessions_max
-        self._partitions_max = partitions_max
+        self._weight_max = weight_max or memory_budget().session_partitions
         self._sessions: dict[int, Session] = {}
-        self._partition_count = 0
-        self._implicit_count = 0
+        self._weight = 0
+        self._implicit_weight = 0
 
     def __len__(self) -> int:
         return len(self._sessions)
 
     @property
-    def partition_count(self) -> int:
-        """How many partitions all sessions have together."""
-        return self._partition_count
+    def weight(self) -> int:
+        """The weight of all sessions together."""
+        return self._weight
 
     def resize_implicit(self, added: int) -> bool:
-        """Count more or fewer partitions for implicit sessions; return false if they do not fit."""
+        """Change the weight of the implicit sessions; return false if it does not fit."""
         if added > 0 and (
-            self._partition_count + added > self._partitions_max
-            or self._implicit_count + added > self._partitions_max // 2
+            self._weight + added > self._weight_max
+            or self._implicit_weight + added > self._weight_max // 2
         ):
             return False
-        self._partition_count += added
-        self._implicit_count += added
+        self._weight += added
+        self._implicit_weight += added
         return True
 
     def begin(self, request: SessionRequest, now_ms: int) -> Session | None:
@@ -228,7 +246,7 @@ class FetchSessions:
         if request.epoch in (FIRST_EPOCH, LAST_EPOCH):
             if session is not None:
                 self._remove(session)
-            if request.epoch == LAST_EPOCH:
+            if request.epoch == LAST_EPOCH or _has_invalid_name(request):
                 return None
             session = Session(request)
             session.update(replace(request, forgotten=()))
@@ -236,9 +254,12 @@ class FetchSessions:
         if session is None:
             raise _not_found(request.session_id)
         session.check(request)
-        self._partition_count -= session.partition_count
+        if _has_invalid_name(request, session.topics):
+            self._remove(session)
+            raise _not_found(request.session_id)
+        self._weight -= session.weight
         session.update(request)
-        self._partition_count += session.partition_count
+        self._weight += session.weight
         session.used_ms, session.is_busy = now_ms, True
         self._sessions[session.session_id] = self._sessions.pop(session.session_id)
         if not self._evict_for(0, 0, now_ms):
@@ -252,12 +273,12 @@ class FetchSessions:
     def finish(self, session: Session, now_ms: int) -> int:
         """Return the id for a response with results. A new session gets one if a slot is free."""
         is_new = session.session_id == NO_SESSION and session.topics
-        if is_new and self._evict_for(1, session.partition_count, now_ms):
+        if is_new and self._evict_for(1, session.weight, now_ms):
             while session.session_id == NO_SESSION or session.session_id in self._sessions:
                 session.session_id = self._new_id()
             session.used_ms = now_ms
             self._sessions[session.session_id] = session
-            self._partition_count += session.partition_count
+            self._weight += session.weight
         return session.session_id
 
     def release(self, session: Session) -> None:
@@ -272,10 +293,10 @@ class FetchSessions:
             return None
         return session
 
-    def _evict_for(self, sessions: int, partitions: int, now_ms: int) -> bool:
+    def _evict_for(self, sessions: int, weight: int, now_ms: int) -> bool:
         while (
             len(self._sessions) + sessions > self._sessions_max
-            or self._partition_count + partitions > self._partitions_max
+            or self._weight + weight > self._weight_max
         ):
             oldest = next(iter(self._sessions.values()), None)
             if oldest is None or now_ms - oldest.used_ms < FETCH_SESSION_EVICTED_AFTER_MS:
@@ -285,8 +306,18 @@ class FetchSessions:
 
     def _remove(self, session: Session) -> None:
         del self._sessions[session.session_id]
-        self._partition_count -= session.partition_count
+        self._weight -= session.weight
         session.close_reader()
+
+
+def _has_invalid_name(request: SessionRequest, checked: Container[TopicKey] = ()) -> bool:
+    try:
+        for key, _ in request.partitions:
+            if key not in checked and isinstance(key, str):
+                check_topic_name(key)
+    except InvalidTopicError:
+        return True
+    return False
 
 
 def _not_found(session_id: int) -> OttlaError:

@@ -23,12 +23,10 @@ from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.limits import PRODUCE_TIMEOUT_MAX_MS
 from ottla.runtime.cache import Memo
 from ottla.runtime.files import Buffer
+from ottla.runtime.memory import memory_budget
 from ottla.wire.codec import read_message
 from ottla.wire.messages.produce import ProduceRequest
 from ottla.wire.produce_layout import ProduceLayout
-
-KAFKA_PRODUCE_ROUTES_MAX: Final = 10_000
-"""Routes that a broker remembers: about 7 MB, or 20 MB with the longest names."""
 
 _ADDS_PARTITIONS_FROM: Final = 12
 
@@ -69,11 +67,13 @@ class Route(Struct, frozen=True):
 class Routes:
     """The routes of one broker."""
 
-    def __init__(self, cluster: TopicNames, *, routes_max: int = KAFKA_PRODUCE_ROUTES_MAX) -> None:
+    def __init__(self, cluster: TopicNames, *, bytes_max: int | None = None) -> None:
         self._cluster = cluster
         self._topic_names: Mapping[TopicId, str] = {}
         """The names with which the remembered routes were resolved."""
-        self._remembered: Memo[tuple[int, bytes], Route] = Memo(routes_max)
+        self._remembered: Memo[tuple[int, bytes], Route] = Memo(
+            bytes_max or memory_budget().cache_bytes
+        )
 
     def find(self, layout: ProduceLayout, body: memoryview) -> tuple[Route, Records]:
         """Return the route and the records of a request; raises :exc:`MalformedError`."""

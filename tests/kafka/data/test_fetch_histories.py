@@ -171,7 +171,7 @@ async def test_responses_equal_those_of_the_plain_path(kafka_server, seed):
         consumer.disconnect()
 
     assert history.seen["records"]
-    assert (history.server.sessions.partition_count, history.world.waiters.reads.armed) == (0, {})
+    assert (history.server.sessions.weight, history.world.waiters.reads.armed) == (0, {})
 
 
 async def test_a_history_reaches_aborted_records_and_every_kind_of_error(kafka_server):

@@ -55,7 +55,7 @@ async def test_array_whose_length_takes_two_bytes_is_served(kafka_server):
 
 
 async def test_plain_path_serves_while_the_sessions_are_full(kafka_server):
-    server = DataServer(kafka_server.world, partitions_max=30)
+    server = DataServer(kafka_server.world, weight_max=40)
     first, second = (ListingConsumer(server).add("web", 0, 1) for _ in range(2))
     await first.fetch()
 
@@ -68,7 +68,7 @@ async def test_plain_path_serves_while_the_sessions_are_full(kafka_server):
 
 
 async def test_implicit_sessions_leave_space_for_others(kafka_server):
-    server = DataServer(kafka_server.world, partitions_max=26)
+    server = DataServer(kafka_server.world, weight_max=38)
     for _ in range(3):
         await ListingConsumer(server).add("web", 0, 1).fetch()
     consumer = Consumer(server)
@@ -88,7 +88,7 @@ async def test_disconnection_ends_a_fetch_and_leaves_nothing(kafka_server, has_b
     consumer.disconnect()
     await waiting
 
-    assert (kafka_server.sessions.partition_count, kafka_server.world.waiters.reads.armed) == (
+    assert (kafka_server.sessions.weight, kafka_server.world.waiters.reads.armed) == (
         0,
         {},
     )
@@ -108,7 +108,7 @@ async def test_row_with_a_tagged_field_takes_the_plain_path(kafka_server):
 
     await consumer.fetch()
 
-    assert (consumer.was_implicit, kafka_server.sessions.partition_count) == (False, 0)
+    assert (consumer.was_implicit, kafka_server.sessions.weight) == (False, 0)
 
 
 async def test_redirection_to_a_follower_is_sent_every_time(racks):  # noqa: F811

@@ -11,6 +11,7 @@ from ottla.cluster.api.services import FetchFailed, PartitionFetched
 from ottla.kafka.data.fetch_partitions import ReadOptions, Translation
 from ottla.kafka.data.fetch_sessions import (
     FETCH_SESSION_EVICTED_AFTER_MS,
+    TOPIC_WEIGHT,
     FetchSessions,
     SessionRequest,
 )
@@ -47,13 +48,13 @@ FAILED = FetchFailed(B, NotLeaderOrFollowerError("moved"))
 class Broker:
     """Sessions, and a reader that says only what it has to."""
 
-    def __init__(self, *, sessions_max: int = 10, partitions_max: int = 100) -> None:
+    def __init__(self, *, sessions_max: int = 10, weight_max: int = 100) -> None:
         self.now_ms = 0
         self._ids = iter(range(1, 1_000))
         self.sessions = FetchSessions(
             new_id=lambda: next(self._ids),
             sessions_max=sessions_max,
-            partitions_max=partitions_max,
+            weight_max=weight_max,
         )
 
     def fetch(
@@ -109,7 +110,7 @@ def test_a_reader_that_wants_no_session_gets_none(broker: Broker) -> None:
 
 def test_the_first_fetch_of_a_session_gets_everything(broker: Broker) -> None:
     assert broker.fetch(0, 0) == (1, [A, B])
-    assert broker.sessions.partition_count == 2
+    assert broker.sessions.weight == TOPIC_WEIGHT + 2
 
 
 def test_a_full_fetch_that_names_a_session_ends_it(broker: Broker) -> None:
@@ -125,7 +126,7 @@ def test_the_last_epoch_ends_a_session(broker: Broker) -> None:
     session_id, _ = broker.fetch()
 
     assert broker.fetch(session_id, -1) == (0, [A, B])
-    assert (len(broker.sessions), broker.sessions.partition_count) == (0, 0)
+    assert (len(broker.sessions), broker.sessions.weight) == (0, 0)
 
 
 def test_a_session_with_nothing_in_it_ends(broker: Broker) -> None:
@@ -236,7 +237,7 @@ def test_partitions_come_and_go(broker: Broker) -> None:
 
     assert broker.fetch(session_id, 1, requested(C), forgotten=(A,)) == (session_id, [C])
     assert list(broker.offsets) == [B, C]
-    assert broker.sessions.partition_count == 2
+    assert broker.sessions.weight == 2 * TOPIC_WEIGHT + 2
 
 
 # --- Bounds -----------------------------------------------------------------------------------
@@ -276,19 +277,38 @@ def test_sessions_in_use_stay_and_the_newcomer_does_without() -> None:
 
 
 def test_sessions_are_bounded_by_their_partitions_too() -> None:
-    broker = Broker(partitions_max=3)
+    broker = Broker(weight_max=TOPIC_WEIGHT + 3)
     broker.fetch()
 
     assert broker.fetch()[0] == 0
 
 
 def test_a_session_that_grows_beyond_the_limit_ends() -> None:
-    broker = Broker(partitions_max=2)
+    broker = Broker(weight_max=TOPIC_WEIGHT + 2)
     session_id, _ = broker.fetch()
 
     with pytest.raises(FetchSessionIdNotFoundError):
         broker.fetch(session_id, 1, requested(C))
-    assert (len(broker.sessions), broker.sessions.partition_count) == (0, 0)
+    assert (len(broker.sessions), broker.sessions.weight) == (0, 0)
+
+
+@pytest.mark.parametrize("name", ["x" * 250, "no spaces", ""])
+def test_consumer_with_an_invalid_topic_name_is_served_without_a_session(broker, name) -> None:
+    invalid = TopicPartition(name, 0)
+
+    assert broker.fetch(0, 0, requested(A, invalid)) == (0, [A, invalid])
+
+
+def test_session_ends_when_an_invalid_topic_name_is_added(broker) -> None:
+    session_id, _ = broker.fetch()
+
+    with pytest.raises(FetchSessionIdNotFoundError):
+        broker.fetch(session_id, 1, requested(TopicPartition("x" * 250, 0)))
+    assert (len(broker.sessions), broker.sessions.weight) == (0, 0)
+
+
+def test_long_principal_counts_towards_the_weight_of_a_session(broker) -> None:
+    assert broker.fetch(principal="User:" + "x" * 10_000)[0] == 0
 
 
 # --- Through the handler ------------------------------------------------------------------------

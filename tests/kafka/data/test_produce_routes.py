@@ -74,7 +74,7 @@ def test_truncated_request_with_a_known_prefix_is_malformed():
 
 
 def test_routes_are_remembered_up_to_a_limit():
-    routes = Routes(NO_TOPICS, routes_max=2)
+    routes = Routes(NO_TOPICS, bytes_max=2_500)
     first, _ = find(routes, request_of())
     find(routes, request_of(indexes=[1]))
     assert find(routes, request_of())[0] is first

@@ -37,6 +37,7 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
 from ottla.model.share_delivery import AcknowledgeType, AcquiredRange
+from ottla.model.topic_names import check_topic_name_length
 from ottla.runtime.response_memory import Reservation
 from ottla.runtime.scheduler import Work, turn
 
@@ -89,7 +90,7 @@ class BrokerShareSession(Member):
         if self._is_closed:
             return
         for requested in added:
-            self._check_room(requested.topic_partition)
+            self._check_fits(requested.topic_partition)
             is_new = requested.topic_partition not in self._attached
             if (rejection := self._reads.stream_rejection(int(is_new))) is not None:
                 self.drop(requested.topic_partition, ShareSessionLimitReachedError(str(rejection)))
@@ -116,11 +117,12 @@ class BrokerShareSession(Member):
         if (partition := self._attached.get(topic_partition)) is not None:
             self._detach(partition, counts_as_attempt=False)
         else:
-            self._check_room(topic_partition)
+            self._check_fits(topic_partition)
         self._errors[topic_partition] = error
         self._wakeup.wake()
 
-    def _check_room(self, topic_partition: TopicPartition) -> None:
+    def _check_fits(self, topic_partition: TopicPartition) -> None:
+        check_topic_name_length(topic_partition.topic)
         if len(self._attached) + len(self._errors) >= PARTITIONS_PER_REQUEST_MAX and not (
             topic_partition in self._attached or topic_partition in self._errors
         ):

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from ottla.cluster.replicas.archive.objects import ArchivedPartition
 from ottla.model.archive import ArchiveEntry
 from ottla.model.ids import TopicId
+from ottla.runtime.cache import Cache
 
 FAILURES_PER_PARTITION_MAX: Final = 16
 FAILED_PARTITIONS_MAX: Final = 1_000
@@ -29,21 +30,19 @@ class ReadFailures:
     """A failure lasts until a later read or check disproves it."""
 
     def __init__(self) -> None:
-        self._by_log: dict[_Log, list[ReadFailure]] = {}
+        self._by_log: Cache[_Log, list[ReadFailure]] = Cache(FAILED_PARTITIONS_MAX)
         self._has_store_failures = False
 
     def add(self, partition: ArchivedPartition, failure: ReadFailure) -> None:
         """Remember a failed read."""
         log = _log_of(partition)
-        others = [it for it in self._by_log.pop(log, ()) if it.entry.name != failure.entry.name]
-        self._by_log[log] = [*others, failure][-FAILURES_PER_PARTITION_MAX:]
+        others = [it for it in self._by_log.peek(log) or () if it.entry.name != failure.entry.name]
+        self._by_log.put(log, [*others, failure][-FAILURES_PER_PARTITION_MAX:])
         self._has_store_failures |= not failure.is_of_object
-        if len(self._by_log) > FAILED_PARTITIONS_MAX:
-            del self._by_log[next(iter(self._by_log))]
 
     def page_loaded(self, partition: ArchivedPartition, page: ArchiveEntry) -> None:
         """Forget the failure of a page. It may have come from memory, so it proves no more."""
-        if failures := self._by_log.get(_log_of(partition)):
+        if failures := self._by_log.peek(_log_of(partition)):
             failures[:] = [each for each in failures if each.entry.name != page.name]
 
     def chunk_downloaded(self, partition: ArchivedPartition, chunk: ArchiveEntry) -> None:
@@ -52,21 +51,21 @@ class ReadFailures:
             self._has_store_failures = False
             for each_log in self._by_log.values():
                 each_log[:] = [each for each in each_log if each.is_of_object]
-        if failures := self._by_log.get(_log_of(partition)):
+        if failures := self._by_log.peek(_log_of(partition)):
             failures[:] = [each for each in failures if not each.entry.within(chunk.offsets)]
 
     def checked(
         self, partition: ArchivedPartition, offsets: range, found: Sequence[ReadFailure]
     ) -> None:
         """Replace the failures at these offsets with those that a check has found."""
-        if failures := self._by_log.get(_log_of(partition)):
+        if failures := self._by_log.peek(_log_of(partition)):
             failures[:] = [each for each in failures if not each.entry.within(offsets)]
         for failure in found[:FAILURES_PER_PARTITION_MAX]:
             self.add(partition, failure)
 
     def within(self, partition: ArchivedPartition, offsets: range) -> list[ReadFailure]:
         """Return the failures of the objects that have any of these offsets, in their order."""
-        failures = self._by_log.get(_log_of(partition), ())
+        failures = self._by_log.peek(_log_of(partition)) or ()
         found = (each for each in failures if each.entry.within(offsets))
         return sorted(found, key=lambda each: each.entry.start_offset)
 

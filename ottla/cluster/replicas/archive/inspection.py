@@ -7,7 +7,6 @@ whatever the archive's size. Below a lost page, it continues with the rebuilt en
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Container, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
@@ -16,6 +15,7 @@ from ottla.cluster.replicas.archive.survey import OBJECT_FAULTS, DamagedObjectEr
 from ottla.model.archive import Archive, ArchiveEntry
 from ottla.model.archive_repair import ArchiveCheck, ArchiveReport
 from ottla.model.replacing import replace
+from ottla.runtime.cache import Cache
 from ottla.runtime.objects import ObjectDeniedError, StoreError
 from ottla.runtime.scheduler import give_way
 from ottla.storage.chunks.manifest import decode_page
@@ -56,7 +56,7 @@ class Inspection:
         self._cached = cached
         self._suspects = suspects
         self._is_current = is_current
-        self._sizes: OrderedDict[str, Mapping[str, int]] = OrderedDict()
+        self._sizes: Cache[str, Mapping[str, int]] = Cache(LISTINGS_MAX)
 
     async def run(self, start_offset: Callable[[], int]) -> None:
         """Walk the manifest. Records before ``start_offset`` may be deleted meanwhile."""
@@ -122,10 +122,7 @@ class Inspection:
 
     async def _folder_of(self, name: str) -> Mapping[str, int]:
         folder = name.partition("/")[0]
-        if folder not in self._sizes:
-            if len(self._sizes) == LISTINGS_MAX:
-                self._sizes.popitem(last=False)
-            listed = await self.survey.folder(folder)
-            self._sizes[folder] = {each.name: each.size_bytes for each in listed}
-        self._sizes.move_to_end(folder)
-        return self._sizes[folder]
+        if (sizes := self._sizes.get(folder)) is None:
+            sizes = {each.name: each.size_bytes for each in await self.survey.folder(folder)}
+            self._sizes.put(folder, sizes)
+        return sizes

@@ -1,8 +1,8 @@
 """Authorizes one broker's requests with the ACLs in its metadata, and logs the decisions.
 
 The broker's log has every change that a caller was allowed to make, and every denial. Because
-denied clients retry, a denial is logged once per caller, operation and resource until the ACLs
-change.
+denied clients retry, a denial is logged once per caller, operation and resource, and again after
+ten minutes or a change of the ACLs.
 """
 
 from __future__ import annotations
@@ -23,9 +23,12 @@ from ottla.model.errors import (
     TransactionalIdAuthorizationError,
 )
 from ottla.model.ids import TopicPartition
-from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX, TOPIC_NAME_CHARACTERS_MAX
+from ottla.model.limits import SMALL_CACHE_BYTES_MAX, TOPIC_NAME_CHARACTERS_MAX
 from ottla.runtime.cache import Memo
-from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.clock import Clock
+from ottla.runtime.logging import DIAGNOSTICS_SILENCE_MS, Event, Severity, emit
+from ottla.runtime.memory import memory_budget
+from ottla.runtime.system_clock import SystemClock
 from ottla.security.access import AccessRules, is_reserved
 
 T = TypeVar("T")
@@ -71,6 +74,7 @@ class Authorizer:
         *,
         super_users: Collection[str],
         allow_without_rule: bool,
+        clock: Clock | None = None,
     ) -> None:
         """``super_users`` are principals; ``allow_without_rule`` opens resources without rules."""
         self._metadata = metadata
@@ -78,9 +82,10 @@ class Authorizer:
         self._allow_without_rule = allow_without_rule
         self._acls: AclSet | None = None
         self._rules = AccessRules()
-        self._refused: set[tuple[Caller, Operation, Resource]] = set()
-        """What is in the log already."""
-        self._writers: Memo[tuple[Caller, str], None] = Memo(ACCESS_DECISIONS_REMEMBERED_MAX)
+        self._clock = clock or SystemClock()
+        self._logged_ms: Memo[int, int] = Memo(SMALL_CACHE_BYTES_MAX)
+        """When each denial was logged, by its hash: a denied client chooses the names."""
+        self._writers: Memo[tuple[Caller, str], None] = Memo(memory_budget().cache_bytes)
         """Who may write to which topic, as far as that was asked."""
 
     @property
@@ -92,7 +97,7 @@ class Authorizer:
             self._rules = AccessRules(
                 acls, super_users=self._super_users, allow_without_rule=self._allow_without_rule
             )
-            self._refused.clear()
+            self._logged_ms.clear()
             self._writers.clear()
         return self._rules
 
@@ -127,10 +132,7 @@ class Authorizer:
             if operation in _CHANGES:
                 record(CHANGE_ALLOWED, operation, resource)
             return None
-        refused = (CALLER.get(), operation, resource)
-        if refused not in self._refused and len(self._refused) < ACCESS_DECISIONS_REMEMBERED_MAX:
-            self._refused.add(refused)
-            record(REFUSED, operation, resource)
+        self._log_denial(operation, resource)
         if is_reserved(operation, resource):
             return TopicAuthorizationError(
                 f"{CALLER.get().principal} may not {word(operation)} the topic {resource.name}, "
@@ -141,6 +143,13 @@ class Authorizer:
             f"{CALLER.get().principal} may not {word(operation)} the {word(resource.type)}{kind}; "
             "an administrator can allow it (ottla acl add)"
         )
+
+    def _log_denial(self, operation: Operation, resource: Resource) -> None:
+        denial, now_ms = hash((CALLER.get(), operation, resource)), self._clock.now_ms()
+        logged_ms = self._logged_ms.get(denial)
+        if logged_ms is None or now_ms - logged_ms >= DIAGNOSTICS_SILENCE_MS:
+            self._logged_ms.put(denial, now_ms)
+            record(REFUSED, operation, resource)
 
     def refusal_of_topic(self, operation: Operation, topic: str) -> OttlaError | None:
         """Return why the caller may not do it with a topic."""

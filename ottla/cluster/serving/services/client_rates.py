@@ -32,6 +32,7 @@ from msgspec import Struct
 
 from ottla.model.image import QuotaEntity
 from ottla.model.limits import CLIENT_RATES_MAX
+from ottla.runtime.cache import Cache
 
 
 class QuotaWindows(Struct, frozen=True, kw_only=True):
@@ -73,11 +74,11 @@ class ClientRates:
     def __init__(self, windows: QuotaWindows, *, entities_max: int = CLIENT_RATES_MAX) -> None:
         """Keep the rates of at most so many; of more, those used last."""
         self._windows = windows
-        self._entities_max = entities_max
-        self._accounts: dict[QuotaEntity, _Account] = {}  # the longest unused first
+        self._accounts: Cache[int, _Account] = Cache(entities_max)
+        """By the hash of an entity, whose names a client chooses."""
 
     def __len__(self) -> int:
-        return len(self._accounts)
+        return len(self._accounts.values())
 
     def spend(self, quota: Quota, amount: float, now_ms: int) -> None:
         """Take note of what got through, or will at once."""
@@ -115,11 +116,12 @@ class ClientRates:
         return max(1, int(quota.per_second * windows_ms / 1000))
 
     def _account(self, quota: Quota, now_ms: int) -> _Account:
-        account = self._accounts.pop(quota.shared_by, None)
+        account = self._accounts.get(key := hash(quota.shared_by))
         earliest_ms = now_ms - self._windows.back_ms
         if account is None:
-            self._make_room(now_ms)
-            account = _Account(quota.per_second, earliest_ms)
+            while self._accounts.evict_oldest_if(lambda each: each.through_ms <= earliest_ms):
+                pass  # Such a client may start afresh.
+            self._accounts.put(key, account := _Account(quota.per_second, earliest_ms))
         elif account.per_second != quota.per_second:
             # The bytes stay what they were, and take another time.
             ratio = account.per_second / quota.per_second
@@ -127,14 +129,4 @@ class ClientRates:
             account.through_ms = now_ms + ahead_ms
             account.per_second = quota.per_second
         account.through_ms = max(account.through_ms, earliest_ms)
-        self._accounts[quota.shared_by] = account
         return account
-
-    def _make_room(self, now_ms: int) -> None:
-        """Forget clients that may start afresh, and those beyond the bound."""
-        while self._accounts:
-            longest_unused = next(iter(self._accounts))
-            is_idle = self._accounts[longest_unused].through_ms <= now_ms - self._windows.back_ms
-            if not is_idle and len(self._accounts) < self._entities_max:
-                return
-            del self._accounts[longest_unused]

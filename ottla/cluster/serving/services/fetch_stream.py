@@ -35,6 +35,7 @@ from ottla.model.limits import (
     FETCH_WAIT_MAX_MS,
     PARTITIONS_PER_REQUEST_MAX,
 )
+from ottla.model.topic_names import check_topic_name_length
 from ottla.runtime.clock import Clock
 
 Fetched = PartitionFetched | FetchFailed
@@ -81,12 +82,15 @@ class BrokerFetchStream:
 
         Raises:
             InvalidRequestError: too many in all, one named twice, a size below 0; nothing changed.
+            InvalidTopicError: a name is too long; nothing changed.
             ThrottlingQuotaExceededError: all streams together have too many; nothing changed.
         """
         if self._closed:
             return
         named = [requested.topic_partition for requested in partitions]
         check_partitions(named)
+        for topic, _ in named:
+            check_topic_name_length(topic)
         new_count = sum(each not in self._cursors for each in named)
         if len(self._cursors) + new_count > PARTITIONS_PER_REQUEST_MAX:
             raise InvalidRequestError(

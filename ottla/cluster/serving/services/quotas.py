@@ -33,7 +33,7 @@ from ottla.cluster.serving.services.client_rates import ClientRates, Quota, Quot
 from ottla.model.errors import ThrottlingQuotaExceededError
 from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
 from ottla.model.ip_addresses import canonical_host
-from ottla.model.limits import CLIENT_RATES_MAX, QUOTA_NAME_CHARACTERS_MAX
+from ottla.model.limits import QUOTA_NAME_CHARACTERS_MAX
 from ottla.model.quotas import (
     CONNECTION_CREATION_RATE,
     CONSUMER_BYTE_RATE,
@@ -43,7 +43,9 @@ from ottla.model.quotas import (
     REQUEST_PERCENTAGE,
 )
 from ottla.model.shared_map import changed_keys
+from ottla.runtime.cache import Memo
 from ottla.runtime.clock import Clock
+from ottla.runtime.memory import memory_budget
 from ottla.security.peer import spellings_of
 
 _MICROSECONDS_PER_PERCENT: Final = 10_000
@@ -70,7 +72,9 @@ class _KnownQuotas:
         self.quotas: Quotas = {}
         self.is_empty = True
         self.limit_time = False
-        self._of_clients: dict[tuple[str, str, str], Quota | None] = {}
+        self._of_clients: Memo[tuple[str, str, str], Quota | None] = Memo(
+            memory_budget().cache_bytes
+        )
         self._prefixes: dict[str, QuotaEntity] = {}
         self._prefix_counts: Counter[int] = Counter()
         self._prefix_lengths: list[int] = []
@@ -104,11 +108,10 @@ class _KnownQuotas:
             return None
         # A longer one has no quota by its own name, and would take memory wherever it is counted.
         asked = user, client_id[:QUOTA_NAME_CHARACTERS_MAX], key
-        if asked not in self._of_clients:
-            if len(self._of_clients) >= CLIENT_RATES_MAX:
-                self._of_clients.clear()
-            self._of_clients[asked] = quota_for(self.quotas, *asked)
-        return self._of_clients[asked]
+        if asked in self._of_clients:
+            return self._of_clients[asked]
+        self._of_clients.put(asked, quota := quota_for(self.quotas, *asked))
+        return quota
 
     def of_topics(self, topics: Iterable[str], key: str) -> dict[str, Quota]:
         """Return the quotas of those topics that have one."""

@@ -16,8 +16,8 @@ from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceTy
 from ottla.model.errors import TopicAuthorizationError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
-from ottla.model.limits import ACCESS_DECISIONS_REMEMBERED_MAX
 from ottla.model.replacing import replace
+from ottla.runtime.memory import memory_budget
 
 
 class Metadata:
@@ -83,7 +83,9 @@ def test_permissions_to_write_are_cached_up_to_a_limit() -> None:
     assert authorizer.may_write(name)
     del name
 
-    assert all(authorizer.may_write(str(n)) for n in range(ACCESS_DECISIONS_REMEMBERED_MAX - 1))
     assert first() is not None
-    assert authorizer.may_write("last")
+
+    count = memory_budget().cache_bytes // 249
+    assert all(authorizer.may_write(f"{number:0249}") for number in range(count))
+
     assert first() is None
