@@ -75,16 +75,19 @@ backup:
   location: ""
   # A Secret with the bucket's keys under the names of their variables, such as AWS_ACCESS_KEY_ID.
   secretName: ""
+  # A Secret with ca.pem, if the bucket's server has a certificate from a private CA.
+  caSecretName: ""
   every: 1m
   keepSince: 30d
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 1Gi}
 
-# The store for old records (docs/archive.md); a URL and a Secret as for backups.
+# The store for old records (docs/archive.md); a URL and Secrets as for backups.
 archive:
   location: ""
   secretName: ""
+  caSecretName: ""
 
 # For the Prometheus Operator.
 serviceMonitor:
@@ -111,4 +114,5 @@ tolerations: []
 priorityClassName: ""
 # An existing ServiceAccount, if a workload identity replaces the keys of a bucket.
 serviceAccountName: ""
+# Further variables for the brokers and the backup pod, such as HTTPS_PROXY.
 extraEnv: []

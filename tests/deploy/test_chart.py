@@ -24,7 +24,7 @@ NODE_PORTS = {"external": {"enabled": True, "type": "NodePort", "allowPlaintext"
 BUCKETS = yaml.safe_load(pages.blocks("kubernetes.md", "Backups and the archive", "yaml")[0])
 EVERYTHING = {
     **SECURE,
-    **BUCKETS,
+    **{key: {**each, "caSecretName": f"{key}-ca"} for key, each in BUCKETS.items()},
     "serviceAccountName": "ottla",
     "external": {
         **BALANCED["external"],
@@ -263,6 +263,30 @@ def test_backup_pod_runs_a_valid_command_and_is_scraped_in_a_job_of_its_own(rend
         for (kind, _), each in objects.items()
         if kind == "Service" and each["spec"]["selector"].items() <= labels
     ] == [service]
+
+
+def test_backup_pod_reports_to_the_doctor_and_gets_the_extra_variables(render):
+    pod = render(EVERYTHING)["Deployment", "ottla-backup"]["spec"]["template"]["spec"]
+    (container,) = pod["containers"]
+
+    assert create.make_context("create", container["command"][3:]).params["report"]
+    assert EVERYTHING["extraEnv"][0] in container["env"]
+
+
+@pytest.mark.parametrize("others", [{}, TLS], ids=["plaintext", "tls"])
+@pytest.mark.parametrize(
+    ("key", "workload"),
+    [("backup", ("Deployment", "ottla-backup")), ("archive", ("StatefulSet", "ottla"))],
+)
+def test_private_ca_of_a_bucket_is_mounted_where_its_variable_points(render, key, workload, others):
+    values = {**others, key: EVERYTHING[key]}
+    pod = render(values)[workload]["spec"]["template"]["spec"]
+    (container,) = pod["containers"]
+
+    (file,) = (each["value"] for each in container["env"] if each["name"] == "SSL_CERT_FILE")
+    (mount,) = (each for each in container["volumeMounts"] if file == f"{each['mountPath']}/ca.pem")
+    (volume,) = (each for each in pod["volumes"] if each["name"] == mount["name"])
+    assert volume["secret"]["secretName"] == f"{key}-ca"
 
 
 def test_scaling_does_not_change_the_pods(render):

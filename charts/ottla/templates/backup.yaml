@@ -29,11 +29,18 @@ spec:
             - {{ quote .Values.backup.location }}
             - --every={{ .Values.backup.every }}
             - --keep-since={{ .Values.backup.keepSince }}
+            - --report
             - --metrics-listen=0.0.0.0:8192
           env:
             - {name: OTTLA_BOOTSTRAP, value: "{{ include "ottla.host" . }}:7092"}
             {{- if .Values.tls.secretName }}
             - {name: OTTLA_CERTS, value: /etc/ottla/tls}
+            {{- end }}
+            {{- if .Values.backup.caSecretName }}
+            - {name: SSL_CERT_FILE, value: /etc/ottla/bucket/ca.pem}
+            {{- end }}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
             {{- end }}
           {{- with .Values.backup.secretName }}
           envFrom:
@@ -42,10 +49,19 @@ spec:
           ports:
             - {name: metrics, containerPort: 8192}
           resources: {{ toJson .Values.backup.resources }}
-      {{- with .Values.tls.secretName }}
+      {{- if or .Values.tls.secretName .Values.backup.caSecretName }}
           volumeMounts:
+            {{- if .Values.tls.secretName }}
             - {name: tls, mountPath: /etc/ottla/tls, readOnly: true}
+            {{- end }}
+            {{- if .Values.backup.caSecretName }}
+            - {name: bucket-ca, mountPath: /etc/ottla/bucket, readOnly: true}
+            {{- end }}
       volumes:
+        {{- with .Values.backup.caSecretName }}
+        - {name: bucket-ca, secret: {secretName: {{ quote . }}, items: [{key: ca.pem, path: ca.pem}]}}
+        {{- end }}
+        {{- with .Values.tls.secretName }}
         - name: tls
           secret:
             secretName: {{ quote . }}
@@ -53,6 +69,7 @@ spec:
               {{- range list "ca.pem" "client.pem" "client-key.pem" }}
               - {key: {{ . }}, path: {{ . }}}
               {{- end }}
+        {{- end }}
       {{- end }}
 {{- if .Values.serviceMonitor.enabled }}
 ---

@@ -71,6 +71,9 @@ spec:
             {{- if .Values.tls.secretName }}
             - {name: OTTLA_CERTS, value: /etc/ottla/tls}
             {{- end }}
+            {{- if (.Values.archive).caSecretName }}
+            - {name: SSL_CERT_FILE, value: /etc/ottla/bucket/ca.pem}
+            {{- end }}
             {{- range .Values.extraEnv }}
             - {{ toJson . }}
             {{- end }}
@@ -115,10 +118,16 @@ spec:
             # Without subPath, so that renewed certificates reach a running broker.
             - {name: tls, mountPath: /etc/ottla/tls, readOnly: true}
             {{- end }}
+            {{- if (.Values.archive).caSecretName }}
+            - {name: bucket-ca, mountPath: /etc/ottla/bucket, readOnly: true}
+            {{- end }}
       volumes:
         - {name: tmp, emptyDir: {}}
         {{- with .Values.tls.secretName }}
         - {name: tls, secret: {secretName: {{ quote . }}}}
+        {{- end }}
+        {{- with (.Values.archive).caSecretName }}
+        - {name: bucket-ca, secret: {secretName: {{ quote . }}, items: [{key: ca.pem, path: ca.pem}]}}
         {{- end }}
   volumeClaimTemplates:
     # These labels must not include the version: an upgrade cannot change them.
