@@ -136,6 +136,22 @@ def test_wrong_input_is_replaced_with_the_join_file(operator):
     operator.arrives(a)
 
 
+def test_misspelt_name_is_replaced_before_the_cluster_is_created(operator, user):
+    a, b, wrong, *_ = operator.servers
+    operator.plan(a, wrong)
+    a.unknown_names = {wrong.name}
+    with operator.fails("does not resolve on", "If the name is wrong"):
+        a.install("--new")
+
+    steps = user.follow(
+        "cli/deployment/checks.py", "server plan --remove", operator.message, **{"NEW-NAME": b.name}
+    )
+    a.install(*user.copy("cli/deployment/workstation.py", "server install --new", steps))
+    operator.install(a, b)
+
+    operator.arrives(a, b)
+
+
 def test_names_and_addresses_are_corrected(operator):
     a, b, *_ = operator.servers
     operator.plan(a, b)

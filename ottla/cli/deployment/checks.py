@@ -49,21 +49,28 @@ def check_names(join: JoinFile, machine: Machine, *, with_peers: bool) -> None:
         found = f"is {', '.join(addresses)}, not this machine" if addresses else "does not resolve"
         raise CommandError(
             f"the join file is for {name}, which {found}; use the file of this server, or, if this "
-            f"is {name}, {_how_to_own(name)}"
+            f"is {name}, {_how_to_own(name)}. {_how_to_rename(join, name)}"
         )
     for peer in join.cluster.names if with_peers else ():
         if peer == name:
             continue
         if not (addresses := machine.addresses_of(peer)):
             raise CommandError(
-                f"the server {peer} does not resolve on {name}; add it to DNS or /etc/hosts, or "
-                "correct the plan"
+                f"the server {peer} does not resolve on {name}; add it to DNS or /etc/hosts. "
+                + _how_to_rename(join, peer)
             )
         if any(map(machine.has_address, addresses)):
             raise CommandError(
-                f"the servers {peer} and {name} are both this machine; correct DNS or /etc/hosts, "
-                "or the plan"
+                f"the servers {peer} and {name} are both this machine; correct DNS or /etc/hosts. "
+                + _how_to_rename(join, peer)
             )
+
+
+def _how_to_rename(join: JoinFile, name: str) -> str:
+    return (
+        "If the name is wrong, replace it on your workstation: ottla server plan "
+        f"{join.cluster.name} NEW-NAME --remove {name}"
+    )
 
 
 def _how_to_own(name: str) -> str:

@@ -46,12 +46,12 @@ def check_may_found(
             f"{cluster.name} is already running on {running[0]}; omit --new to join it or, "
             f"{_REPLACE}"
         )
-    if not _is_recent(cluster, now_ms):
+    if not is_recent(cluster, now_ms):
         raise CommandError(
             f"--new is accepted only for {FOUNDING_DAYS} days after a cluster's first plan, and "
             f"not after a recovery or a restore; {_REPLACE}. {_NEW_PLAN}"
         )
-    if (founder := _founder(cluster)) is None:
+    if (founder := founder_of(cluster)) is None:
         raise CommandError(
             f"only the first server of a plan can create its cluster, and that of {cluster.name} "
             f"was removed; omit --new to join the cluster. {_NEW_PLAN}"
@@ -67,18 +67,20 @@ def advice_without_peers(
     cluster: Cluster, name: str, installed: Installation | None, *, now_ms: int
 ) -> str | None:
     """Return how the cluster is created; ``None`` if it must exist already."""
-    founder = _founder(cluster)
+    founder = founder_of(cluster)
     was_member = installed is not None and installed.cluster.cluster_id == cluster.cluster_id
-    if was_member or founder is None or not _is_recent(cluster, now_ms):
+    if was_member or founder is None or not is_recent(cluster, now_ms):
         return None
     if founder == name:
         return "If the cluster has never run, add --new"
     return f"If the cluster has never run, install {founder} first"
 
 
-def _is_recent(cluster: Cluster, now_ms: int) -> bool:
+def is_recent(cluster: Cluster, now_ms: int) -> bool:
+    """Return whether the cluster may not have been created yet."""
     return now_ms - cluster.created_ms <= FOUNDING_DAYS * DAY_MS
 
 
-def _founder(cluster: Cluster) -> str | None:
+def founder_of(cluster: Cluster) -> str | None:
+    """Return the server that may create the cluster; ``None`` if it was removed."""
     return next((each.name for each in cluster.servers if each.number == FOUNDER), None)

@@ -10,7 +10,7 @@ import os
 import shlex
 import tempfile
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
@@ -23,6 +23,7 @@ from ottla.cli.deployment.backup_plan import (
     variables_for,
 )
 from ottla.cli.deployment.files import PRIVATE, PUBLIC, write_file
+from ottla.cli.deployment.founding import founder_of, is_recent
 from ottla.cli.deployment.handshakes import RELOADED_WITHIN_S, is_listening, presented_certificate
 from ottla.cli.deployment.join_file import (
     ADMINISTRATOR,
@@ -94,6 +95,9 @@ def make_plan(wanted: Wanted, *, patience_s: float = RELOADED_WITHIN_S) -> None:
         say(
             f"the CA expires on {day(ends_ms)}, and so do these certificates; begin with --new-ca 1"
         )
+    if not is_new and is_recent(plan.cluster, now_ms):
+        for advice in _if_never_run(before.cluster, plan.cluster, wanted, directory):
+            print(advice, end="\n\n")
     print(_next_steps(plan, directory, is_new=is_new))
 
 
@@ -227,14 +231,42 @@ def _profile_text(cluster: Cluster, directory: str, password: str) -> str:
     )
 
 
+def _if_never_run(
+    before: Cluster, cluster: Cluster, wanted: Wanted, directory: Path
+) -> Iterator[str]:
+    """Yield advice for a plan that may correct a first attempt; only the servers can tell."""
+    kept = [name for name in cluster.names if name not in wanted.hosts]
+    if kept and not wanted.removed and cluster.names != before.names:
+        yield (
+            f"The plan still has {', '.join(kept)}. To take out a wrong name, repeat this "
+            "command with --remove NAME."
+        )
+    if (founder := founder_of(cluster)) is None:
+        yield (
+            "If the cluster has never run, make a plan with another name instead, because only "
+            "the first server of a plan can create it, and that was removed."
+        )
+    else:
+        yield f"If the cluster has never run, create it first:\n\n{_creation(founder, directory)}"
+
+
+def _creation(name: str, directory: Path) -> str:
+    return f"  ssh {name} sudo ottla server install --new < {_quoted_file(name, directory)}"
+
+
+def _quoted_file(name: str, directory: Path) -> str:
+    return shlex.quote(f"{directory / name}.join")
+
+
 def _next_steps(plan: Plan, directory: Path, *, is_new: bool) -> str:
     lines = [f"The plan and its secrets are in {directory}. Install it, one server at a time:", ""]
     for index, name in enumerate(plan.cluster.names):
-        file = shlex.quote(f"{directory / name}.join")
         if is_new and not index:
-            lines.append(f"  ssh {name} sudo ottla server install --new < {file}")
+            lines.append(_creation(name, directory))
         else:
-            lines.append(f"  ssh {name} sudo ottla server install < {file}")
+            lines.append(
+                f"  ssh {name} sudo ottla server install < {_quoted_file(name, directory)}"
+            )
     if plan.ca_round != SETTLED:
         lines += ["", _ROUNDS[plan.ca_round].format(ca=directory / "ca.pem")]
     lines += ["", f"Then check the cluster: ottla doctor --profile {directory.name}"]

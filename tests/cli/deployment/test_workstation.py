@@ -52,7 +52,46 @@ def test_repeating_restores_the_profile_and_renews_the_certificates(workstation,
 
     assert (workstation / "prod.toml").read_text() == profile
     assert join_file_of("a").credentials != first.credentials
+    assert "--new" not in capsys.readouterr().out.partition("Install it")[2]
+
+
+@pytest.mark.parametrize("correction", ["", "b --remove bb", "--brokers 2"])
+def test_corrected_first_plan_says_how_to_create_the_cluster(workstation, capsys, correction):
+    plan("a", "bb", "c")
+    capsys.readouterr()
+
+    plan(*correction.split())
+
+    steps = capsys.readouterr().out
+    assert re.search(r"never run.*\s+ssh a sudo ottla server install --new < .*/a.join", steps)
+
+
+def test_restored_cluster_is_never_said_to_need_creating(workstation, capsys):
+    plan("a")
+    capsys.readouterr()
+
+    plan("--restored", "A" * 21 + "Q")
+
     assert "--new" not in capsys.readouterr().out
+
+
+def test_command_with_a_corrected_name_says_that_the_old_one_stays(workstation, capsys):
+    plan("a", "bb", "c")
+
+    plan("a", "b", "c")
+
+    assert re.search(r"still has bb\. .*--remove", capsys.readouterr().out)
+
+
+def test_replacing_the_first_server_says_that_the_plan_cannot_create_a_cluster(workstation, capsys):
+    plan("aa", "b", "c")
+    capsys.readouterr()
+
+    plan("a", "--remove", "aa")
+
+    steps = capsys.readouterr().out
+    assert "never run, make a plan with another name" in steps
+    assert "--new" not in steps
 
 
 def test_options_reach_the_join_files(workstation):
