@@ -13,6 +13,10 @@ character. There is no backtracking, so no expression can take exponential time.
 Zero-width assertions (``^``, ``$``, ``\b``) depend on the characters before and after them. So
 masks are kept for each relevant pair: whether there is a character, and whether it is a word
 character.
+
+The package ``google-re2`` is fast enough, and the tests compare this module with it. It is not used
+here only because it has no wheel for musl, so Ottla could not be installed on Alpine without a C++
+compiler. When that wheel exists, it should replace this module and its parser.
 """
 
 from __future__ import annotations
