@@ -5,5 +5,6 @@ Read in this order:
 * ``broker.py`` and ``run_broker.py``: one broker in this process.
 * ``up.py`` chooses between that and a cluster, which ``local_cluster_plan.py`` configures and
   ``local_cluster.py`` runs.
-* ``supervisor.py`` watches the processes, which ``fork_server.py`` and ``forked_child.py`` start.
+* ``supervisor.py`` watches the processes, which ``forked_child.py`` forks. ``fork_server.py``
+  has it fork brokers for tests.
 """

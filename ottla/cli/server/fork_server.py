@@ -1,8 +1,7 @@
-"""A process that imports a broker's modules once, and forks brokers on request.
+"""Forks brokers on request, for tests, whose own process has threads and cannot fork.
 
-Imports dominate a broker's start-up time. Each broker is a fork of this process that continues as
-the ``ottla`` command with the requested arguments. No file is opened and no thread is started
-before the fork.
+Each broker is a fork of this process, by :mod:`ottla.cli.server.forked_child`, that continues as
+the ``ottla`` command with the requested arguments.
 
 Requests arrive on standard input, a socket. Each is one byte with four descriptors: a file with the
 command, the broker's standard output and error, and its *line*, a socket that reports the process
@@ -11,13 +10,12 @@ client cannot signal a process that has reused the id.
 
 When standard input closes, the client has exited, and all brokers are killed. If this process is
 killed, the kernel kills them.
-
-Linux only: macOS does not support forking a process that has loaded its frameworks.
 """
 
 from __future__ import annotations
 
 import ctypes
+import gc
 import json
 import os
 import selectors
@@ -26,7 +24,7 @@ import socket
 import sys
 from typing import Any, Final, NamedTuple
 
-from ottla.cli.server.lean_imports import lean_imports
+from ottla.cli.server.forked_child import fork, import_broker
 
 DESCRIPTORS: Final = 4
 """Of one request: what to start, output, errors, line."""
@@ -83,15 +81,12 @@ class _ForkServer:
             file.seek(0)
             start = _Start(**json.load(file))
         parent = os.getpid()
-        pid = os.fork()
+        pid = fork(os.open(os.devnull, os.O_RDONLY), output, errors)
         if pid == 0:
             self._leave()
             os.close(line)
-            _attach(output, errors)
             _die_with(parent)
             return start
-        os.close(output)
-        os.close(errors)
         self._lines[pid] = socket.socket(fileno=line)
         self._selector.register(self._lines[pid], selectors.EVENT_READ, pid)
         self._report(pid, pid)
@@ -99,8 +94,6 @@ class _ForkServer:
 
     def _leave(self) -> None:
         """Have nothing of this process in the one that was forked from it."""
-        signal.set_wakeup_fd(-1)
-        signal.signal(signal.SIGCHLD, signal.SIG_DFL)
         self._selector.close()
         for own in (self._control, self._woken, self._wake, *self._lines.values()):
             own.close()
@@ -131,14 +124,8 @@ class _ForkServer:
     def _end(self) -> None:
         for pid in list(self._lines):
             self._reap(pid)
+        signal.set_wakeup_fd(-1)
         self._leave()
-
-
-def _attach(output: int, errors: int) -> None:
-    nothing = os.open(os.devnull, os.O_RDONLY)
-    for descriptor, number in ((nothing, 0), (output, 1), (errors, 2)):
-        os.dup2(descriptor, number)
-        os.close(descriptor)
 
 
 def _die_with(parent: int) -> None:
@@ -149,21 +136,15 @@ def _die_with(parent: int) -> None:
         sys.exit(1)  # it died before the kernel knew
 
 
-def _import_broker() -> None:
-    """Import what a broker imports sooner or later."""
-    import ottla.cli.server.broker  # noqa: PLC0415 -- this process exists to do so once
-    import ottla.cli.server.run_broker  # noqa: F401, PLC0415
-    from ottla.wire.codec import request_class  # noqa: PLC0415
-    from ottla.wire.messages.catalogue import APIS  # noqa: PLC0415
-
-    for api_key in APIS:
-        request_class(api_key)
-
-
 def main() -> None:
     """Serve requests; in each process forked, run the broker."""
-    with lean_imports():  # also so that collections in the brokers do not copy these pages
-        _import_broker()
+    import_broker()
+    from ottla.wire.codec import request_class  # noqa: PLC0415 -- after the lean imports
+    from ottla.wire.messages.catalogue import APIS  # noqa: PLC0415
+
+    for api_key in APIS:  # which each broker would otherwise import at its first requests
+        request_class(api_key)
+    gc.freeze()
     control = socket.socket(fileno=os.dup(0))
     start = _ForkServer(control).run()
     if start is None:

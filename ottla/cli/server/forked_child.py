@@ -1,7 +1,9 @@
-"""A broker process forked from ``ottla up``, with its modules already imported.
+"""Forks brokers from a process that has imported their modules.
 
-Imports account for most of a broker's start-up time and idle memory, and forks share them. Brokers
-are forked only at the start, before an event loop exists; a restarted broker is a new program.
+Imports account for most of a broker's start-up time and idle memory, and forks share them.
+:func:`fork` must be called while no thread or event loop runs. So a supervisor calls it only at its
+start, and a restarted broker is a new program. Tests, which start brokers at any time, have it
+called by :mod:`ottla.cli.server.fork_server`.
 
 Linux only: macOS does not support forking a process that has loaded its frameworks.
 """
@@ -14,6 +16,8 @@ import signal
 import sys
 from collections.abc import Sequence
 from typing import BinaryIO
+
+from ottla.cli.server.lean_imports import lean_imports
 
 
 class ForkedChild:
@@ -63,30 +67,46 @@ class ForkedChild:
             pipe.close()
 
 
-def fork(siblings: Sequence[ForkedChild]) -> ForkedChild | None:
-    """Return the child here, and ``None`` in it; :exc:`OSError` if the system refuses.
+def import_broker() -> None:
+    """Import the modules that the forks share."""
+    with lean_imports():  # also so that collections in the brokers do not copy these pages
+        import ottla.cli.server.broker  # noqa: PLC0415 -- for the forks
+        import ottla.cli.server.run_broker  # noqa: F401, PLC0415
 
-    It has a process group of its own, pipes as its standard streams, and takes signals as a new
-    program does.
+
+def fork(stdin: int, stdout: int, stderr: int) -> int:
+    """Return the child's process id, and 0 in it; :exc:`OSError` if the system refuses.
+
+    The descriptors become its standard streams, and are closed here. It has a process group of its
+    own, and takes signals as a new program does.
     """
+    sys.stdout.flush()
+    sys.stderr.flush()
+    pid = os.fork()
+    for number, end in enumerate((stdin, stdout, stderr)):
+        if not pid:
+            os.dup2(end, number)
+        os.close(end)
+    if not pid:
+        os.setpgid(0, 0)
+        signal.set_wakeup_fd(-1)
+        signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        signal.pthread_sigmask(signal.SIG_SETMASK, ())
+    return pid
+
+
+def fork_with_pipes(siblings: Sequence[ForkedChild]) -> ForkedChild | None:
+    """Return a child whose standard streams are pipes, and ``None`` in it."""
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # while it is ignored, no exit status is kept
     reads, stdin = os.pipe()
     stdout, prints = os.pipe()
     stderr, complains = os.pipe()
-    sys.stdout.flush()
-    sys.stderr.flush()
-    child = ForkedChild(os.fork(), stdin=stdin, stdout=stdout, stderr=stderr)
-    for number, end in enumerate((reads, prints, complains)):
-        if not child.pid:
-            os.dup2(end, number)
-        os.close(end)
+    child = ForkedChild(fork(reads, prints, complains), stdin=stdin, stdout=stdout, stderr=stderr)
     if child.pid:
         return child
     for other in (child, *siblings):
         other.let_go()
-    os.setpgid(0, 0)
-    signal.signal(signal.SIGTERM, signal.SIG_DFL)
-    signal.pthread_sigmask(signal.SIG_SETMASK, ())
     return None
 
 

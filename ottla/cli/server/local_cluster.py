@@ -23,8 +23,7 @@ from ottla.cli.server.archive import archive_line
 from ottla.cli.server.broker_count import BROKERS_DEFAULT, brokers_for, usable_cores
 from ottla.cli.server.child_output import ChildOutput
 from ottla.cli.server.console import http_lines
-from ottla.cli.server.forked_child import ForkedChild, fork
-from ottla.cli.server.lean_imports import lean_imports
+from ottla.cli.server.forked_child import ForkedChild, fork_with_pipes, import_broker
 from ottla.cli.server.local_cluster_plan import ClusterPlan, PlannedBroker
 from ottla.cli.server.options import Sources
 from ottla.cli.server.startup_log import StartupLog
@@ -75,7 +74,7 @@ def supervise(
     """
     signal.pthread_sigmask(signal.SIG_BLOCK, _stop_signals())  # until the event loop takes them
     if _FORKS:
-        _import_broker()
+        import_broker()
     if signal.sigpending() & _stop_signals():
         return 0
     children: list[Child] = []
@@ -103,19 +102,13 @@ def _stop_signals() -> set[signal.Signals]:
     return numbers
 
 
-def _import_broker() -> None:
-    with lean_imports():
-        import ottla.cli.server.broker  # noqa: PLC0415 -- for the forks
-        import ottla.cli.server.run_broker  # noqa: F401, PLC0415
-
-
 def _fork(name: str, earlier: Sequence[Child]) -> ForkedChild | None:
     """Return ``None`` in the fork."""
     from setproctitle import setproctitle  # noqa: PLC0415 -- installed only where forks are made
 
     siblings = [child.forked for child in earlier if child.forked is not None]
     try:
-        forked = fork(siblings)
+        forked = fork_with_pipes(siblings)
     except OSError as error:
         for sibling in siblings:
             sibling.discard()
