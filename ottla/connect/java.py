@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from ottla.connect.errors import ConnectError
+from ottla.runtime.process_clock import run_program
 
 JAVA_VERSION_MIN: Final = 17
 """The oldest that Debezium runs on."""
@@ -33,14 +34,7 @@ def find_java(environment: Mapping[str, str]) -> str:
         where = f"JAVA_HOME is {home}, which has no bin/java" if home else "java was not found"
         raise ConnectError(f"Kafka Connect needs Java, and {where}; {_INSTALL}")
     try:
-        printed = subprocess.run(  # noqa: S603 -- the user's own Java
-            [java, "-version"],
-            capture_output=True,
-            text=True,
-            errors="replace",
-            timeout=_ANSWER_TIMEOUT_S,
-            check=False,
-        )
+        printed = run_program([java, "-version"], environment, timeout_s=_ANSWER_TIMEOUT_S)
     except (OSError, subprocess.TimeoutExpired) as error:
         raise ConnectError(f"{java} does not run: {error}; {_INSTALL}") from error
     version = version_of(printed.stderr + printed.stdout)

@@ -21,6 +21,7 @@ from typing import Final
 from ottla.connect.errors import ConnectError
 from ottla.connect.jars import WORKER, InstalledJars, install_jars, put_in_place
 from ottla.connect.java import JAVA_VERSION_MIN
+from ottla.runtime.process_clock import run_program
 
 PACKAGE: Final = "ottla.connect"
 """The Java package of the plugin's classes."""
@@ -97,16 +98,7 @@ def _compiler(
 
 def _run(command: Sequence[str], environment: Mapping[str, str]) -> str:
     try:
-        done = subprocess.run(  # noqa: S603 -- the user's own Java
-            command,
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            errors="replace",
-            env=dict(environment),
-            timeout=_COMPILE_TIMEOUT_S,
-            check=False,
-        )
+        done = run_program(command, environment, timeout_s=_COMPILE_TIMEOUT_S)
     except (OSError, subprocess.TimeoutExpired) as error:
         raise ConnectError(f"cannot compile Ottla's plugin: {error}") from error
     if done.returncode:

@@ -19,13 +19,13 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from types import TracebackType
 from typing import IO, Any, Final, Protocol, Self
 
+from ottla.runtime.process_clock import POLL_S, ProcessClock
 from ottla.testing.ports import HeldPort
 
 
@@ -104,7 +104,7 @@ class BrokerProcess:
     """Further arguments of it."""
     environment: dict[str, str] = field(default_factory=dict)
     start_timeout_s: float = 20.0
-    """Generous: a busy machine is not a broken broker."""
+    """On Linux, the time in which it waits for the CPU of a busy machine does not count."""
     launcher: Launcher = field(default_factory=lambda: spawn)
     _process: Child | None = None
     _ready: dict[str, object] = field(default_factory=dict)
@@ -174,7 +174,7 @@ class BrokerProcess:
     def wait_ready(self) -> None:
         """Wait for the ready line of a launched process; :exc:`BrokerDidNotStartError`."""
         try:
-            self._ready = self._wait_ready(time.monotonic() + self.start_timeout_s)
+            self._ready = self._wait_ready()
         except BaseException:
             self.leave()
             raise
@@ -256,14 +256,16 @@ class BrokerProcess:
         status: int = process.returncode
         return status
 
-    def _wait_ready(self, deadline_s: float) -> dict[str, object]:
+    def _wait_ready(self) -> dict[str, object]:
         process = self._running()
         assert process.stdout is not None
-        received = b""
+        received, clock = b"", ProcessClock(process.pid)
         with selectors.DefaultSelector() as selector:
             selector.register(process.stdout, selectors.EVENT_READ)
             while b"\n" not in received:
-                if not selector.select(max(0.0, deadline_s - time.monotonic())):
+                if not selector.select(POLL_S):
+                    if clock.elapsed_s() < self.start_timeout_s:
+                        continue
                     raise BrokerDidNotStartError(
                         f"no ready line within {self.start_timeout_s:.0f} s\n{self.stderr()}"
                     )

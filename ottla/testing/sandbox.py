@@ -90,7 +90,8 @@ class OttlaCluster:
     Args:
         size: the number of brokers; three or more replicate the records.
         settings: of every broker, by key; see docs/configuration.md.
-        start_timeout_s: how long to wait until all are ready.
+        start_timeout_s: how long to wait until all are ready. On Linux, the time in which a broker
+            waits for the CPU does not count.
 
     Raises :exc:`ValueError` for an invalid size, and for settings that the cluster sets itself.
     """

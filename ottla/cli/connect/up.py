@@ -32,6 +32,7 @@ from ottla.connect.worker_client import URL_DEFAULT, WorkerClient
 from ottla.model.limits import CONNECT_START_TIMEOUT_MS
 from ottla.runtime.backoff import Backoff
 from ottla.runtime.child_process import describe_exit
+from ottla.runtime.process_clock import ProcessClock
 
 _LOOK_EVERY_S: Final = 1.0
 _BROKER_TIMEOUT_S: Final = 3.0
@@ -121,7 +122,7 @@ class _Keeper:
     def _start(self) -> None:
         """Start the worker and wait until it answers, or until stopped."""
         self._worker = WorkerProcess(self._command, kafka=self._plan.kafka, secrets=self._secrets)
-        deadline_s = time.monotonic() + CONNECT_START_TIMEOUT_MS / 1000
+        clock = ProcessClock(self._worker.pid)
         while not self._stopping.wait(_LOOK_EVERY_S / 4):
             if (status := self._worker.poll()) is not None:
                 raise CommandError(
@@ -130,7 +131,7 @@ class _Keeper:
                 )
             if self._client.is_ready():
                 return
-            if time.monotonic() > deadline_s:
+            if clock.elapsed_s() > CONNECT_START_TIMEOUT_MS / 1000:
                 raise CommandError(
                     f"Kafka Connect was not ready after {CONNECT_START_TIMEOUT_MS // 1000} s; "
                     "add '--log-level info' to see its progress"

@@ -18,14 +18,15 @@ from ottla.cli.tools.certs import DAYS_DEFAULT
 from ottla.cli.tools.certs_create import CLIENT_DEFAULT, make_certificates
 from ottla.client.profile import load_profile
 from ottla.config.sources import ENVIRONMENT_PREFIX, Found, default_data_directory
+from ottla.runtime.process_clock import run_program
 from ottla.security.chains import hosts_in, missing_hosts
 from ottla.security.identity import BROKER_NAME_PREFIX
 
 _FLAG: Final = "--secure"
 
 ADMINISTRATOR: Final = "admin"
-LOGIN_TIME_MAX_S: Final = 30
-"""To give the administrator its password: a busy machine needs some seconds."""
+LOGIN_TIME_MAX_S: Final = 180
+"""To give the administrator its password: longer than the client waits for a response."""
 
 SETTINGS: Final = (
     Found("authorizer.enable", "true", _FLAG),
@@ -103,14 +104,16 @@ class Administrator:
             for name, value in os.environ.items()
             if not name.startswith(ENVIRONMENT_PREFIX)
         }
-        done = subprocess.run(  # noqa: S603 -- our own interpreter and arguments
-            [sys.executable, "-P", "-m", "ottla", "user", "add", ADMINISTRATOR, *known],
-            check=False,
-            capture_output=True,
-            text=True,
-            env={**environment, "OTTLA_NEW_PASSWORD": password},
-            timeout=LOGIN_TIME_MAX_S,
-        )
+        try:
+            done = run_program(
+                [sys.executable, "-P", "-m", "ottla", "user", "add", ADMINISTRATOR, *known],
+                {**environment, "OTTLA_NEW_PASSWORD": password},
+                timeout_s=LOGIN_TIME_MAX_S,
+            )
+        except (OSError, subprocess.TimeoutExpired) as error:
+            raise CommandError(
+                f"cannot set the administrator's password: {error}; repeat this command"
+            ) from error
         if done.returncode != 0:
             raise CommandError(f"cannot set the administrator's password: {done.stderr.strip()}")
 
