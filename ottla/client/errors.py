@@ -40,6 +40,7 @@ from ottla.model.errors import (
     RequestTimedOutError,
     RetriableError,
     TopicAuthorizationError,
+    UnsupportedVersionError,
 )
 from ottla.model.ids import TopicPartition
 
@@ -220,8 +221,10 @@ ACCESS_REFUSALS: Final = (
     ClusterAuthorizationError,
     GroupAuthorizationError,
     TopicAuthorizationError,
+    UnsupportedVersionError,
 )
-"""Errors that end a request but not a running client, because credentials and ACLs can change."""
+"""Errors that end a request but not a running client, because credentials and ACLs can change. So
+can the routes of a proxy, whose HTTP status 404 arrives as an unsupported call."""
 
 
 class QuotedKeyWarning(UserWarning):

@@ -13,6 +13,8 @@ Any broker can be asked: known brokers first, then the bootstrap addresses. Each
 different broker and tries the watched one last, so that a lagging broker does not mislead the
 client for long. If the response is newer than the watch, the client watches another broker.
 
+A refresh creates a missing topic only while something waits for it: a first use, or a record.
+
 If no address leads to the cluster, and a bootstrap address leads to another, the client continues
 in that one (:mod:`ottla.client.identity`).
 """
@@ -23,6 +25,7 @@ import asyncio
 import math
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
 from typing import Final
 
 from ottla.client.addresses import Address, parse_addresses
@@ -65,7 +68,7 @@ request's default timeout, so that a broker that stays slow costs few requests."
 
 STORAGE_ERROR_WAIT_MS: Final = 1_000
 """How long the leader's disk may have failed before the reader gets the error: time for another
-replica to take over. Where there is none, the error stays until the disk is repaired."""
+replica to take over."""
 
 
 def patience_ms(error: OttlaError) -> float:
@@ -86,8 +89,8 @@ class MetadataCache:
     Args:
         connections: to make calls with.
         settings: bootstrap servers, time-outs, back-off.
-        create_topics: ask brokers to create topics that do not exist.
         on_update: called after each new snapshot.
+        awaited: returns the missing topics that brokers are to create, because records wait.
     """
 
     def __init__(
@@ -95,13 +98,13 @@ class MetadataCache:
         connections: Connections,
         settings: ConnectionSettings,
         *,
-        create_topics: bool,
         on_update: Callable[[], None],
+        awaited: Callable[[], Iterable[str]] = tuple,
     ) -> None:
         self._connections = connections
         self._identity = connections.identity
         self._settings = settings
-        self._create_topics = create_topics
+        self._awaited = awaited
         self._on_update = on_update
         self._bootstrap = parse_addresses(settings.bootstrap_servers)
         self._topics: set[str] = set()
@@ -116,7 +119,6 @@ class MetadataCache:
         self._updated = asyncio.Event()
         self._watch = MetadataWatch(
             connections,
-            settings,
             topics=lambda: sorted(self._topics),
             addresses=self.addresses,
             received=self._watched,
@@ -278,16 +280,17 @@ class MetadataCache:
     def create_if_missing(self, topics: Iterable[str]) -> None:
         """Ask brokers to create these topics when they are first used, but not after a deletion.
 
-        For a cache without ``create_topics``. Call it before :meth:`want` or :meth:`topic`; it has
-        no effect on topics that are already in use.
+        Call it before :meth:`want` or :meth:`topic`; it has no effect on topics that are in use.
         """
         self._to_create |= set(topics) - self._topics
 
     def forget(self, topics: Iterable[str]) -> None:
-        """Ask for these topics no more; asking for one that was deleted may create it again."""
+        """Stop following these topics."""
         if not self._topics.isdisjoint(gone := set(topics)):
             self._topics -= gone
             self._to_create -= gone
+            kept = {name: each for name, each in self.snapshot.topics.items() if name not in gone}
+            self.snapshot = replace(self.snapshot, topics=kept)
             self._watch.topics_changed()
 
     def request_refresh(self) -> None:
@@ -407,7 +410,8 @@ class MetadataCache:
                 timeout_ms=timeout_ms,
             )
             return self._reported(address, described, self.snapshot.with_cluster(described))
-        if new := sorted(self._to_create & self._topics):
+        new = sorted(self._topics.intersection((*self._to_create, *self._awaited())))
+        if new and new != topics:
             # The flag applies to every topic of a request, so these need a request of their own.
             started_ms = self._connections.now_ms()
             await call(
@@ -419,7 +423,7 @@ class MetadataCache:
             timeout_ms = max(1.0, timeout_ms - (self._connections.now_ms() - started_ms))
         answer = await call(
             cluster.GetMetadata,
-            cluster_pb2.GetMetadataRequest(topics=topics, allow_auto_creation=self._create_topics),
+            cluster_pb2.GetMetadataRequest(topics=topics, allow_auto_creation=new == topics),
             address=address,
             timeout_ms=timeout_ms,
         )

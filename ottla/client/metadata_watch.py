@@ -4,8 +4,6 @@ One ``WatchMetadata`` stream is open at a time. When it breaks, the next broker 
 the client pauses only after all have failed in a row. A stream's first response is complete, so no
 change is missed. A silent broker may simply have nothing to report; the connection's pings detect
 whether it is alive (see :mod:`ottla.client.connections`).
-
-A broker that does not support this call is polled instead.
 """
 
 from __future__ import annotations
@@ -18,9 +16,8 @@ from typing import Final
 from ottla.client.addresses import Address
 from ottla.client.connections import Connections
 from ottla.client.errors import BrokerUnavailableError, WrongClusterError
-from ottla.client.settings import ConnectionSettings
 from ottla.client.tasks import StreamTasks
-from ottla.model.errors import OttlaError, UnsupportedVersionError
+from ottla.model.errors import OttlaError
 from ottla.runtime.waiting import wait_for_event
 from ottla.v1 import cluster_pb2
 
@@ -41,7 +38,6 @@ class MetadataWatch:
 
     Args:
         connections: to make calls with.
-        settings: back-off.
         topics: which to watch; asked for each new stream. Without any, nothing is watched.
         addresses: where brokers may be.
         received: called with every answer.
@@ -51,7 +47,6 @@ class MetadataWatch:
     def __init__(
         self,
         connections: Connections,
-        settings: ConnectionSettings,
         *,
         topics: Callable[[], Sequence[str]],
         addresses: Callable[[], Sequence[Address]],
@@ -63,7 +58,6 @@ class MetadataWatch:
         self.address: Address | None = None
         """Who is being watched."""
         self._connections = connections
-        self._settings = settings
         self._topics = topics
         self._addresses = addresses
         self._received = received
@@ -104,9 +98,7 @@ class MetadataWatch:
                 failures = 0
                 backoff.succeeded()
             failures += 1
-            if isinstance(reason, UnsupportedVersionError):
-                await asyncio.sleep(self._settings.metadata_max_age_ms / 1000)
-            elif failures >= len(self._addresses()):
+            if failures >= len(self._addresses()):
                 await asyncio.sleep(backoff.next_delay_ms() / 1000)
 
     async def _watch_one(self, topics: Sequence[str]) -> OttlaError:

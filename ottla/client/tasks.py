@@ -113,6 +113,7 @@ class StreamTasks:
             await asyncio.wait((reader,))
         finally:
             call.cancel()
+            self._cancel = _do_nothing
             for task in tasks:
                 task.cancel()
             await asyncio.wait((reader, *tasks))

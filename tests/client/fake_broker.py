@@ -173,7 +173,7 @@ class FakeCluster:
         self.bytes_sent = 0
         self.has_controller = False
         self.can_watch = True
-        """Whether brokers know ``WatchMetadata``; those of earlier versions do not."""
+        """Whether ``WatchMetadata`` is served; a proxy may have no route for it."""
         self.metadata_offset = 1
         self.metadata_changed = asyncio.Event()
         self.watched_at: list[int] = []
@@ -206,6 +206,11 @@ class FakeCluster:
             self.tell_metadata()
         self.groups.topics_changed()
         return existing
+
+    def delete(self, topic: str) -> None:
+        del self.topics[topic]
+        self.tell_metadata()
+        self.tell_appended()
 
     def tell_metadata(self) -> None:
         """Metadata changed that brokers send to their clients."""
@@ -245,8 +250,6 @@ class FakeCluster:
         self.appended = asyncio.Event()
 
     def describe_topic(self, name: str) -> topics_pb2.DescribeTopicsResponse.Topic:
-        if name not in self.topics and self.auto_create:
-            self.create(name)
         if name not in self.topics:
             error = UnknownTopicOrPartitionError(name)
             return topics_pb2.DescribeTopicsResponse.Topic(name=name, error=described(error))

@@ -28,6 +28,9 @@ class FakeClusterService(cluster_pb2_grpc.ClusterServicer):
         self.cluster.calls["GetMetadata"] += 1
         self.cluster.calls[f"GetMetadata of {self.broker.id}"] += 1
         await self.broker.flow.wait()
+        if self.cluster.auto_create and request.allow_auto_creation:
+            for name in sorted(set(request.topics) - self.cluster.topics.keys()):
+                self.cluster.create(name)
         return self.broker.describe(request.topics)
 
     async def WatchMetadata(

@@ -34,9 +34,7 @@ class Known:
     def __init__(self, settings: ConnectionSettings) -> None:
         self.updates = 0
         self.connections = Connections(settings)
-        self.cache = MetadataCache(
-            self.connections, settings, create_topics=False, on_update=self.count
-        )
+        self.cache = MetadataCache(self.connections, settings, on_update=self.count)
 
     def count(self) -> None:
         self.updates += 1
@@ -283,7 +281,9 @@ async def test_new_topic_joins_the_watch(trio: FakeCluster, known: Known) -> Non
     await until(lambda: known.cache.snapshot.leader_of(TopicPartition("app", 0)) == moved)
 
 
-async def test_brokers_that_cannot_be_watched_are_asked(trio: FakeCluster, known: Known) -> None:
+async def test_brokers_are_asked_until_they_can_be_watched_again(
+    trio: FakeCluster, known: Known
+) -> None:
     trio.can_watch = False
     await known.cache.topic("web", timeout_ms=10_000)
     await until(lambda: trio.calls["WatchMetadata"])
@@ -292,4 +292,5 @@ async def test_brokers_that_cannot_be_watched_are_asked(trio: FakeCluster, known
     known.cache.request_refresh()
 
     await until(lambda: leader(known) == PartitionLeader(3, 1))
-    assert trio.calls["WatchMetadata"] == 1
+    trio.can_watch = True
+    await until(lambda: trio.watched_at)

@@ -1,4 +1,4 @@
-"""A worker that outlives its queue does not join a plain share group in its place."""
+"""A worker that outlives its queue neither recreates it unasked nor joins a plain share group."""
 
 import pytest
 
@@ -35,6 +35,25 @@ def test_job_sent_after_the_queue_was_lost_ends_as_a_dead_letter(ottla_broker, m
         if not may_create:
             wait_until(lambda: "has lost its settings" in caplog.text)
             admin.create_queue("jobs")
+        wait_until(lambda: "jobs" in admin.list_queues())
+
+        assert [each.value for each in queue.wait(timeout_s=30)] == [b"new"]
+
+
+def test_deleted_queue_returns_only_when_a_job_is_sent(ottla_broker, caplog):
+    broker = ottla_broker
+    queue = broker.queue("jobs")
+    with Admin(broker.direct_grpc) as admin, Worker("jobs", reject, bootstrap_servers=broker.grpc):
+        broker.cut()
+        broker.drop_connections()
+        wait_until(lambda: not queue.describe().members)
+        admin.delete_queue("jobs")
+        broker.heal()
+        wait_until(lambda: "queue jobs was deleted" in caplog.text)
+        assert admin.list_topics() == []
+
+        with Producer(broker.direct_grpc) as producer:
+            producer.send_and_wait("jobs", b"new")
         wait_until(lambda: "jobs" in admin.list_queues())
 
         assert [each.value for each in queue.wait(timeout_s=30)] == [b"new"]

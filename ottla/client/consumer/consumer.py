@@ -211,7 +211,9 @@ class Consumer(Generic[Key, Value]):
             with suppress(TimeoutError):
                 async with asyncio.timeout(timeout_ms / 1000):
                     for reader in list(fetcher.readers.values()):
-                        while reader.position is None and _hindrance(fetcher, reader) is None:
+                        while reader.position is None and not (
+                            reader.blocked_by or reader.hindrance
+                        ):
                             await fetcher.wait_for_updates()
 
     @as_coroutine_function
@@ -294,9 +296,8 @@ class Consumer(Generic[Key, Value]):
         Raises:
             OffsetOutOfRangeError: the position does not exist, and ``auto_offset_reset`` is
                 ``"none"``. Without any position, the error is NoOffsetError.
-            CorruptMessageError, InvalidRecordError: a batch is damaged on the broker's disk.
+            InvalidRecordError: a batch has invalid records.
             DeserializationError: a key or value cannot be deserialized.
-            UnknownTopicOrPartitionError: the topic was deleted.
             ClientClosedError: the consumer was not started, or was stopped.
             OttlaError: the consumer has failed permanently.
 
@@ -304,10 +305,15 @@ class Consumer(Generic[Key, Value]):
         application seeks, while other partitions continue. If there are no others, every call
         raises again.
 
-        Authentication and authorization errors (``AuthenticationError``, ``AccessDeniedError``,
-        ``TopicAuthorizationError``, ``GroupAuthorizationError``) are raised once, and then every 30
-        s while they last. The consumer retries automatically and resumes at its position. The same
-        holds for a ``SchemaRegistryError`` while a record's schema cannot be loaded.
+        Errors that may end by themselves are raised once, and then every 30 s while they last. The
+        consumer retries automatically, and resumes at its position. These errors are:
+
+        * ``StorageError``: a partition is offline, or its disk or archive cannot be read;
+        * ``CorruptMessageError``: a batch is damaged on the leader's disk;
+        * ``UnknownTopicOrPartitionError``: the topic or partition does not exist;
+        * ``AuthenticationError``, ``AccessDeniedError``, ``TopicAuthorizationError`` and
+          ``GroupAuthorizationError``;
+        * ``SchemaRegistryError``: a record's schema cannot be loaded.
         """
         fetcher = self._usable()
         records_max = self._settings.max_poll_records if max_records is None else max_records
@@ -778,7 +784,7 @@ class Consumer(Generic[Key, Value]):
             async with asyncio.timeout(timeout_ms / 1000):
                 for reader in readers:
                     while reader.position is None:
-                        if (hindrance := _hindrance(fetcher, reader)) is not None:
+                        if (hindrance := reader.blocked_by or reader.hindrance) is not None:
                             raise hindrance.with_traceback(None)
                         await fetcher.wait_for_updates()
                         self._usable()
@@ -810,8 +816,3 @@ class _Done:
 
 _A_WHILE_MS = 60_000
 """How long ``batches`` waits at a time; it waits again if nothing has come."""
-
-
-def _hindrance(fetcher: Fetcher, reader: PartitionReader) -> OttlaError | None:
-    """Return why the reader's position was not found."""
-    return reader.blocked_by or fetcher.refusals.of(reader.topic_partition)

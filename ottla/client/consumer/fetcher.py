@@ -11,9 +11,10 @@ belongs. It is called whenever the partition's state changes, and leaves the par
     * being looked up: it has no position yet, or its position is out of range or unverified;
     * paused, or blocked by an error until the application seeks elsewhere.
 
-An authentication or authorization error does not block a partition: it backs off, and the
-application gets the error through :mod:`ottla.client.consumer.rejections`. Likewise, a partition
-waits for a schema that cannot be loaded, while the others continue.
+An error that may end by itself never blocks a partition. The partition backs off and is retried,
+and the application gets the error through :mod:`ottla.client.consumer.rejections`: at once if
+access is denied, and otherwise when it has outlasted a failover. Likewise, a partition waits for a
+schema that cannot be loaded, while the others continue.
 
 After an error from a follower, the partition returns to its leader, which decides whether the
 offset is out of range or a disk has failed. Each continues where the other ended, so no record is
@@ -71,7 +72,7 @@ FETCH_STREAM_ENDED: Final = "fetch_stream_ended"
 
 CORRUPT_FETCHES_MAX: Final = 3
 """How often in a row a batch may arrive damaged. The damage may be on the wire, so it is fetched
-again; if it stays, it is on the broker's disk, and the application gets the error."""
+again. If it stays, the application gets the error, and retries wait for a sound replica."""
 
 LEADER_BACKOFF_MS: Final = 10
 """Before the first retry after a broker does not lead, or not yet: brokers learn of an
@@ -107,7 +108,7 @@ class Fetcher:
         self.undecodable: dict[PartitionReader, None] = {}
         """Partitions that have stopped at a record that is to be skipped or put aside."""
         self.positions = PositionFinder(
-            lookup, metadata, settings, found=self._position_found, refused=self.note_refusal
+            lookup, metadata, settings, found=self._position_found, failed=self._report
         )
         self._connections = connections
         self._metadata = metadata
@@ -210,6 +211,7 @@ class Fetcher:
     def pause(self, reader: PartitionReader) -> None:
         """Hand out nothing of a partition, and fetch no more of it."""
         reader.is_paused = True
+        self.refusals.clear(reader.topic_partition)
         self._turns.pop(reader, None)
         paused_bytes = sum(each.buffered_bytes for each in self.readers.values() if each.is_paused)
         if paused_bytes > self._settings.prefetch_bytes // 2:
@@ -279,6 +281,13 @@ class Fetcher:
     def note_refusal(self, source: Hashable, error: OttlaError) -> None:
         """Report to the application that a partition or a call was refused, and is retried."""
         self.refusals.note(source, error, self._now_ms())
+        self._tell()
+
+    def _report(self, reader: PartitionReader, error: OttlaError) -> None:
+        """Report why a partition is being retried, once the application wants its next record."""
+        reader.hindrance = error
+        if not (reader.has_buffered or reader.is_silent) or isinstance(error, ACCESS_REFUSALS):
+            self.refusals.note(reader.topic_partition, error, self._now_ms())
         self._tell()
 
     async def wait_for_updates(self) -> None:
@@ -360,6 +369,7 @@ class Fetcher:
         self._detach(reader)
         if stream.can_serve(reader):
             reader.move_to(leader, follower=follower)
+            reader.topic_id = self._metadata.snapshot.topics[reader.topic_partition.topic].topic_id
             if follower is not None:
                 self._begin_lease(reader)
             self._stream_of[reader] = stream
@@ -460,7 +470,7 @@ class Fetcher:
         _log.info(FETCH_STREAM_ENDED, extra={"broker_id": broker_id, "reason": str(reason)})
         if isinstance(reason, ACCESS_REFUSALS):
             for reader in readers:
-                self.note_refusal(reader.topic_partition, reason)
+                self._report(reader, reason)
         elif not reason.retriable:
             # The broker refuses to serve us at all: that is for the application to know.
             self.fail(reason)
@@ -488,9 +498,9 @@ class Fetcher:
         if fetched.error.code:
             self._fetch_failed(reader, error_from_message(fetched.error))
             return
-        self.refusals.clear(partition)
         reader.high_watermark = fetched.high_watermark
         if not fetched.batches:
+            self.refusals.clear(partition)
             self._take_name(reader, fetched)
             return
         before = reader.fetch_offset
@@ -502,6 +512,7 @@ class Fetcher:
         except CorruptMessageError as error:
             self._received_damaged(reader, error, is_new=reader.fetch_offset != before)
         else:
+            self.refusals.clear(partition)
             if reader.fetch_offset != before:
                 self._failures.pop(reader, None)
                 self._damaged.pop(reader, None)
@@ -522,7 +533,8 @@ class Fetcher:
         elif reader.follower is not None:
             self._leave_follower(reader, error)
         else:
-            self._block(reader, error)
+            self._report(reader, error)
+            self._back_off(reader, failures)
 
     def _fetch_failed(self, reader: PartitionReader, error: OttlaError) -> None:
         """The broker dropped the partition from the stream because of ``error``."""
@@ -539,9 +551,11 @@ class Fetcher:
             self.positions.find(reader, is_unproven=reader.give_up_proof())
             self.route(reader)
         elif isinstance(error, ACCESS_REFUSALS):
-            self.note_refusal(reader.topic_partition, error)
+            self._report(reader, error)
             self._back_off(reader, failures)
-        elif error.retriable and not self._disk_stays_failed(reader, error):
+        elif error.retriable:
+            if self._disk_stays_failed(reader, error):
+                self._report(reader, error)
             if error.refreshes_metadata:
                 self._metadata.request_refresh()
             # A leader that was just elected, or is just to be, is soon ready.
@@ -551,7 +565,7 @@ class Fetcher:
             self._block(reader, error)
 
     def _disk_stays_failed(self, reader: PartitionReader, error: OttlaError) -> bool:
-        """Whether the leader's disk has failed for so long that no replica will take over."""
+        """Whether the leader's disk or the archive has failed for longer than a failover takes."""
         if not isinstance(error, StorageError):
             self._disk_failures.pop(reader, None)
             return False

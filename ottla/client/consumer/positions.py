@@ -10,6 +10,8 @@ If a position has an earlier leader epoch than the leader, the leader is asked w
 ended (KIP-320). If that is below the position, the log was truncated: reading continues there, so
 that the records that replaced the lost ones are not skipped. The policy ``none`` raises
 :exc:`~ottla.client.errors.LogTruncatedError` instead. If that end is unknown, the policy applies.
+
+A topic that was deleted and created again counts as truncated to its start.
 """
 
 from __future__ import annotations
@@ -46,7 +48,7 @@ class PositionFinder:
         metadata: refreshed when a leader does not answer.
         settings: policy and times.
         found: called when a reader has a position, or was blocked because there is none.
-        refused: called when a lookup lacked the login or the right; it is retried.
+        failed: called with an error that the application should get; the lookup is retried.
     """
 
     def __init__(
@@ -56,13 +58,13 @@ class PositionFinder:
         settings: ConsumerSettings,
         *,
         found: Callable[[PartitionReader], None],
-        refused: Callable[[TopicPartition, OttlaError], None],
+        failed: Callable[[PartitionReader, OttlaError], None],
     ) -> None:
         self._lookup = lookup
         self._metadata = metadata
         self._settings = settings
         self._found = found
-        self._refused = refused
+        self._report = failed
         self._pending: dict[TopicPartition, PartitionReader] = {}
         self._begin: dict[TopicPartition, int] = {}
         self._lost: dict[TopicPartition, LogTruncatedError] = {}
@@ -155,6 +157,8 @@ class PositionFinder:
             question = questions.get(partition)
             if partition in failures:
                 self._failed(reader, failures[partition])
+            elif self._is_recreated(reader):
+                self._restart(reader)
             elif question != self._epoch_question(reader):
                 continue  # the position or the leader has changed meanwhile
             elif question and self._verify(reader, question, ends[partition].offset):
@@ -164,10 +168,38 @@ class PositionFinder:
 
     def _failed(self, reader: PartitionReader, error: OttlaError) -> None:
         if isinstance(error, ACCESS_REFUSALS):
-            self._refused(reader.topic_partition, error)
-        elif self._is_hopeless(reader.topic_partition, error):
+            self._report(reader, error)
+        elif not error.retriable:
             reader.block(error)
             self._done(reader)
+        elif self._has_lasted(reader.topic_partition, error):
+            self._report(reader, error)
+
+    def _is_recreated(self, reader: PartitionReader) -> bool:
+        topic = self._metadata.snapshot.topics.get(reader.topic_partition.topic)
+        return (
+            topic is not None
+            and topic.error is None
+            and reader.topic_id not in {b"", topic.topic_id}
+        )
+
+    def _restart(self, reader: PartitionReader) -> None:
+        """Go to the start of the new topic, after the records that were fetched from the old."""
+        partition, offset = reader.topic_partition, reader.fetch_offset
+        assert offset is not None, "the old topic was read"
+        lost = LogTruncatedError(
+            f"the topic of {partition} was deleted and created again, so offset {offset} belongs "
+            "to other records; seek to the beginning to read the new topic",
+            topic_partition=partition,
+            offset=offset,
+            divergent_offset=0,
+        )
+        if self._settings.auto_offset_reset == "none":
+            reader.block(lost)
+        else:
+            _jump(reader, 0, lost)
+            reader.topic_id = b""
+        self._done(reader)
 
     def _verify(self, reader: PartitionReader, question: EndOfEpoch, end_offset: int) -> bool:
         """Compare the position with the end of its epoch; return whether that settles it."""
@@ -190,8 +222,8 @@ class PositionFinder:
         reader.given_epoch = question.current_epoch
         return True
 
-    def _is_hopeless(self, partition: TopicPartition, error: OttlaError) -> bool:
-        """Whether to raise in the application instead of trying again."""
+    def _has_lasted(self, partition: TopicPartition, error: OttlaError) -> bool:
+        """Whether a transient error has lasted so long that the application should get it."""
         patience = patience_ms(error)
         if math.isinf(patience):
             return False

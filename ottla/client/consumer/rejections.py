@@ -1,9 +1,9 @@
-"""Authentication and authorization errors of a running consumer, which may be transient.
+"""The errors that a running consumer both reports and retries, because they may be transient.
 
-When an ACL is replaced, a password is rotated or a token is renewed late, the consumer keeps its
-position and retries with backoff. The application gets each distinct error once, however many
-partitions it affects, and again every ``REPEAT_MS`` while it lasts. An error that clears before the
-application asks for records is not raised.
+When an ACL is replaced, a password is rotated, a partition is offline or the archive is down, the
+consumer keeps its position and retries with backoff. The application gets each distinct error once,
+however many partitions it affects, and again every ``REPEAT_MS`` while it lasts. An error that
+clears before the application asks for records is not raised.
 """
 
 from __future__ import annotations
@@ -53,11 +53,6 @@ class Rejections:
             if not refusal.source_count:
                 del self._by_text[str(refusal.error)]
                 self.unraised.pop(str(refusal.error), None)
-
-    def of(self, source: Hashable) -> OttlaError | None:
-        """Return why the latest attempt of ``source`` was refused, if it was."""
-        refusal = self._by_source.get(source)
-        return None if refusal is None else refusal.error
 
     def take(self) -> OttlaError:
         """Remove and return the oldest of :attr:`unraised`."""

@@ -38,12 +38,7 @@ class ConsumerSession:
         self._topics: tuple[str, ...] = ()
         self._is_started = False
         self._connections = Connections(settings, is_lasting=True)
-        self.metadata = MetadataCache(
-            self._connections,
-            settings,
-            create_topics=False,
-            on_update=self._metadata_updated,
-        )
+        self.metadata = MetadataCache(self._connections, settings, on_update=self._metadata_updated)
         self.lookup = OffsetLookup(
             self._connections,
             self.metadata,

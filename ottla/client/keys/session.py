@@ -79,9 +79,7 @@ class KeysSession:
         self._topic = topic
         self._settings = settings
         self._connections = connections or Connections(settings)
-        self._metadata = MetadataCache(
-            self._connections, settings, create_topics=False, on_update=self._leave_fenced
-        )
+        self._metadata = MetadataCache(self._connections, settings, on_update=self._leave_fenced)
         self._names = PublisherNames(publisher or uuid.uuid4().hex)
         self._tasks = ClientTasks("client of keys", self._fail)
         self._streams: dict[Address, KeyStream] = {}

@@ -218,7 +218,7 @@ class Producer:
         if session is None or session.failure is not None:
             raise self._why_not()
         accumulator = session.accumulator
-        queues = accumulator.topic(topic)
+        queues = accumulator.topic(topic) or accumulator.last_known(topic)
         if queues is None:
             raise TopicNotLoadedError(
                 f"the partitions of topic {topic!r} are not known yet; "

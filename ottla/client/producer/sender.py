@@ -36,7 +36,12 @@ from ottla.client.producer.shared_round import SharedRound
 from ottla.client.producer.stream import ProduceStream
 from ottla.client.settings import ProducerSettings
 from ottla.client.tasks import ClientTasks
-from ottla.model.errors import ConcurrentTransactionsError, NotLeaderOrFollowerError, OttlaError
+from ottla.model.errors import (
+    ConcurrentTransactionsError,
+    NotLeaderOrFollowerError,
+    OttlaError,
+    UnknownTopicOrPartitionError,
+)
 
 _log = logging.getLogger(__name__)
 
@@ -123,20 +128,32 @@ class Sender:
         """There are new leaders, or new partitions."""
         accumulator = self._accumulator
         snapshot = self._metadata.snapshot
+        deleted = []
         with accumulator.lock:
             for name in accumulator.topic_names():
                 topic = snapshot.topics.get(name)
-                if topic is not None and topic.error is None:
+                if topic is not None and isinstance(topic.error, UnknownTopicOrPartitionError):
+                    deleted.append(name)
+                elif topic is not None and topic.error is None:
                     accumulator.update_topic(
                         name,
                         partition_count=len(topic.partitions),
                         available=snapshot.available_partitions(name),
                         max_message_bytes=topic.max_message_bytes,
                     )
+            if deleted:
+                self._metadata.forget(accumulator.unload(deleted))
             waiting, self._leaderless = self._leaderless, set()
             for queue in [*waiting, *filter(self._has_newer_leader, self._backing_off)]:
                 self._route_now(queue)
             self._leave_old_leaders()
+
+    def awaited_topics(self) -> set[str]:
+        """Return the topics that have records to send, and that are not known to exist."""
+        with self._accumulator.lock:
+            names = {each.topic_partition.topic for each in self._leaderless if each.can_send()}
+        known = self._metadata.snapshot.topics
+        return {name for name in names if name not in known or known[name].error is not None}
 
     def fail(self, error: OttlaError) -> None:
         """End the producer because of ``error``: every record on its way fails with it."""
@@ -173,6 +190,7 @@ class Sender:
                 queue.topic_partition
             )
             self._leaderless.add(queue)
+            self._metadata.want([queue.topic_partition.topic])  # it may have been unloaded
             self._metadata.request_refresh()
             return
         stream = self._streams.get(leader.broker_id)

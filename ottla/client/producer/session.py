@@ -2,15 +2,18 @@
 
 Shared by the asyncio producer and the blocking one. Everything here but ``accumulator.append``
 belongs to the event loop.
+
+A missing topic is created only while a caller or a record waits for it. A topic that got no record
+for ``metadata_max_age_ms`` is unloaded, and the next ``send`` asks for its partitions again.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections import deque
+from collections import Counter, deque
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Generic
+from typing import TYPE_CHECKING, Final, Generic
 
 from ottla.client.clock import monotonic_ms
 from ottla.client.connections import Connections
@@ -32,6 +35,13 @@ from ottla.v1 import cluster_pb2, log_pb2
 
 if TYPE_CHECKING:
     from ottla.client.schemas.writing import SchemaWriter
+
+UNLOADED_PARTITIONS_MAX: Final = 10_000
+"""How many partitions of idle or deleted topics keep their sequence numbers, in about 20 MB."""
+
+RELOAD_TIMEOUT_MS: Final = 3_000
+"""How long a record waits for the metadata of an unloaded topic. After that, it is buffered by the
+last known partitions, so that an outage blocks ``send`` no more than for a topic in use."""
 
 
 def _schema_writer(settings: ProducerSettings) -> SchemaWriter | None:
@@ -60,9 +70,11 @@ class ProducerSession(Generic[Handle]):
         self.metadata = MetadataCache(
             self.connections,
             settings,
-            create_topics=settings.allow_auto_create_topics,
             on_update=self._metadata_updated,
+            awaited=self._topics_to_create,
         )
+        self._loading: Counter[str] = Counter()
+        """The calls of :meth:`load_topic` in progress."""
         self._space_waiters: deque[_Waiter] = deque()
         self._flush_waiters: deque[tuple[int, asyncio.Future[None]]] = deque()
         self.accumulator = Accumulator(
@@ -92,6 +104,7 @@ class ProducerSession(Generic[Handle]):
             await session.connections.close()
             raise
         session._sender.tasks.spawn(session.metadata.run(), name="ottla-producer-metadata")
+        session._sender.tasks.spawn(session._unload_idle_topics(), name="ottla-producer-topics")
         return session
 
     @property
@@ -126,7 +139,21 @@ class ProducerSession(Generic[Handle]):
     async def load_topic(self, name: str) -> TopicQueues:
         """Return the queues of a topic once its partitions are known."""
         check_topic_name(name)
-        leaders = await self.metadata.topic(name, timeout_ms=self._settings.max_block_ms)
+        if (known := self.accumulator.last_known(name)) is None:
+            return await self._load(name, timeout_ms=self._settings.max_block_ms)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(min(RELOAD_TIMEOUT_MS, self._settings.max_block_ms) / 1000):
+                return await self._load(name, timeout_ms=2 * RELOAD_TIMEOUT_MS)
+        return known
+
+    async def _load(self, name: str, *, timeout_ms: int) -> TopicQueues:
+        self._loading[name] += 1
+        try:
+            leaders = await self.metadata.topic(name, timeout_ms=timeout_ms)
+        finally:
+            self._loading[name] -= 1
+            if not self._loading[name]:
+                del self._loading[name]
         available = self.metadata.snapshot.available_partitions(name)
         with self.accumulator.lock:
             return self.accumulator.update_topic(
@@ -135,6 +162,27 @@ class ProducerSession(Generic[Handle]):
                 available=available,
                 max_message_bytes=leaders.max_message_bytes,
             )
+
+    async def _unload_idle_topics(self) -> None:
+        accumulator = self.accumulator
+        while True:
+            await asyncio.sleep(self._settings.metadata_max_age_ms / 1000)
+            with accumulator.lock:
+                self.metadata.forget(accumulator.unload(accumulator.idle_topics()))
+                unloaded_count = accumulator.unloaded_partition_count()
+            if unloaded_count > UNLOADED_PARTITIONS_MAX:
+                with suppress(OttlaError):  # the next period retries
+                    await self._free_unloaded_topics()
+
+    async def _free_unloaded_topics(self) -> None:
+        identity = self.accumulator.identity
+        if self.transactions is not None:
+            if not self.transactions.is_idle:  # otherwise the next batch has a new epoch
+                return
+        elif self._settings.is_idempotent:
+            identity = await self._init_producer_id()
+        with self.accumulator.lock:
+            self.accumulator.free_unloaded(identity)
 
     async def _refresh_size_limit(self, topic: TopicQueues) -> None:
         """Ask a broker for a topic's limit, which may just have been raised."""
@@ -241,6 +289,11 @@ class ProducerSession(Generic[Handle]):
 
     def _wake(self) -> None:
         self._sender.wake()
+
+    def _topics_to_create(self) -> set[str]:
+        if not self._settings.allow_auto_create_topics:
+            return set()
+        return self._sender.awaited_topics().union(self._loading)
 
     def _metadata_updated(self) -> None:
         self._sender.metadata_updated()

@@ -95,9 +95,7 @@ class ShareConsumer:
         self._is_draining = self._is_stopping = False
         self._connections = Connections(settings, is_lasting=True)
         self._changed = asyncio.Event()
-        self._metadata = MetadataCache(
-            self._connections, settings, create_topics=False, on_update=self._changed.set
-        )
+        self._metadata = MetadataCache(self._connections, settings, on_update=self._changed.set)
         self._problems = Problems(topic)
         self._membership = Membership(
             GroupCoordinator(group_id, self._connections, self._metadata, settings),

@@ -17,6 +17,7 @@ from ottla.model.errors import (
     OttlaError,
     StorageError,
     UnknownTopicOrPartitionError,
+    UnsupportedVersionError,
 )
 from ottla.model.ids import TopicPartition
 from tests.client.consumer.test_consumer import WEB_0, fill, offsets, reading, take
@@ -151,7 +152,6 @@ async def test_damage_that_stays_is_reported_after_all_records_before_it(
         assert await consumer.position(WEB_0) == len(seen)
 
         cluster.fetch_plan = iter(())
-        consumer.seek(WEB_0, len(seen))
         assert offsets(await take(consumer, 300 - len(seen))) == list(range(len(seen), 300))
 
 
@@ -166,7 +166,7 @@ async def test_error_that_will_not_pass_is_reported_and_reported_again(
                 await consumer.getmany(timeout_ms=10_000)
 
 
-async def test_disk_that_stays_failed_is_reported_and_may_be_tried_again(
+async def test_lasting_storage_error_is_reported_and_reading_resumes_when_it_ends(
     cluster: FakeCluster,
 ) -> None:
     await fill(cluster, 3)
@@ -176,7 +176,50 @@ async def test_disk_that_stays_failed_is_reported_and_may_be_tried_again(
         with pytest.raises(StorageError):
             await consumer.getmany(timeout_ms=10_000)
         cluster.fetch_plan = iter(())
-        consumer.seek(WEB_0, 0)
+
+        assert offsets(await take(consumer, 3)) == [0, 1, 2]
+
+
+async def test_storage_error_is_raised_after_the_records_before_it(cluster):
+    await fill(cluster, 300)
+    cluster.fetch_plan = itertools.chain([None], itertools.repeat(STORAGE_ERROR))
+    options = {"max_partition_fetch_bytes": 500, "request_timeout_ms": 100}
+    async with reading(cluster, "web", **options) as consumer:
+        await until(lambda: len(cluster.fetch_requests) > 30)
+
+        assert await consumer.getmany()
+        with pytest.raises(StorageError):
+            await consumer.getone()
+
+
+async def test_partition_without_a_position_resumes_when_it_returns(cluster):
+    await fill(cluster, 3)
+    cluster.lookup_error = StorageError("web-0 is offline")
+    async with reading(cluster, "web", request_timeout_ms=200) as consumer:
+        with pytest.raises(StorageError):
+            await consumer.getone()
+        cluster.lookup_error = None
+
+        assert offsets(await take(consumer, 3)) == [0, 1, 2]
+
+
+async def test_error_of_a_paused_partition_is_not_raised(cluster):
+    cluster.lookup_error = StorageError("web-0 is offline")
+    async with reading(cluster, "web", request_timeout_ms=500) as consumer:
+        consumer.pause(WEB_0)
+        await until(lambda: consumer._session.fetcher.readers[WEB_0].hindrance)
+
+        assert await consumer.getmany() == {}
+
+
+async def test_partition_that_appears_late_is_read_beside_the_others(cluster):
+    late = TopicPartition("web", 1)
+    async with reading(cluster, request_timeout_ms=200) as consumer:
+        consumer.assign([WEB_0, late])
+        with pytest.raises(UnknownTopicOrPartitionError):
+            await consumer.getone()
+        cluster.create("web", 2)
+        await fill(cluster, 3, partition=1)
 
         assert offsets(await take(consumer, 3)) == [0, 1, 2]
 
@@ -271,6 +314,17 @@ async def test_refused_stream_is_raised_once_each_time_and_reading_continues(clu
             cluster.closed_with = None
             await fill(cluster, 1, start=offset)
             assert (await consumer.getone()).offset == offset
+
+
+async def test_reading_resumes_when_a_proxy_has_a_route_again(cluster):
+    await fill(cluster, 1)
+    cluster.closed_with = grpc.StatusCode.UNIMPLEMENTED
+    async with reading(cluster, "web") as consumer:
+        with pytest.raises(UnsupportedVersionError):
+            await consumer.getone()
+        cluster.closed_with = None
+
+        assert (await consumer.getone()).offset == 0
 
 
 async def test_crash_inside_fails_the_consumer_with_its_cause(cluster: FakeCluster) -> None:

@@ -38,4 +38,3 @@ def test_refusal_that_is_over_is_not_raised():
     refusals.clear(1)
 
     assert raised(refusals, 1) == []
-    assert refusals.of(1) is None

@@ -1,9 +1,13 @@
 """A consumer creates only missing topics that the application names, and never a deleted one."""
 
+import asyncio
+
 import pytest
 
 from ottla.client.admin.admin import Admin
 from ottla.client.consumer.consumer import Consumer
+from ottla.client.errors import LogTruncatedError
+from ottla.client.producer.producer import Producer
 from ottla.model.errors import UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
 from tests.grpc_api.running_broker import RunningBroker
@@ -42,6 +46,41 @@ async def test_deleted_topic_stays_deleted(address, how):
         await consumer.partitions_for_topic("other")  # refreshes the metadata of all its topics
 
     assert await topics(address) == ["other"]
+
+
+async def write(address, *values):
+    async with Producer(address) as producer:
+        for value in values:
+            await producer.send("web", value, partition=0)
+
+
+async def recreate_after_the_error(consumer, address):
+    await write(address, b"old")
+    consumer.assign([TopicPartition("web", 0)])
+    consumer.seek(TopicPartition("web", 0), 0)
+    await consumer.getone()
+    async with Admin(address) as admin:
+        await admin.delete_topics(["web"])
+    with pytest.raises(UnknownTopicOrPartitionError):
+        await consumer.getone()
+    await write(address, b"first", b"second")
+
+
+async def test_topic_that_is_created_again_is_read_from_its_start(address):
+    consumer = Consumer(bootstrap_servers=address, request_timeout_ms=1_000)
+    async with asyncio.timeout(30), consumer:
+        await recreate_after_the_error(consumer, address)
+
+        assert (await consumer.getone()).value == b"first"
+
+
+async def test_topic_that_is_created_again_is_an_error_without_a_reset_policy(address):
+    options = {"request_timeout_ms": 1_000, "auto_offset_reset": "none"}
+    async with asyncio.timeout(30), Consumer(bootstrap_servers=address, **options) as consumer:
+        await recreate_after_the_error(consumer, address)
+
+        with pytest.raises(LogTruncatedError, match="created again"):
+            await consumer.getone()
 
 
 @pytest.mark.slow

@@ -389,10 +389,14 @@ async def test_name_that_no_topic_can_have_is_refused_without_asking(cluster: Fa
 
 
 async def test_new_partitions_are_noticed(cluster: FakeCluster) -> None:
-    async with Producer(cluster.bootstrap, metadata_max_age_ms=20) as producer:
+    async with Producer(cluster.bootstrap) as producer:
         await producer.send_and_wait("web", b"x")
         cluster.create("web", 2)
-        await until(lambda: cluster.calls["GetMetadata"] >= 3)
+
+        async def has_both():
+            return await producer.partitions_for("web") == {0, 1}
+
+        await until(has_both)
 
         assert (await producer.send_and_wait("web", b"y", partition=1)).partition == 1
 
