@@ -5,7 +5,9 @@ error                   meaning                    consequence
 ======================  =========================  ========================================
 ``ENOSPC``, ``EDQUOT``  no free space              nothing was written; a retry may succeed
 ``EMFILE``, ``ENFILE``  no free file descriptor    nothing was done; a retry may succeed
-``EIO`` of a *read*     a bad sector               the file is damaged
+``EIO`` of a read, or   a bad sector               the file is damaged
+of a write to a block
+that cannot be read
 any other               the disk has failed        its contents are unknown
 any error of a *sync*   records in the page cache  no later sync reports it
                         may be lost
@@ -44,7 +46,7 @@ def synced(sync: Callable[[], None]) -> None:
 
 
 def is_medium_error(error: OSError) -> bool:
-    """Whether the error of a read means that the disk could not return the stored bytes."""
+    """Whether the disk may have been unable to read; a write, too, can fail for that reason."""
     return error.errno in _MEDIUM_ERRORS
 
 

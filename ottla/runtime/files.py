@@ -17,6 +17,15 @@ operating system gives them. After a failed :meth:`File.sync` nothing is known a
 reached the disk, and a second sync may wrongly report success: callers stop using the
 file (PostgreSQL learned this the hard way in 2018).
 
+Bad sectors
+-----------
+A bad sector makes its *block* unreadable. As on Linux, other calls fail with ``EIO`` too:
+
+* :meth:`File.read_at` near that block, because the page cache is filled in pages of up to some
+  megabytes. :meth:`File.read_direct` fails only for the block itself.
+* A write or truncation that changes a part of the block, because it must read the rest. Writing the
+  whole block makes the drive replace the sector.
+
 All methods may block on the disk unless documented otherwise. Paths are absolute or
 relative to the process; a simulated disk treats them as plain keys.
 """
@@ -25,9 +34,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Protocol
+from typing import Final, Protocol
 
 Buffer = bytes | bytearray | memoryview
+
+BLOCK_BYTES: Final = 4096
+"""The unit in which a file is stored, and in which a bad sector makes it unreadable."""
 
 
 class File(Protocol):
@@ -65,6 +77,15 @@ class File(Protocol):
 
     def read_cached(self, position: int, size: int) -> bytes | None:
         """Like :meth:`read_at`, but ``None`` where that would have to wait for the disk."""
+
+    def read_direct(self, position: int, size: int) -> bytes:
+        """Like :meth:`read_at`, but read only the blocks of this range, without the page cache."""
+
+    def erase_bad_block(self, position: int) -> bool:
+        """Fill the block at ``position`` with zeros if it is unreadable; return whether it was.
+
+        It can then be written again. The size does not change.
+        """
 
     def drop_cached(self, end: int) -> None:
         """Advise that what lies before ``end`` need not stay in the page cache; never raises.

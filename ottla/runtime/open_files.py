@@ -26,6 +26,7 @@ other. A reader that loses the race gets a :exc:`ValueError`, and retries with t
 from __future__ import annotations
 
 import errno
+import os
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Sequence
@@ -158,6 +159,16 @@ class OpenFile:
             except ValueError:
                 pass
         return self._all.holding(self, lambda held: held.read_cached(position, size))
+
+    def read_direct(self, position: int, size: int) -> bytes:
+        read = partial(self._all.holding, self, lambda held: held.read_direct(position, size))
+        return self._all.calls.run("a read", self.path_now, read)
+
+    def erase_bad_block(self, position: int) -> bool:
+        erase = partial(self._all.holding, self, lambda held: held.erase_bad_block(position))
+        if was_bad := self._all.calls.run("a write", self.path_now, erase):
+            self._all.note_read_error(self.path_now, OSError(errno.EIO, os.strerror(errno.EIO)))
+        return was_bad
 
     def drop_cached(self, end: int) -> None:
         inner = self.inner

@@ -29,6 +29,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeAlias
 
+from ottla.runtime.bad_blocks import BadBlocks
 from ottla.runtime.files import Buffer
 from ottla.runtime.preallocation import GrowingFile, Preallocations, release_preallocations
 
@@ -72,6 +73,7 @@ class PosixFile:
 
     __slots__ = (
         "_appended_from",
+        "_bad_blocks",
         "_closed",
         "_descriptor",
         "_grown",
@@ -99,6 +101,7 @@ class PosixFile:
         self._read_at_once = read_at_once
         self._size = os.fstat(descriptor).st_size
         self._appended_from = self._size  # what lies behind it was written by us
+        self._bad_blocks: BadBlocks | None = None
         self._syncs = sync
         self._trailing = False  # bytes of a failed write may lie beyond the end
         self._lock = threading.Lock()
@@ -146,6 +149,8 @@ class PosixFile:
     def read_at(self, position: int, size: int) -> bytes:
         assert position >= 0, position
         assert size >= 0, size
+        if self._bad_blocks is not None and self._bad_blocks.are_near(position, size):
+            return self.read_direct(position, size)
         descriptor = self._borrow()
         try:
             return _read(descriptor, position, min(size, self._size - position))
@@ -156,6 +161,8 @@ class PosixFile:
         assert position >= 0, position
         assert size >= 0, size
         size = max(0, min(size, self._size - position))
+        if self._bad_blocks is not None and self._bad_blocks.are_near(position, size):
+            return None
         descriptor = self._borrow()
         try:
             return self._read_at_once(descriptor, position, size) if size else b""
@@ -164,6 +171,23 @@ class PosixFile:
                 raise
             recent = max(self._appended_from, self._size - RECENT_BYTES_MAX)
             return _read(descriptor, position, size) if position >= recent else None
+        finally:
+            self._give_back()
+
+    def read_direct(self, position: int, size: int) -> bytes:
+        size = min(size, self._size - position)
+        self._bad_blocks = bad_blocks = self._bad_blocks or BadBlocks()
+        descriptor = self._borrow()
+        try:
+            return bad_blocks.read(descriptor, position, size) if size > 0 else b""
+        finally:
+            self._give_back()
+
+    def erase_bad_block(self, position: int) -> bool:
+        bad_blocks = self._bad_blocks or BadBlocks()
+        descriptor = self._borrow()
+        try:
+            return bad_blocks.erase(descriptor, position, file_bytes=self._size)
         finally:
             self._give_back()
 
@@ -192,6 +216,7 @@ class PosixFile:
             os.ftruncate(descriptor, size)
             self._size = size
             self._appended_from = min(self._appended_from, size)
+            self._bad_blocks = None
             self._trailing = False
         finally:
             self._give_back()

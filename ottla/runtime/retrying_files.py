@@ -60,6 +60,12 @@ class RetryingFile:
     def read_cached(self, position: int, size: int) -> bytes | None:
         return _until_done(lambda: self._file.read_cached(position, size), self._wait)
 
+    def read_direct(self, position: int, size: int) -> bytes:
+        return _until_done(lambda: self._file.read_direct(position, size), self._wait)
+
+    def erase_bad_block(self, position: int) -> bool:
+        return _until_done(lambda: self._file.erase_bad_block(position), self._wait)
+
     def drop_cached(self, end: int) -> None:
         self._file.drop_cached(end)
 

@@ -20,7 +20,7 @@ from typing import Final
 from zlib import crc32
 
 from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import read_file_around_bad_sectors
+from ottla.runtime.unreadable import overwrite_bad_blocks, read_file_around_bad_sectors
 
 _SECTOR_BYTES: Final = 512
 _FILE_BYTES: Final = 2 * _SECTOR_BYTES
@@ -46,7 +46,7 @@ class Witness:
         """Replace the synced statement. Waits for the disk; raises :exc:`OSError`."""
         if statement != self._synced:
             self._synced = None
-            self._file.overwrite(_SECTOR_BYTES, [_encode(statement)])
+            overwrite_bad_blocks(self._file, _SECTOR_BYTES, [_encode(statement)])
             self._synced = statement
 
     def close(self) -> None:

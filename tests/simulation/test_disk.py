@@ -8,7 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from ottla.runtime.files import BLOCK_BYTES
 from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
+from ottla.simulation.machines.inodes import PAGE_BYTES
 
 SEEDS = range(60)
 DATA = Path("/data")
@@ -433,26 +435,61 @@ def test_cold_file_is_read_only_by_waiting() -> None:
     assert file.read_at(0, 3) == b"abc"
 
 
-def file_with_a_bad_sector():
+BAD_BLOCK = range(PAGE_BYTES + BLOCK_BYTES, PAGE_BYTES + 2 * BLOCK_BYTES)
+
+
+def file_with_a_bad_sector(size_bytes=3 * PAGE_BYTES):
     disk, path = SimulatedDisk(seed=1), Path("/file")
-    disk.replace(path, bytes(2_048))
-    disk.make_unreadable(path, range(512, 1_024))
-    return disk, path
-
-
-def test_only_reads_that_touch_an_unreadable_range_fail_also_after_a_crash():
-    disk, path = file_with_a_bad_sector()
+    disk.replace(path, b"x" * size_bytes)
+    disk.make_unreadable(path, BAD_BLOCK[:512])
     disk.crash()
-    file = disk.open(path)
+    return disk.open(path)
 
-    assert file.read_at(0, 512) + file.read_at(1_024, 2_000) == bytes(1_536)
+
+def test_bad_sector_fails_the_reads_of_its_whole_page():
+    file = file_with_a_bad_sector()
+
+    assert file.read_at(0, PAGE_BYTES) == file.read_at(2 * PAGE_BYTES, PAGE_BYTES)
+    for position in (PAGE_BYTES, 2 * PAGE_BYTES - 1):
+        with pytest.raises(OSError, match="Input/output error"):
+            file.read_at(position, 1)
+
+
+def test_bad_sector_fails_the_direct_reads_of_its_block():
+    file = file_with_a_bad_sector()
+
+    assert file.read_direct(BAD_BLOCK.start - 1, 1) == file.read_direct(BAD_BLOCK.stop, 1) == b"x"
     with pytest.raises(OSError, match="Input/output error"):
-        file.read_at(0, 513)
+        file.read_direct(BAD_BLOCK.stop - 1, 1)
 
 
-def test_unreadable_range_is_readable_once_it_is_overwritten():
-    disk, path = file_with_a_bad_sector()
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda file: file.append([bytes(2 * BLOCK_BYTES)]),
+        lambda file: file.overwrite(BAD_BLOCK.start - 10, [bytes(20)]),
+        lambda file: file.overwrite(BAD_BLOCK.start + 10, [bytes(20)], sync=False),
+        lambda file: file.truncate(BAD_BLOCK.start + 10),
+    ],
+)
+def test_change_of_a_part_of_a_bad_block_fails(change):
+    file = file_with_a_bad_sector(BAD_BLOCK.start + 1_000)
 
-    disk.open(path).overwrite(512, [bytes(512)])
+    with pytest.raises(OSError, match="Input/output error"):
+        change(file)
 
-    assert disk.read(path) == bytes(2_048)
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda file: file.overwrite(BAD_BLOCK.start, [bytes(BLOCK_BYTES)]),
+        lambda file: file.erase_bad_block(BAD_BLOCK.start + 10),
+        lambda file: (file.truncate(BAD_BLOCK.start), file.append([bytes(BLOCK_BYTES)])),
+    ],
+)
+def test_bad_block_is_readable_once_it_is_replaced_whole(change):
+    file = file_with_a_bad_sector()
+
+    change(file)
+
+    assert file.read_at(BAD_BLOCK.start - 1, 1 + BLOCK_BYTES) == b"x" + bytes(BLOCK_BYTES)

@@ -1,4 +1,4 @@
-"""A range that the disk cannot read is damage, and costs no record outside it."""
+"""A block that the disk cannot read is damage, and costs no record outside it."""
 
 import errno
 
@@ -13,28 +13,28 @@ from tests.storage.data_directories import DATA, WEB, new_disk
 from tests.storage.test_lost_journal import JOURNAL, Broker, kill
 from tests.storage.world import DIRECTORY, World, batch, marker, values_in
 
-BAD = range(1_024, 1_536)
+BAD = range(8_704, 9_216)
 RECORDS = 60
 
 
 @pytest.fixture
 def world():
-    """A log with closed segments of 20 batches of 200 bytes; ``BAD`` has parts of 5, 6 and 7."""
-    world = World(segment_bytes=4_000)
-    world.append_each(RECORDS, size=130)
+    """Closed segments of 20 batches of 1,600 bytes; the block of ``BAD`` has 5, 6 and 7."""
+    world = World(segment_bytes=32_000)
+    world.append_each(RECORDS, size=1_530)
     world.restart()
     assert world.segment_bases() == [0, 20, 40]
     return world
 
 
 def read(world, offset):
-    return world.log.read(Offset(offset), max_bytes=10_000, end_offset=Offset(RECORDS))
+    return world.log.read(Offset(offset), max_bytes=80_000, end_offset=Offset(RECORDS))
 
 
 def test_read_of_a_bad_sector_is_damage_that_names_the_place(world):
     world.disk.make_unreadable(world.file(0, ".log"), BAD)
 
-    with pytest.raises(DamagedLogError, match="cannot read byte 1024") as raised:
+    with pytest.raises(DamagedLogError, match="cannot read byte 8192") as raised:
         read(world, 5)
 
     assert raised.value.damage.path == world.file(0, ".log")
@@ -47,7 +47,7 @@ def test_batches_before_and_after_a_bad_sector_stay_readable(world):
 
 
 def test_lookup_by_time_in_a_bad_sector_is_damage(world):
-    world.disk.make_unreadable(world.file(0, ".log"), range(4_000))
+    world.disk.make_unreadable(world.file(0, ".log"), range(32_000))
 
     with pytest.raises(DamagedLogError):
         world.log.offset_for_timestamp(0, end_offset=Offset(RECORDS))
@@ -118,7 +118,16 @@ def test_dump_reports_a_bad_sector_and_continues(world):
     for base_offset in (0, 20):
         world.disk.make_unreadable(world.file(base_offset, ".log"), BAD)
 
-    assert len({each for each in world.findings() if "cannot read byte 1024" in each}) == 2
+    assert len({each for each in world.findings() if "cannot read byte 8192" in each}) == 2
+
+
+def test_salvage_reads_a_bad_sector_a_few_times(world):
+    world.log.close()
+    world.disk.make_unreadable(world.file(0, ".log"), BAD)
+
+    salvage(DIRECTORY, start_offset=0, end_offset=RECORDS, file_system=world.disk)
+
+    assert world.disk.failed_reads <= 6
 
 
 def test_journal_with_a_bad_sector_is_replayed_up_to_it_and_kept():
@@ -126,12 +135,13 @@ def test_journal_with_a_bad_sector_is_replayed_up_to_it_and_kept():
     Broker(disk).write(6)
     kill(disk)
     files = {name: disk.read(JOURNAL / name) for name in disk.list(JOURNAL)}
-    disk.make_unreadable(JOURNAL / min(files), range(512, 1_024))
+    disk.make_unreadable(JOURNAL / max(files), range(512))
 
     broker = Broker(disk)
 
     log, kept = broker.manager.get(WEB), DATA / "journal.unreadable"
-    assert "cannot read byte 512" in broker.report.journal_damage
+    assert "cannot read byte 0" in broker.report.journal_damage
     assert log.recovery.condition is LogCondition.SUSPECT
     assert log.recovery.replayed_bytes
     assert {name: disk.stored(kept / name) for name in disk.list(kept)} == files
+    assert disk.failed_reads <= 4

@@ -1,6 +1,6 @@
-"""Makes a range of a file unreadable: every read that touches it fails with ``EIO``.
+"""Makes a block of a file unreadable; :mod:`ottla.simulation.machines.disk` has what then fails.
 
-The range stays unreadable, also after a restart, until it is overwritten or its file is removed.
+The block stays unreadable, also after a restart, until it is overwritten or its file is removed.
 The caller decides whether the cluster promises to survive that: as for flipped bits, other replicas
 must have the machine's records, and other voters its metadata.
 """
@@ -13,9 +13,9 @@ from typing import Final
 
 from ottla.model.ids import Offset
 from ottla.record.batch import HEADER, HEADER_BYTES, BatchHeader
+from ottla.runtime.files import BLOCK_BYTES
 from ottla.simulation.checks.invariants import Invariants
 from ottla.simulation.faults import wrong_files
-from ottla.simulation.machines.inodes import SECTOR_BYTES
 from ottla.simulation.machines.node import DATA, BrokerMachine
 from ottla.storage.directory.partition_files import KEY_INDEX_FILE
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY
@@ -47,7 +47,7 @@ _INDEX_SUFFIXES: Final = (OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, *TRANSACTION_S
 def strike(
     machine: BrokerMachine, invariants: Invariants, kinds: Collection[str] = READ_WHILE_RUNNING
 ) -> str | None:
-    """Make a range of a file of one of ``kinds`` unreadable; return which, or ``None``.
+    """Make a block of a file of one of ``kinds`` unreadable; return which, or ``None``.
 
     Batches that are not committed stay readable, because no other replica may have them.
     """
@@ -59,16 +59,16 @@ def strike(
         return None
     kind = random.choice(present)
     path = random.choice([path for path in sizes if _kind_of(path) == kind])
-    start = random.randrange(sizes[path]) // SECTOR_BYTES * SECTOR_BYTES
-    end = min(sizes[path], start + SECTOR_BYTES * random.choice((1, 1, 8)))
-    machine.disk.make_unreadable(path, range(start, end))
+    last = sizes[path] - 1  # The next append changes its block.
+    start = random.choice((random.randint(0, last), last)) // BLOCK_BYTES * BLOCK_BYTES
+    machine.disk.make_unreadable(path, range(start, start + BLOCK_BYTES))
     machine.has_wrong_files = machine.may_be_damaged = True
     machine.durable_before_damage = {}
     if kind in READ_AT_START:
         invariants.got_wrong_files(machine.id)
     machine.has_unreadable_metadata |= kind == METADATA_LOG
     machine.world.counts["bad sectors"] += 1
-    return f"bytes {start} to {end} of {path} on broker {machine.id}"
+    return f"the block at byte {start} of {path} on broker {machine.id}"
 
 
 def _kind_of(path: Path) -> str | None:
@@ -100,10 +100,11 @@ def _sizes(files: wrong_files.Files, committed: Mapping[str, Offset]) -> Mapping
 
 
 def _committed_bytes(segment: bytes, end_offset: Offset) -> int:
+    """Return the size of the first blocks, which hold only batches below ``end_offset``."""
     position = 0
     while len(segment) - position >= HEADER_BYTES:
         header = BatchHeader(*HEADER.unpack_from(segment, position))
         if header.next_offset > end_offset or header.size_bytes < HEADER_BYTES:
             break
         position += header.size_bytes
-    return min(position, len(segment))
+    return len(segment) if position >= len(segment) else position - position % BLOCK_BYTES

@@ -15,6 +15,9 @@ and an ordered list of the pending changes between them.
 Of a directory's pending changes, it keeps none, the first few, all, or any subset that is possible
 without the others. A rename is atomic: it never loses both names.
 
+A bad sector behaves as on Linux. It fails every read of its *page* through the page cache, a direct
+read of its block, and a write or truncation that changes only a part of that block.
+
 Operations that change the disk are counted. ``crash_at_operation=N`` raises :exc:`SimulatedCrash`
 before operation N or, depending on the seed, halfway through it. Every later operation raises too,
 so that no ``finally`` block of the dying program reaches the disk. To cover every crash point, a
@@ -39,8 +42,17 @@ from random import Random
 from threading import RLock
 from typing import Final
 
-from ottla.runtime.files import Buffer
-from ottla.simulation.machines.inodes import Change, Directory, Entry, FileNode, Link, Move, Unlink
+from ottla.runtime.files import BLOCK_BYTES, Buffer
+from ottla.simulation.machines.inodes import (
+    PAGE_BYTES,
+    Change,
+    Directory,
+    Entry,
+    FileNode,
+    Link,
+    Move,
+    Unlink,
+)
 
 CAPACITY_BYTES_DEFAULT: Final = 1 << 40
 _LOCK_FILE_NAME: Final = ".lock"
@@ -105,6 +117,14 @@ class SimulatedFile:
             return None
         return self._disk.read_node(self._path, self._node, position, size)
 
+    def read_direct(self, position: int, size: int) -> bytes:
+        self._check_open()
+        return self._disk.read_node(self._path, self._node, position, size, BLOCK_BYTES)
+
+    def erase_bad_block(self, position: int) -> bool:
+        self._check_open()
+        return self._disk.erase_bad_block(self._path, self._node, position)
+
     def drop_cached(self, end: int) -> None:
         self._node.dropped_to = max(self._node.dropped_to, min(end, self._node.stable))
 
@@ -160,6 +180,8 @@ class SimulatedDisk:
     make_directory, rename, remove, sync_directory. ``replace`` is create, append, sync, rename and
     sync_directory.
     """
+    failed_reads: int = 0
+    """How often a bad sector has failed a read, or a write that had to read it."""
     incarnation: int = 0
     """How many crashes there were."""
 
@@ -326,6 +348,7 @@ class SimulatedDisk:
             node.content += content[: self._random.randint(0, len(content))]
 
         with self._mutex:
+            self._refuse_bad_block(path, node, len(node.content))
             try:
                 self._begin("append", path, midway=tear)
             except OSError:
@@ -343,6 +366,7 @@ class SimulatedDisk:
             node.tear(position, content, self._random)
 
         with self._mutex:
+            self._refuse_bad_block(path, node, position, position + len(content))
             try:
                 self._begin("overwrite", path, midway=tear)
             except OSError:
@@ -355,17 +379,32 @@ class SimulatedDisk:
         """Do :meth:`SimulatedFile.overwrite` without a sync."""
         assert 0 <= position <= node.stable - len(content), (path, position, len(content))
         with self._mutex:
+            self._refuse_bad_block(path, node, position, position + len(content))
             self._begin("overwrite_cached", path)
             node.overwrite_cached(position, content)
 
-    def read_node(self, path: Path, node: FileNode, position: int, size: int) -> bytes:
-        """Do :meth:`SimulatedFile.read_at`."""
+    def erase_bad_block(self, path: Path, node: FileNode, position: int) -> bool:
+        """Do :meth:`SimulatedFile.erase_bad_block`."""
+        start = position - position % BLOCK_BYTES
+        with self._mutex:
+            if start not in node.bad_blocks:
+                return False
+            self._begin("overwrite", path)
+            end = min(start + BLOCK_BYTES, len(node.content))
+            node.content[start:end] = bytes(end - start)
+            node.rewritten(range(start, end))
+            return True
+
+    def read_node(
+        self, path: Path, node: FileNode, position: int, size: int, unit_bytes: int = PAGE_BYTES
+    ) -> bytes:
+        """Do :meth:`SimulatedFile.read_at`, or with a smaller unit a direct read."""
         with self._mutex:
             self._refuse_after_crash()
             self._raise_fault("read", path)
-            for bad in node.unreadable:
-                if max(bad.start, position) < min(bad.stop, position + size, len(node.content)):
-                    raise _error(errno.EIO, path)
+            if node.bad_blocks and node.is_unreadable(position, size, unit_bytes):
+                self.failed_reads += 1
+                raise _error(errno.EIO, path)
             node.cold = False
             node.dropped_to = min(node.dropped_to, position)
             return bytes(node.content[position : position + size])
@@ -383,6 +422,7 @@ class SimulatedDisk:
     def truncate(self, path: Path, node: FileNode, size: int) -> None:
         """Do :meth:`SimulatedFile.truncate`."""
         with self._mutex:
+            self._refuse_bad_block(path, node, size)
             self._begin("truncate", path)
             node.truncate(size)
 
@@ -442,9 +482,12 @@ class SimulatedDisk:
             _as_file(path, self._find(path)).content[position] ^= 1 << bit
 
     def make_unreadable(self, path: Path, positions: range) -> None:
-        """Let every read of these bytes fail with ``EIO``, until they are written again."""
+        """Put a bad sector into each block that holds any of these bytes of a file."""
         with self._mutex:
-            _as_file(path, self._find(path)).unreadable.append(positions)
+            node = _as_file(path, self._find(path))
+            start = positions.start - positions.start % BLOCK_BYTES
+            end = min(positions.stop, len(node.content))
+            node.bad_blocks.update(range(start, end, BLOCK_BYTES))
 
     def stored(self, path: Path) -> bytes:
         """Return the content of a file, including what is unreadable."""
@@ -476,6 +519,12 @@ class SimulatedDisk:
                 if fault.times <= 0:
                     self._faults.remove(fault)
                 raise _error(fault.number, path)
+
+    def _refuse_bad_block(self, path: Path, node: FileNode, *edges: int) -> None:
+        if node.bad_blocks and node.splits_bad_block(*edges):
+            self._refuse_after_crash()
+            self.failed_reads += 1
+            raise _error(errno.EIO, path)
 
     def _refuse_beyond_capacity(self, path: Path, node: FileNode, content: bytes) -> None:
         room = self.free_bytes

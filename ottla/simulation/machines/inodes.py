@@ -12,8 +12,13 @@ from dataclasses import dataclass
 from random import Random
 from typing import Final, NamedTuple
 
+from ottla.runtime.files import BLOCK_BYTES
+
 SECTOR_BYTES: Final = 512
 """What a disk writes whole or not at all."""
+
+PAGE_BYTES: Final = 16 * BLOCK_BYTES
+"""What the page cache reads whole or not at all. On Linux, that is up to some megabytes."""
 
 
 class _CutOff(NamedTuple):
@@ -37,8 +42,8 @@ class FileNode:
         """Whether its bytes are not in the page cache."""
         self.dropped_to = 0
         """The bytes before it are not, in any case."""
-        self.unreadable: list[range] = []
-        """The positions that cannot be read, until they are written again."""
+        self.bad_blocks: set[int] = set()
+        """The positions of the blocks that cannot be read, until they are written whole."""
         self._cut_off: list[_CutOff] = []
         self._overwritten: dict[int, bytes] = {}
         """The synced bytes at each position that was overwritten without a sync since."""
@@ -65,20 +70,24 @@ class FileNode:
         if max(size, self.stable) < len(self.content):
             self._cut_off.append(_CutOff(size, bytes(self.content[size:]), durable=False))
         self.stable = min(self.stable, size)
-        self.rewritten(range(size, len(self.content)))
+        self.bad_blocks = {at for at in self.bad_blocks if at < size}
         del self.content[size:]
 
+    def is_unreadable(self, position: int, size: int, unit_bytes: int) -> bool:
+        """Whether a read fails that takes whole units of this size from the disk."""
+        end = min(position + size, len(self.content))
+        return position < end and any(
+            position // unit_bytes <= at // unit_bytes <= (end - 1) // unit_bytes
+            for at in self.bad_blocks
+        )
+
+    def splits_bad_block(self, *edges: int) -> bool:
+        """Whether a change with these edges fails, because it must read the rest of a bad block."""
+        return any(at < edge < at + BLOCK_BYTES for at in self.bad_blocks for edge in edges)
+
     def rewritten(self, positions: range) -> None:
-        """Make positions readable, as a drive does when it remaps a sector that is written."""
-        self.unreadable = [
-            rest
-            for bad in self.unreadable
-            for rest in (
-                range(bad.start, min(bad.stop, positions.start)),
-                range(max(bad.start, positions.stop), bad.stop),
-            )
-            if rest
-        ]
+        """Make whole blocks readable, as a drive does when it remaps a sector that is written."""
+        self.bad_blocks = {at for at in self.bad_blocks if at not in positions}
 
     def overwrite_cached(self, position: int, content: bytes) -> None:
         """Overwrite, remembering that a crash may undo or tear it."""
@@ -113,6 +122,7 @@ class FileNode:
         self.content[self.stable :] = rest
         self.stable = len(self.content)
         self.cold = True
+        self.bad_blocks = {at for at in self.bad_blocks if at < self.stable}
         self._cut_off.clear()
 
 

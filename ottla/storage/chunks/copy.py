@@ -44,7 +44,7 @@ class _Unwritten(SegmentFile):
     def read_at(self, position: int, size: int) -> bytes:
         return bytes(self._content[position : position + size])  # a view would keep it all
 
-    read_cached = read_at
+    read_cached = read_direct = read_at
 
 
 class ChunkCopy:

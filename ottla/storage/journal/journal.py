@@ -33,6 +33,7 @@ from msgspec import Struct, field
 from ottla.model.limits import KIB
 from ottla.runtime.file_errors import NO_DESCRIPTOR, NO_ROOM
 from ottla.runtime.files import File, FileSystem
+from ottla.runtime.unreadable import overwrite_bad_blocks
 from ottla.runtime.witness import Witness
 from ottla.storage.journal.contents import (
     JOURNAL_DIRECTORY,
@@ -196,7 +197,7 @@ class Journal:
     def _append(self, body: bytes, first_needed: int) -> None:
         used, number = self._used[-1], self.next_number
         buffers = encode_entry(self._token, number=number, first_needed=first_needed, body=body)
-        used.file.overwrite(used.position, buffers)
+        overwrite_bad_blocks(used.file, used.position, buffers)
         used.position += ENTRY_HEADER_BYTES + len(body)
         used.end_number = self.next_number = number + 1
         if not self._spare and 2 * used.position > used.file.size:

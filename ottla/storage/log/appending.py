@@ -117,8 +117,7 @@ def _write(
         if segment.indexes.is_spill_due:
             segment.indexes.spill_if_due()
         if not is_held:
-            state.write_tail()
-            segment.log.append(_buffers(batches, state.log_end_offset, leader_epoch))
+            state.write(_buffers(batches, state.log_end_offset, leader_epoch))
     except OSError as error:
         raise state.failed(error, "appending to") from error
 

@@ -182,6 +182,7 @@ class Split:
     def _move(self, piece: _Piece) -> None:
         state, segment = self._state, self._segment
         try:
+            segment.check_truncation(*piece.start)
             segment.open_indexes()
             self._copy(piece.start)
             self._put_in_place(piece)

@@ -6,7 +6,7 @@ The appending thread changes the state one attribute at a time; other threads on
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -16,7 +16,7 @@ from msgspec import Struct
 from ottla.model.errors import StorageError, TransientStorageError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import RESTART_POINT_BYTES
-from ottla.runtime.files import FileSystem
+from ottla.runtime.files import Buffer, FileSystem
 from ottla.storage.format import LOG_SUFFIX
 from ottla.storage.io_errors import storage_error
 from ottla.storage.locks import ReadLock
@@ -34,6 +34,7 @@ from ottla.storage.log.restart_point import (
     write_restart_point,
 )
 from ottla.storage.log_config import LogConfig
+from ottla.storage.segment.damage import Damage, DamagedLogError, UnreadableError
 from ottla.storage.segment.segment import Segment, Segments
 
 
@@ -84,6 +85,8 @@ class LogState:
     splits: int = 0
     """How often a split has shortened a segment."""
     read_lock: ReadLock = field(default_factory=ReadLock)
+    damage_found: Callable[[DamagedLogError], None] = lambda _error: None
+    """Called when a write has found a bad sector; the write itself succeeds."""
     failure: StorageError | None = None
     """Why nothing is written any more; a trouble that passes is none."""
 
@@ -122,9 +125,33 @@ class LogState:
         """Write what is in memory only. Does not sync. :exc:`OSError`: it stays there."""
         if self.unwritten_from is not None:
             active = self.segments.active
-            active.log.write_behind()
+            try:
+                active.log.write_behind()
+            except OSError as error:
+                self._erase_bad_end(error)
+                active.log.write_behind()
             active.positions.note(active.extent.next_offset, active.extent.size_bytes)
             self.unwritten_from = None
+
+    def write(self, buffers: Sequence[Buffer]) -> None:
+        """Write the tail and then ``buffers``. Does not sync. Raises :exc:`OSError`."""
+        self.write_tail()
+        try:
+            self.segments.active.log.append(buffers)
+        except OSError as error:
+            self._erase_bad_end(error)
+            self.segments.active.log.append(buffers)
+
+    def _erase_bad_end(self, error: OSError) -> None:
+        """Acknowledged batches must be stored, even after a block whose batches are lost."""
+        active = self.segments.active
+        damage = Damage(
+            path=active.log.path,
+            position=active.log.erase_bad_end(error),
+            offset=active.base_offset,
+            reason=f"the disk cannot read that block ({error.strerror})",
+        )
+        self.damage_found(UnreadableError(damage))
 
     def new_segment(self, base_offset: int, *, now_ms: int) -> Segment:
         """Make a segment that begins at ``base_offset``. Does not sync.
@@ -228,11 +255,12 @@ class LogState:
         active.sync_indexes()
         self.durability.forget_truncation()
         size_bytes = active.extent.size_bytes
-        if (
-            size_bytes >= RESTART_POINT_BYTES  # for a crash soon after the next start
-            or size_bytes - active.indexes.last_time_position() > VERIFIED_BY_HEADERS_BYTES
-        ):
-            self.finish_restart_point(self._restart_point_at_end(), cuts=self.cuts)
+        with suppress(UnreadableError):  # The next start rebuilds such an index.
+            if (
+                size_bytes >= RESTART_POINT_BYTES  # for a crash soon after the next start
+                or size_bytes - active.indexes.last_time_position() > VERIFIED_BY_HEADERS_BYTES
+            ):
+                self.finish_restart_point(self._restart_point_at_end(), cuts=self.cuts)
 
     def _write_snapshot(self) -> None:
         for path in self.snapshots.write(self.log_end_offset, self.producer_states):

@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from ottla.model.errors import StorageError
 from ottla.runtime.file_errors import is_medium_error
-from ottla.runtime.files import File
+from ottla.runtime.files import BLOCK_BYTES, File
 from ottla.runtime.unreadable import read_until_bad_sector
 from ottla.storage.format import parse_name
 
@@ -53,6 +53,16 @@ class UnreadableError(DamagedLogError):
 
     Unlike wrong bytes, this is never taken for a torn tail: the records there may be intact.
     """
+
+
+def truncate(file: File, size: int) -> None:
+    """Truncate a segment or an index; raises :exc:`UnreadableError` if a bad sector prevents it."""
+    try:
+        file.truncate(size)
+    except OSError as error:
+        kept_bytes = size % BLOCK_BYTES
+        read_after_error(file, size - kept_bytes, kept_bytes, error, needed=kept_bytes)
+        raise
 
 
 def read_after_error(file: File, position: int, size: int, error: OSError, *, needed: int) -> bytes:

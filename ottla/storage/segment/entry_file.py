@@ -9,6 +9,10 @@ every few kilobytes of log and must not cost a system call each time.
 A crash loses the buffered entries. That is harmless: recovery rereads the log after the recovery
 point, and rebuilds its indexes.
 
+A bad sector in the last block fails the next write. A *sparse* index then drops the entries of that
+block, which only makes lookups there read more of the log. Any other index has checksums, and keeps
+zeros in their place.
+
 One thread writes while any number of threads read. So the count of written entries and the buffered
 tail are replaced together, as one tuple.
 """
@@ -21,9 +25,11 @@ from pathlib import Path
 from struct import Struct
 from typing import Final
 
+from ottla.model.errors import CorruptMessageError
 from ottla.runtime.file_errors import is_medium_error
-from ottla.runtime.files import File, FileSystem
-from ottla.storage.segment.damage import read_after_error
+from ottla.runtime.files import BLOCK_BYTES, File, FileSystem
+from ottla.runtime.unreadable import erase_bad_blocks, read_until_bad_sector
+from ottla.storage.segment.damage import read_after_error, truncate
 
 TAIL_ENTRIES: Final = 512
 """Entries waiting in memory: at most 6 KiB of a time index for each partition."""
@@ -44,12 +50,24 @@ class WouldWaitError(Exception):
 class EntryFile:
     """An append-only sequence of fixed-size entries, backed by the file at ``path``."""
 
-    __slots__ = ("_discarded", "_entry", "_file_system", "_opened", "_probed", "_state", "path")
+    __slots__ = (
+        "_discarded",
+        "_entry",
+        "_file_system",
+        "_is_sparse",
+        "_opened",
+        "_probed",
+        "_state",
+        "path",
+    )
 
-    def __init__(self, path: Path, entry: Struct, *, file_system: FileSystem) -> None:
+    def __init__(
+        self, path: Path, entry: Struct, *, file_system: FileSystem, is_sparse: bool = False
+    ) -> None:
         """Take the file as it is; one that is missing is an empty index and made when needed."""
         self.path = path
         self._entry = entry
+        self._is_sparse = is_sparse
         self._file_system = file_system
         self._opened: dict[str, File] = {}
         self._state: tuple[int, bytearray] | None = None
@@ -86,7 +104,10 @@ class EntryFile:
         Raises:
             WouldWaitError: ``cached_only``, and it has to come from the disk.
         """
-        return self._entry.unpack(self._read(index, index + 1, cached_only=cached_only))
+        content = self._read(index, index + 1, cached_only=cached_only)
+        if len(content) != self._entry.size:  # dropped since the caller counted the entries
+            raise CorruptMessageError(f"{self.path} has no entry {index}")
+        return self._entry.unpack(content)
 
     def _read(self, start: int, end: int, *, cached_only: bool) -> bytes:
         """Return the entries from number ``start`` to before ``end``, as the file has them."""
@@ -168,8 +189,30 @@ class EntryFile:
                 file.truncate(0)
                 self._discarded = False
             if tail:
-                file.append([tail])
+                try:
+                    file.append([tail])
+                except OSError as error:
+                    written = self._erase_bad_end(error)
+                    file.append([tail])
             self._state = (written + len(tail) // self._entry.size, bytearray())
+
+    def _erase_bad_end(self, error: OSError) -> int:
+        """Return how many entries the file still has; raise ``error`` if it had another cause."""
+        file, (written, tail) = self._file(), self._loaded()
+        end, size = file.size, self._entry.size
+        if not self._is_sparse:
+            erase_bad_blocks(file, error, written=range(end, end))
+            return written
+        start = end - end % BLOCK_BYTES
+        if (
+            not is_medium_error(error)
+            or not read_until_bad_sector(file, start, BLOCK_BYTES).failure
+        ):
+            raise error
+        written = start // size
+        file.truncate(written * size)
+        self._state, self._probed = (written, tail), None
+        return written
 
     def create(self) -> None:
         """Make the file if it is missing."""
@@ -179,7 +222,7 @@ class EntryFile:
         """Forget every entry but the first ``count``."""
         written, tail = self._loaded()
         if count < written:
-            self._file().truncate(count * self._entry.size)
+            truncate(self._file(), count * self._entry.size)
             self._state = (count, bytearray())
         else:
             self._state = (written, tail[: (count - written) * self._entry.size])

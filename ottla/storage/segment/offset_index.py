@@ -46,6 +46,7 @@ class OffsetIndex:
             segment_file(directory, base_offset, OFFSET_INDEX_SUFFIX + name_suffix),
             OFFSET_ENTRY,
             file_system=file_system,
+            is_sparse=True,
         )
 
     def append(self, last_offset: int, position: int) -> None:

@@ -17,9 +17,9 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from msgspec import Struct
 
@@ -31,11 +31,13 @@ from ottla.storage.format import LOG_SUFFIX, POSITION_MAX, RELATIVE_OFFSET_MAX, 
 from ottla.storage.locks import Lock
 from ottla.storage.log_config import LogConfig
 from ottla.storage.segment.batch_scan import find_damage, read_bytes, walk_headers
-from ottla.storage.segment.damage import DamagedLogError, UnreadableError
+from ottla.storage.segment.damage import DamagedLogError, UnreadableError, truncate
 from ottla.storage.segment.entry_file import WouldWaitError
 from ottla.storage.segment.indexes import SegmentIndexes
 from ottla.storage.segment.tail import SegmentFile
 from ottla.storage.segment.transaction_index import TransactionIndex
+
+Result = TypeVar("Result")
 
 
 class Extent(Struct, frozen=True, gc=False):
@@ -343,6 +345,16 @@ class Segment:
             return self.first_written_ms
         return min(oldest_ms, self.first_written_ms)
 
+    def check_truncation(self, next_offset: int, position: int) -> None:
+        """Read what :meth:`truncate_to` needs, so that damage is raised before any change."""
+        entry = self._using_indexes(
+            lambda: self.verified_indexes().offset.at_or_before(next_offset - 1)
+        )
+        start = 0 if entry is None else entry.position
+        read_bytes(self.log, start, position - start)
+        if (damage := self.transactions.unsound()) is not None:
+            raise DamagedLogError(damage)
+
     def truncate_to(self, next_offset: int, position: int) -> None:
         """Cut the log at ``position``, where the batch with ``next_offset`` begins; sync it.
 
@@ -351,15 +363,16 @@ class Segment:
 
         Raises:
             OSError: the disk failed; what the log holds now is not known.
+            DamagedLogError: the batches before ``position`` are not sound.
         """
         self.synced = False
-        self.verified_indexes().truncate_to(next_offset)
+        self._using_indexes(lambda: self.verified_indexes().truncate_to(next_offset))
         self.transactions.truncate_to(next_offset)
         self.positions = KnownPositions()
         self.positions.note(next_offset, position)
         self.extent = Extent(next_offset, position)
         self._first_timestamp_ms = None
-        self.log.truncate(position)
+        truncate(self.log, position)
         self.log.sync()
         self._catch_up()
 
@@ -393,11 +406,21 @@ class Segment:
 
     def _catch_up(self) -> int:
         size = self.extent.size_bytes
+        return self._using_indexes(
+            lambda: self.checked_indexes().catch_up(self.log, size_bytes=size)
+        )
+
+    def _using_indexes(self, work: Callable[[], Result]) -> Result:
+        """Do ``work``; if an index is wrong or unreadable, rebuild both and do it again."""
         try:
-            return self.checked_indexes().catch_up(self.log, size_bytes=size)
+            return work()
         except CorruptMessageError:
-            self.rebuild_indexes()
-            return self.indexes.catch_up(self.log, size_bytes=size)
+            pass
+        except UnreadableError as error:
+            if error.damage.path not in self.indexes.paths:
+                raise
+        self.rebuild_indexes()
+        return work()
 
     def oldest_ms(self) -> int:
         """Return the timestamp of its first batch; it must have one. May wait for the disk.

@@ -23,7 +23,8 @@ from msgspec import Struct
 
 from ottla.model.ids import Offset
 from ottla.record.batch import STAMPED, SoundBatches
-from ottla.runtime.files import Buffer, File
+from ottla.runtime.files import BLOCK_BYTES, Buffer, File
+from ottla.runtime.unreadable import erase_bad_blocks
 from ottla.storage.segment.verified_runs import RUN_BATCHES_MAX, RUN_BATCHES_MIN, VerifiedRuns
 
 
@@ -115,6 +116,15 @@ class SegmentFile:
                 self.verified.note(content[:size_bytes], first.position, first.base_offset, batches)
             content = content[size_bytes:]
 
+    def erase_bad_end(self, error: OSError) -> int:
+        """Erase the last block if it made an append raise ``error``, and return its position.
+
+        Raises ``error`` if that had another cause.
+        """
+        end = self._file.size
+        erase_bad_blocks(self, error, written=range(end, end))
+        return end - end % BLOCK_BYTES
+
     def trim(self) -> bool:
         """Drop from memory what is in the file; return whether a tail is left."""
         if self._written:
@@ -159,6 +169,14 @@ class SegmentFile:
         in_file, held = self._split(position, size)
         content = self._file.read_cached(position, in_file) if in_file else b""
         return None if content is None else content + held
+
+    def read_direct(self, position: int, size: int) -> bytes:
+        in_file, held = self._split(position, size)
+        return self._file.read_direct(position, in_file) + held if in_file else held
+
+    def erase_bad_block(self, position: int) -> bool:
+        self.verified.clear()
+        return self._file.erase_bad_block(position)
 
     def _split(self, position: int, size: int) -> tuple[int, bytes]:
         """Return how many of these bytes to read from the file, and those that follow."""

@@ -11,6 +11,7 @@ most *t*: its batch is the place to start looking.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from operator import itemgetter
 from pathlib import Path
 
@@ -19,6 +20,7 @@ from msgspec import Struct
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.runtime.files import FileSystem
 from ottla.storage.format import TIME_ENTRY, TIME_INDEX_SUFFIX, segment_file
+from ottla.storage.segment.damage import UnreadableError
 from ottla.storage.segment.entry_file import EntryFile
 
 _timestamp = itemgetter(0)
@@ -47,12 +49,15 @@ class TimeIndex:
             segment_file(directory, base_offset, TIME_INDEX_SUFFIX + name_suffix),
             TIME_ENTRY,
             file_system=file_system,
+            is_sparse=True,
         )
 
     def append_if_later(self, largest: TimestampOffset) -> None:
         """Add an entry if its timestamp is larger than that of the last one."""
         if self._last_timestamp_ms is None:
-            last = self.last()
+            last = None
+            with suppress(UnreadableError):  # Writing the new entry then drops that one.
+                last = self.last()
             self._last_timestamp_ms = NO_TIMESTAMP_MS if last is None else last.timestamp_ms
         if largest.timestamp_ms > self._last_timestamp_ms:
             self.entries.append(largest.timestamp_ms, largest.offset - self._base_offset)

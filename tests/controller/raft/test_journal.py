@@ -601,12 +601,12 @@ def test_copy_of_a_running_node_opens_although_its_witness_is_newer() -> None:
 def test_bad_sector_is_not_taken_for_a_torn_tail() -> None:
     disk = new_disk()
     journal = open_journal(disk)
-    grow(journal, bytes(2_000))
+    grow(journal, bytes(10_000))
     journal.let_go()
     content = disk.read(PATH)
-    disk.make_unreadable(PATH, range(1_024, 1_536))
+    disk.make_unreadable(PATH, range(4_096, 4_608))
 
-    with pytest.raises(StorageError, match=r"cannot read byte 1024.*replace the disk"):
+    with pytest.raises(StorageError, match=r"cannot read byte 4096.*replace the disk"):
         open_journal(disk)
 
     assert disk.stored(PATH) == content

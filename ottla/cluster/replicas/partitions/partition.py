@@ -165,6 +165,7 @@ class Partition:
         self.topic_partition: Final = topic_partition
         self.topic_id: Final = topic_id
         self.log: Final = log
+        log.damage_found = self.damage_found
         has_results = topic_partition.topic.endswith(RESULTS_SUFFIX)
         self.producers_use: Final = Use.RESULTS if has_results else Use.RECORDS
         """What the writes of clients count as on a full disk."""
@@ -648,8 +649,8 @@ class Partition:
         self._context.waiters.deletions.fail(self.topic_partition, error)
 
     def damage_found(self, error: DamagedLogError) -> None:
-        """Report damage that a read has found; it is handled later."""
-        self._loop.call_soon(self._context.damage_found, self, error)
+        """Report damage that a read or a write has found, on any thread; it is handled later."""
+        self._loop.call_soon_threadsafe(self._context.damage_found, self, error)
 
     # --- Calls from the rounds ---
 

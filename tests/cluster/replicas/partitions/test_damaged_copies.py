@@ -46,6 +46,21 @@ async def test_damaged_copy_is_offline_while_it_counts_as_in_sync(pair: Pair) ->
     assert damaged_copies(pair.two) == []
 
 
+async def test_bad_sector_under_an_append_costs_only_that_replica(pair: Pair) -> None:
+    log = pair.two.partition("orders").log
+    await until(lambda: log.unwritten_from is None or log.write_behind())
+    pair.two.disk.make_unreadable(log.segments.active.log.path, range(512))
+
+    appended = asyncio.ensure_future(pair.one.appended(batch(bytes(200_000)), name="orders"))
+    await until(lambda: bool(pair.two.replicas.offline))
+    await pair.change(in_sync_replicas=(ME,))
+    await appended
+
+    await until(lambda: not pair.two.replicas.offline and pair.two.log_end("orders") == 2)
+    assert pair.records(pair.two) == pair.records(pair.one)
+    assert pair.two.directory.failure is None
+
+
 async def test_damaged_copy_is_made_again_once_no_leader_counts_on_it(pair: Pair) -> None:
     damage(pair.two)
 
