@@ -12,6 +12,7 @@ from ottla.client.admin.values import BrokerAddress, PartitionDescription
 from ottla.health.commands import about
 from ottla.health.facts import Facts, number
 from ottla.health.finding import Finding, Severity, first_topics
+from ottla.health.link_checks import LINKS, unlinked_followers
 from ottla.health.plan_checks import plan_name
 from ottla.model.demotion import DemotionCause
 from ottla.model.ids import NO_BROKER
@@ -124,6 +125,7 @@ def _under_replicated(facts: Facts) -> tuple[list[str], str]:
         "brokers": facts.silent_brokers,
         "disks": facts.unwritable_brokers,
         "demotions": {*facts.demotions},
+        LINKS: unlinked_followers(facts),
     }
     if lagging.difference(*explained.values()):
         return list(found), ""

@@ -69,7 +69,7 @@ def why_untrusted(tls: TlsConfig, *, as_client: bool = False) -> str | None:
         certificate=tls.certificate, key=tls.key, ca=tls.ca, client_certificate_required=as_client
     )
     client = client_context(certificate=tls.certificate, key=tls.key, ca=tls.ca)
-    client.check_hostname = False
+    client.sslobject_class = ssl.SSLObject  # Hosts are checked separately.
     if as_client:
         client.verify_mode = ssl.CERT_NONE
     for context in (server, client):

@@ -7,9 +7,9 @@ cannot be read counts as empty: :mod:`ottla.security.tls` reports what is wrong 
 
 from __future__ import annotations
 
+import re
 import warnings
 from collections.abc import Collection, Iterable, Sequence
-from ipaddress import ip_address
 from pathlib import Path
 from typing import Final
 
@@ -20,11 +20,14 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from cryptography.x509.oid import NameOID, SignatureAlgorithmOID
 
 from ottla.runtime.private_names import require_private_names
+from ottla.security.hosts import as_address, is_among
 
 _OWN_KEYS: Final = ("RSA", "P-256", "P-384")
 _AUTHORITY_KEYS: Final = (*_OWN_KEYS, "P-521", "Ed25519")
 _CURVES: Final = {"secp256r1": "P-256", "secp384r1": "P-384", "secp521r1": "P-521"}
 _PSS_DIGESTS: Final = ("sha256", "sha384", "sha512")
+_TOO_WIDE: Final = re.compile(r"\*\.[^.]*\.?")
+"""Most clients ignore a wildcard such as ``*.internal``."""
 
 
 Authorities = frozenset[x509.Certificate]
@@ -78,38 +81,24 @@ def why_unusable_by_grpc(chain: Sequence[x509.Certificate]) -> str | None:
 
 
 def hosts_in(certificate: Path) -> list[str]:
-    """Return the names and addresses for which the first certificate in a file is valid."""
+    """Return the hosts for which every client accepts the first certificate in a file.
+
+    Some ignore the common name if it is an IP address, or if there is any alternative name.
+    """
     for first in _certificates_in(certificate)[:1]:
         try:
             names = first.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
         except x509.ExtensionNotFound:
             common = first.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
-            return [str(each.value) for each in common if not _is_address(str(each.value))]
+            return [str(each.value) for each in common if as_address(str(each.value)) is None]
         return [str(one.value) for one in names if isinstance(one, x509.DNSName | x509.IPAddress)]
     return []
 
 
 def missing_hosts(certificate: Path, hosts: Iterable[str]) -> list[str]:
     """Return those of ``hosts`` for which a client would reject the certificate in a file."""
-    named = set(map(_canonical, hosts_in(certificate)))
-    return [host for host in hosts if named.isdisjoint(_matching(_canonical(host)))]
-
-
-def _matching(host: str) -> list[str]:
-    parent = host.partition(".")[2]
-    return [host, f"*.{parent}"] if "." in parent and not _is_address(host) else [host]
-
-
-def _canonical(host: str) -> str:
-    return str(ip_address(host)) if _is_address(host) else host.lower().removesuffix(".")
-
-
-def _is_address(host: str) -> bool:
-    try:
-        ip_address(host)
-    except ValueError:
-        return False
-    return True
+    named = [name for name in hosts_in(certificate) if not _TOO_WIDE.fullmatch(name)]
+    return [host for host in hosts if not is_among(host, named)]
 
 
 def _certificates_in(file: Path) -> list[x509.Certificate]:

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from ottla.model.errors import InvalidConfigError
+from ottla.security.hosts import verify_hosts
 
 if TYPE_CHECKING:
     import asyncio
@@ -93,6 +94,7 @@ def client_context(
     Without ``ca``, the system's authorities are trusted.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    verify_hosts(context)
     if certificate is not None and key is not None:
         _checked_pair(certificate, key, context)
     if ca is None:
@@ -144,7 +146,7 @@ def peer_credentials(*, certificate: Path, key: Path, ca: Path | None) -> grpc.C
 
 
 def grpc_context(*, certificate: Path | None, key: Path | None, ca: Path | None) -> ssl.SSLContext:
-    """Return :func:`channel_credentials` for OpenSSL: it trusts the same authorities."""
+    """Return :func:`channel_credentials` for OpenSSL: it accepts the same certificates."""
     context = client_context(certificate=certificate, key=key, ca=ca or _authorities_of_grpc())
     context.set_alpn_protocols(["h2"])
     return context

@@ -134,7 +134,7 @@ class DescribeBrokerRequest(_message.Message):
     def __init__(self, without_partitions: _Optional[bool] = ..., with_history: _Optional[bool] = ...) -> None: ...
 
 class DescribeBrokerResponse(_message.Message):
-    __slots__ = ("id", "version", "started_at_ms", "log_directories", "produced_bytes", "fetched_bytes", "machine", "kafka_listeners", "accepts_unauthenticated_brokers", "history", "load", "archive_description_error", "confirmation", "delays", "producers", "coordinator_memory_ratio")
+    __slots__ = ("id", "version", "started_at_ms", "log_directories", "produced_bytes", "fetched_bytes", "machine", "kafka_listeners", "accepts_unauthenticated_brokers", "history", "load", "archive_description_error", "confirmation", "delays", "producers", "coordinator_memory_ratio", "link_failures")
     class History(_message.Message):
         __slots__ = ("age_ms", "produced_bytes", "fetched_bytes")
         AGE_MS_FIELD_NUMBER: _ClassVar[int]
@@ -160,6 +160,7 @@ class DescribeBrokerResponse(_message.Message):
     DELAYS_FIELD_NUMBER: _ClassVar[int]
     PRODUCERS_FIELD_NUMBER: _ClassVar[int]
     COORDINATOR_MEMORY_RATIO_FIELD_NUMBER: _ClassVar[int]
+    LINK_FAILURES_FIELD_NUMBER: _ClassVar[int]
     id: int
     version: str
     started_at_ms: int
@@ -176,7 +177,18 @@ class DescribeBrokerResponse(_message.Message):
     delays: Delays
     producers: ProducerMemory
     coordinator_memory_ratio: float
-    def __init__(self, id: _Optional[int] = ..., version: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., log_directories: _Optional[_Iterable[_Union[LogDirectory, _Mapping]]] = ..., produced_bytes: _Optional[int] = ..., fetched_bytes: _Optional[int] = ..., machine: _Optional[_Union[Machine, _Mapping]] = ..., kafka_listeners: _Optional[_Iterable[_Union[KafkaListener, _Mapping]]] = ..., accepts_unauthenticated_brokers: _Optional[bool] = ..., history: _Optional[_Union[DescribeBrokerResponse.History, _Mapping]] = ..., load: _Optional[_Union[BrokerLoad, _Mapping]] = ..., archive_description_error: _Optional[str] = ..., confirmation: _Optional[_Union[Confirmation, _Mapping]] = ..., delays: _Optional[_Union[Delays, _Mapping]] = ..., producers: _Optional[_Union[ProducerMemory, _Mapping]] = ..., coordinator_memory_ratio: _Optional[float] = ...) -> None: ...
+    link_failures: _containers.RepeatedCompositeFieldContainer[LinkFailure]
+    def __init__(self, id: _Optional[int] = ..., version: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., log_directories: _Optional[_Iterable[_Union[LogDirectory, _Mapping]]] = ..., produced_bytes: _Optional[int] = ..., fetched_bytes: _Optional[int] = ..., machine: _Optional[_Union[Machine, _Mapping]] = ..., kafka_listeners: _Optional[_Iterable[_Union[KafkaListener, _Mapping]]] = ..., accepts_unauthenticated_brokers: _Optional[bool] = ..., history: _Optional[_Union[DescribeBrokerResponse.History, _Mapping]] = ..., load: _Optional[_Union[BrokerLoad, _Mapping]] = ..., archive_description_error: _Optional[str] = ..., confirmation: _Optional[_Union[Confirmation, _Mapping]] = ..., delays: _Optional[_Union[Delays, _Mapping]] = ..., producers: _Optional[_Union[ProducerMemory, _Mapping]] = ..., coordinator_memory_ratio: _Optional[float] = ..., link_failures: _Optional[_Iterable[_Union[LinkFailure, _Mapping]]] = ...) -> None: ...
+
+class LinkFailure(_message.Message):
+    __slots__ = ("leader_id", "reason", "stops_replication")
+    LEADER_ID_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    STOPS_REPLICATION_FIELD_NUMBER: _ClassVar[int]
+    leader_id: int
+    reason: str
+    stops_replication: bool
+    def __init__(self, leader_id: _Optional[int] = ..., reason: _Optional[str] = ..., stops_replication: _Optional[bool] = ...) -> None: ...
 
 class ProducerMemory(_message.Message):
     __slots__ = ("states", "states_max", "evicted", "idle_ms", "creators")

@@ -1,6 +1,7 @@
 """The files of Java's and librdkafka's clients are understood, and no message repeats a secret."""
 
 import shutil
+import ssl
 import subprocess
 
 import pytest
@@ -70,7 +71,8 @@ def test_stores_are_recognised_by_their_content(read, tmp_path):
         f"ssl.keystore.location={write_pkcs12(tmp_path / 'own.jks')}\nssl.keystore.password=secret"
     )
 
-    assert (len(access.tls.get_ca_certs()), access.tls.check_hostname) == (1, True)
+    assert len(access.tls.get_ca_certs()) == 1
+    assert access.tls.sslobject_class is not ssl.SSLObject  # which verifies no host
 
 
 @pytest.mark.slow

@@ -10,6 +10,7 @@ from typing import Final
 from cryptography import x509
 
 from ottla.config.addresses import Address
+from ottla.security.hosts import verify_hosts
 
 HANDSHAKE_TIMEOUT_S: Final = 3.0
 RELOADED_WITHIN_S: Final = 20.0
@@ -27,6 +28,8 @@ def presented_certificate(
     the broker is unavailable or rejects ``credential``, a file with a certificate and its key.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    verify_hosts(context)
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     # In TLS 1.3, a client's handshake ends before the server has checked its certificate.
     context.maximum_version = ssl.TLSVersion.TLSv1_2
     context.load_verify_locations(cadata=authorities)

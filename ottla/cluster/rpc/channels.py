@@ -26,6 +26,7 @@ from ottla.model.cluster_identity import CLUSTER_ID_HEADER
 from ottla.model.limits import REQUEST_BYTES_MAX
 from ottla.runtime.dropping import Ends, drop_where
 from ottla.security.broker_secret import PROOF_HEADER
+from ottla.security.hosts import spelled_for_grpc
 
 RECONNECT_BACKOFF_MIN_MS: Final = 50
 RECONNECT_BACKOFF_MAX_MS: Final = 500
@@ -53,6 +54,8 @@ made with an older certificate. Those beyond this number are closed once their c
 _CHECKS_THE_CLUSTER: Final = "/ottla.v1.Quorum/Link"
 """The method that checks the cluster itself. Its first message names the cluster, and its error has
 a remedy for the broker."""
+
+_HEALTH_CHECK: Final = "/grpc.health.v1.Health/Check"
 
 _OPTIONS: Final = [
     ("grpc.max_receive_message_length", REQUEST_BYTES_MAX),
@@ -95,6 +98,24 @@ async def connects(channel: grpc.aio.Channel, timeout_ms: int) -> bool:
     return True
 
 
+async def why_unconnected(channel: grpc.aio.Channel) -> str | None:
+    """Return why a channel's last attempt to connect has failed, which gRPC tells only a call."""
+    if channel.get_state() is grpc.ChannelConnectivity.TRANSIENT_FAILURE:
+        check = channel.unary_unary(
+            _HEALTH_CHECK, request_serializer=bytes, response_deserializer=bytes
+        )
+        try:
+            await check(b"", timeout=CONNECT_TIMEOUT_MS / 1000)
+        except grpc.aio.AioRpcError as error:
+            return (error.details() or error.code().name).rpartition("last error: ")[2]
+    return None
+
+
+def is_refused(reason: str | None) -> bool:
+    """Return whether nothing listens. gRPC has one status for all failures to connect."""
+    return "connection refused" in (reason or "").lower()
+
+
 class BrokerChannels:
     """The channels of one broker. Used on one event loop."""
 
@@ -132,7 +153,7 @@ class BrokerChannels:
             self._left.append(self._channels.pop(address))
             channel = None
         if channel is None:
-            target = str(address)
+            target = str(address._replace(host=spelled_for_grpc(address.host)))
             if credentials is None:
                 channel = grpc.aio.insecure_channel(target, options=_OPTIONS)
             else:

@@ -13,7 +13,7 @@ from typing import Final
 import grpc
 
 from ottla.cluster.quorum.controller.broker_sessions import Heartbeat, SessionAnswer
-from ottla.cluster.rpc.channels import BrokerChannels
+from ottla.cluster.rpc.channels import BrokerChannels, why_unconnected
 from ottla.config.addresses import Address
 from ottla.grpc_common.mapping import message_of, value_of
 from ottla.model.errors import (
@@ -47,7 +47,8 @@ class GrpcRemoteControllers:
                 grpc.ChannelConnectivity.TRANSIENT_FAILURE,
                 grpc.ChannelConnectivity.SHUTDOWN,
             }:
-                raise BrokerNotAvailableError("the connection was refused or lost")
+                reason = await why_unconnected(channel)
+                raise BrokerNotAvailableError(reason or "the connection was lost")
             await channel.wait_for_state_change(state)
 
     async def submit(

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 import grpc
 
 from ottla.cluster.api.metadata_cache import MetadataCache
-from ottla.cluster.rpc.channels import BrokerChannels
+from ottla.cluster.rpc.channels import BrokerChannels, is_refused
 from ottla.config.addresses import Address
 from ottla.controller.staleness import NoResponse, Standing
 from ottla.model.ids import BrokerId, MetadataOffset
@@ -26,9 +26,6 @@ PROBE_BYTES: Final = 2_000
 """More than an Ethernet packet holds, because some links lose only large packets."""
 
 PROBE_TIMEOUT_MS: Final = 3_000
-
-_REFUSED: Final = "connection refused"
-"""gRPC has one status for all failures to connect, and quotes the system's error."""
 
 
 class LinkProbes:
@@ -74,8 +71,7 @@ async def get_standing(
     except grpc.aio.AioRpcError as error:
         if error.code() is grpc.StatusCode.UNIMPLEMENTED:
             return Standing()
-        is_refused = _REFUSED in (error.details() or "").lower()
-        return NoResponse.REFUSED if is_refused else NoResponse.SILENT
+        return NoResponse.REFUSED if is_refused(error.details()) else NoResponse.SILENT
     offset = MetadataOffset(response.metadata_offset)
     return Standing(offset, response.is_fenced, response.is_demoted)
 

@@ -14,18 +14,21 @@ from google.protobuf.message import DecodeError
 
 from ottla.cluster.quorum.raft.link import Frame, Frames
 from ottla.cluster.quorum.raft.links import QuorumLinks
-from ottla.cluster.rpc.channels import BrokerChannels
+from ottla.cluster.rpc.channels import BrokerChannels, is_refused, why_unconnected
 from ottla.cluster.rpc.quorum_messages import frame_from_message, frame_to_message
 from ottla.config.addresses import Address
 from ottla.grpc_common.errors import abort
 from ottla.model.errors import BrokerNotAvailableError, InvalidRequestError, OttlaError
 from ottla.model.ids import BrokerId
+from ottla.runtime.logging import Event, Severity, emit
 from ottla.security.identity import check_broker
 from ottla.v1 import quorum_pb2, quorum_pb2_grpc
 
 if TYPE_CHECKING:
     LinkContext = grpc.aio.ServicerContext[quorum_pb2.QuorumFrame, quorum_pb2.QuorumFrame]
     LinkCall = grpc.aio.StreamStreamCall[quorum_pb2.QuorumFrame, quorum_pb2.QuorumFrame]
+
+CONNECTION_FAILED: Final = Event("quorum.connection_failed", Severity.WARNING)
 
 LINK_METHOD: Final = "/ottla.v1.Quorum/Link"
 
@@ -34,7 +37,10 @@ _END_OF_STREAM: Final = grpc.aio.EOF  # type: ignore[attr-defined]  # not in the
 
 async def dial_quorum(channels: BrokerChannels, address: Address) -> Frames:
     """Call the quorum service at ``address``; reads and writes wait until that answers."""
-    stub = quorum_pb2_grpc.QuorumStub(await channels.current(address))
+    channel = await channels.current(address)
+    if (reason := await why_unconnected(channel)) and not is_refused(reason):
+        emit(CONNECTION_FAILED, about=address, address=address, reason=reason)
+    stub = quorum_pb2_grpc.QuorumStub(channel)
     # Waits for the channel, which connects by itself as soon as a server listens: then a peer that
     # starts is found at once, and not when our pause and the channel's happen to be over.
     return _Dialled(stub.Link(request_iterator=None, wait_for_ready=True), address)

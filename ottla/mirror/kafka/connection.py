@@ -74,9 +74,12 @@ class Connections:
         try:
             connection = self._reused(address)
             if connection is None:
+                tls = self._access.tls
+                # Java rejects a handshake that names a host with a dot at its end.
+                name = None if tls is None else address.host.removesuffix(".")
                 async with asyncio.timeout(CONNECT_TIMEOUT_S):
                     streams = await asyncio.open_connection(
-                        address.host, address.port, ssl=self._access.tls, limit=MIB
+                        address.host, address.port, ssl=tls, server_hostname=name, limit=MIB
                     )
                     connection = _Connection(address, *streams)
                     await connection.begin(self._access.login)

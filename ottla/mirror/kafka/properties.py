@@ -24,6 +24,7 @@ from ottla.config.addresses import Address, parse_addresses
 from ottla.mirror.kafka.keystores import Store, read_store
 from ottla.model.errors import InvalidConfigError
 from ottla.model.users import ScramMechanism
+from ottla.security.hosts import verify_hosts
 
 SCHEME: Final = "kafka://"
 PLAIN: Final = "PLAIN"
@@ -154,7 +155,10 @@ def _tls_context(values: Mapping[str, str]) -> ssl.SSLContext:
         ssl.VERIFY_X509_PARTIAL_CHAIN
     )  # Java trusts any certificate it is given.
     identification = values.get("ssl.endpoint.identification.algorithm", "https")
-    context.check_hostname = identification.lower() not in {"", "none"}
+    if identification.lower() in {"", "none"}:
+        context.check_hostname = False
+    else:
+        verify_hosts(context)
     trusted = _store(values, "truststore", ("truststore.certificates", "ca.location", "ca.pem"))
     if trusted is None:
         context.load_default_certs()

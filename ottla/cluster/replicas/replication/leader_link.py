@@ -40,10 +40,12 @@ from ottla.cluster.replicas.replication.follow_messages import (
     records_bytes,
 )
 from ottla.cluster.replicas.replication.index_report import IndexReport
+from ottla.cluster.replicas.replication.link_status import LinkStatus
 from ottla.cluster.replicas.rounds.incoming import ReceivedRound
 from ottla.cluster.replicas.rounds.messages import decode_round, is_round
 from ottla.cluster.replicas.rounds.pending import Pending
 from ottla.cluster.replicas.rounds.rounds import Rounds
+from ottla.model.administration import LinkFailure
 from ottla.model.errors import OffsetOutOfRangeError, OttlaError, StorageError, error_for
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset
 from ottla.model.limits import FOLLOW_CREDIT_BYTES, PARTITIONS_PER_REQUEST_MAX
@@ -80,7 +82,7 @@ FOLLOW_REDIAL_MIN_MS: Final = 50
 
 FOLLOW_REDIAL_MAX_MS: Final = 1_000
 """The longest delay before a follower reconnects to a leader that ended the call; the delay
-doubles. While the leader is unreachable, the channel's own backoff applies.
+doubles. While the leader is unreachable, the dialer's own backoff applies.
 """
 
 LINK_ENDED: Final = Event("replica.link_closed", Severity.WARNING)
@@ -91,8 +93,8 @@ _HANDLE_OF: Final = attrgetter("handle")
 _ACKNOWLEDGEMENT_OF: Final = attrgetter("acknowledgement")
 
 
-Dial = Callable[[BrokerId], Awaitable[tuple[FollowCall, FollowerIdentity]]]
-"""Waits until a broker is reachable, however long that takes, and calls it."""
+Dial = Callable[[LinkStatus], Awaitable[tuple[FollowCall, FollowerIdentity]]]
+"""Waits until a link's leader is reachable, however long that takes, and calls it."""
 
 
 class FollowLink:
@@ -116,6 +118,7 @@ class FollowLink:
         ``None`` for no limit. A leader waits ``lag_time_max_ms`` for a heartbeat.
         """
         self.leader: Final = leader
+        self._status = LinkStatus(leader)
         self._dial = dial
         self._clock = clock
         self._rounds = rounds
@@ -163,6 +166,16 @@ class FollowLink:
         """Whether one of the link's replicas is not in sync."""
         return not all(following.is_in_sync for following in self._followings.values())
 
+    @property
+    def failure(self) -> LinkFailure | None:
+        """Why the link has not worked for some time, or not on the replication port."""
+        of_link, of_port = self._status.of_link, self._status.of_port
+        if of_link.is_lasting and not self._served:
+            return LinkFailure(self.leader, of_link.reason, stops_replication=True)
+        if of_port.is_lasting:
+            return LinkFailure(self.leader, of_port.reason, stops_replication=False)
+        return None
+
     def add(self, following: Following) -> None:
         """Start replicating a partition."""
         following.handle = next(self._new_handles)
@@ -204,7 +217,10 @@ class FollowLink:
             except OttlaError as error:
                 if self._served:
                     self.broken_at_s = asyncio.get_running_loop().time()
+                self._status.of_link.note(str(error))
                 emit(LINK_ENDED, leader=self.leader, reason=str(error))
+            if self._served:
+                self._status.of_link.end()
             if self._served or self._restart.is_set():
                 backoff.succeeded()
             await backoff.pause()
@@ -226,7 +242,7 @@ class FollowLink:
 
     async def _call_once(self) -> None:
         """Call the leader, and replicate until the call ends; raises the reason."""
-        call, self._identity = await self._dial(self.leader)
+        call, self._identity = await self._dial(self._status)
         self._opened(call)
         try:
             receiving = call.receive(partial(self._handle, call))

@@ -30,9 +30,11 @@ from ottla.cluster.replicas.partitions.truncation import LogTruncator, PlannedTr
 from ottla.cluster.replicas.replication.follow_call import FollowCall
 from ottla.cluster.replicas.replication.index_report import IndexReport
 from ottla.cluster.replicas.replication.leader_link import FollowLink
+from ottla.cluster.replicas.replication.link_status import LinkStatus
 from ottla.cluster.replicas.rounds.rounds import Rounds
 from ottla.config.addresses import Address
 from ottla.config.listeners import REPLICATION_NAMES
+from ottla.model.administration import LinkFailure
 from ottla.model.ids import BrokerEpoch, BrokerId
 from ottla.model.image import BrokerImage, ClusterImage
 from ottla.model.limits import FOLLOW_CREDIT_BYTES, FOLLOWER_CACHED_BYTES
@@ -85,7 +87,7 @@ class ReplicaFetcher:
         broker_id: BrokerId,
         incarnation_id: bytes,
         metadata: MetadataCache,
-        dial: Callable[[Address, int | None], Awaitable[FollowCall]],
+        dial: Callable[[Address, int | None, LinkStatus], Awaitable[FollowCall]],
         address_of: Callable[[BrokerImage], Address],
         logs: LogManager,
         directory: DataDirectory,
@@ -196,6 +198,10 @@ class ReplicaFetcher:
             if link.broken_at_s is not None
         }
 
+    def link_failures(self) -> tuple[LinkFailure, ...]:
+        """Return why this broker cannot replicate from leaders, or not at their fastest port."""
+        return tuple(filter(None, (link.failure for link in self._links.values())))
+
     # --- Start and end ---
 
     async def run(self) -> None:
@@ -251,8 +257,9 @@ class ReplicaFetcher:
 
     # --- Calling ---
 
-    async def _dial(self, leader: BrokerId) -> tuple[FollowCall, FollowerIdentity]:
+    async def _dial(self, status: LinkStatus) -> tuple[FollowCall, FollowerIdentity]:
         """Call a leader once the metadata has both brokers, and the leader is reachable."""
+        leader = status.leader
         while True:
             image = await self._metadata.wait_for(
                 lambda image: self._to_call(leader, image) is not None,
@@ -261,7 +268,7 @@ class ReplicaFetcher:
             )
             self._called[leader] = called = self._to_call(leader, image)
             assert called is not None
-            call = await self._dial_address(called.address, called.replication_port)
+            call = await self._dial_address(called.address, called.replication_port, status)
             if self._to_call(leader, self._metadata.image) == called:
                 identity = FollowerIdentity(
                     cluster_id=self._metadata.image.cluster_id,

@@ -21,7 +21,8 @@ from ottla.runtime.hpack_logs import hide_headers_from_log
 from ottla.runtime.intervals import until_next_beat_s
 
 METHOD: Final = "/ottla.v1.Replication/Follow"
-CONTENT_TYPE: Final = "application/grpc"
+LEADER_HEADER: Final = "ottla-broker-id"
+"""In a response of the replication port, because a forwarded port may lead to another broker."""
 
 TICK_MS: Final = 1_000
 """The interval of the followers' heartbeats, so that the ticks cost an idle broker no wake-ups."""
@@ -105,6 +106,12 @@ class Connection(asyncio.Protocol):
     def cancel(self) -> None:
         self.is_cancelled |= not self.has_ended
         self._abort()
+
+    def fail(self, reason: str) -> None:
+        """End the call with an error, unless it has ended."""
+        if not self.has_ended:
+            self.failure = reason
+            self._abort()
 
     async def until(self, condition: Callable[[], object]) -> None:
         """Wait for a condition of the connection, however long."""

@@ -3,7 +3,15 @@
 The call goes to the leader's replication port. A firewall may drop connections to that port, which
 must not delay a fail-over. So if it has not accepted after a short head start, the gRPC port is
 tried as well. Both are equally far away, and the kernel accepts even for a busy broker, so a port
-that is open wins. A call on the gRPC port ends as soon as the replication port can be reached.
+that is open wins.
+
+A connection proves nothing, because a proxy accepts it and sends HTTP/2 settings of its own. Only
+the leader's response counts:
+
+* The replication port sends the headers of its response at once. Without them, it is not used.
+* After a call there has ended without a message, the next one goes to the gRPC port.
+* A *test call* sends an empty message, which only a leader rejects as invalid. It decides whether a
+  call that stays silent is kept, and when a follower returns to the replication port.
 """
 
 from __future__ import annotations
@@ -12,13 +20,13 @@ import asyncio
 import socket
 import ssl
 from collections.abc import Callable
-from contextlib import suppress
 from typing import Final
 from urllib.parse import unquote
 
 import grpc
 
 from ottla.cluster.replicas.replication.follow_call import Handle, leave_to_task
+from ottla.cluster.replicas.replication.link_status import LinkStatus
 from ottla.cluster.rpc.channels import (
     CONNECT_TIMEOUT_MS,
     PING_INTERVAL_MS,
@@ -27,13 +35,14 @@ from ottla.cluster.rpc.channels import (
     RECONNECT_BACKOFF_MAX_MS,
     RECONNECT_BACKOFF_MIN_MS,
 )
-from ottla.cluster.rpc.follow.connection import CONTENT_TYPE, METHOD, Connection, Patience
-from ottla.cluster.rpc.follow.framing import Framing
+from ottla.cluster.rpc.follow.connection import LEADER_HEADER, METHOD, Connection, Patience
+from ottla.cluster.rpc.follow.framing import CONTENT_TYPE, Framing
 from ottla.cluster.rpc.signing import Sign
 from ottla.config.addresses import Address
 from ottla.model.errors import BrokerNotAvailableError
+from ottla.model.ids import BrokerId
 from ottla.model.limits import FOLLOW_CREDIT_BYTES, REQUEST_BYTES_MAX
-from ottla.runtime.backoff import Backoff
+from ottla.runtime.backoff import Backoff, backoff_delay_ms
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.security.broker_secret import PROOF_HEADER
@@ -41,9 +50,13 @@ from ottla.security.certificate_files import Current
 from ottla.security.tls_reads import ExactReads
 
 PORT_UNREACHABLE: Final = Event("replication.port_unreachable", Severity.WARNING)
+LEADER_UNREACHABLE: Final = Event("replication.leader_unreachable", Severity.WARNING)
 
 HEAD_START_MS: Final = 20
 """How much earlier the replication port is tried: more than the jitter of a healthy network."""
+
+RESPONSE_HEAD_START_MS: Final = 500
+"""How much longer a replication port that has accepted may take to respond: a TLS handshake."""
 
 PORT_RETRY_MS: Final = 10_000
 """How often a follower on the gRPC port tries the replication port again."""
@@ -53,6 +66,7 @@ WINDOW_BYTES: Final = 4 * FOLLOW_CREDIT_BYTES
 
 _PATIENCE: Final = Patience(PING_INTERVAL_MS, PING_TIMEOUT_MS)
 _STATUS_NAMES: Final = {str(code.value[0]): code.name for code in grpc.StatusCode}
+_INVALID_ARGUMENT: Final = str(grpc.StatusCode.INVALID_ARGUMENT.value[0])
 
 
 class CallToLeader(Connection):
@@ -68,17 +82,21 @@ class CallToLeader(Connection):
     async def receive(self, handle: Handle = leave_to_task) -> memoryview | None:
         message = await super().receive(handle)
         if message is None and not self.is_cancelled:
-            raise BrokerNotAvailableError(f"{self.address}: {self._why_ended()}")
+            raise BrokerNotAvailableError(f"{self.address}: {self.why_ended()}")
         return message
 
-    def _why_ended(self) -> str:
+    def why_ended(self) -> str:
+        """Return the peer's status, or what has happened to the connection."""
         headers = dict(self.framing.headers)
         if (status := headers.get("grpc-status")) is not None:
             details = unquote(headers.get("grpc-message", "")) or "the leader has ended the call"
             return f"{_STATUS_NAMES.get(status, status)}: {details}"
         if self.framing.reset_code is not None:
             return f"the call was reset with HTTP/2 error {self.framing.reset_code}"
-        return self.failure or f"the response has HTTP status {headers.get(':status')}"
+        return self.failure or (
+            f"the response has HTTP status {headers.get(':status')}, content type "
+            f"{headers.get('content-type', 'none')}, and no gRPC status"
+        )
 
 
 class LeaderDialer:
@@ -91,36 +109,33 @@ class LeaderDialer:
         *,
         patience: Patience = _PATIENCE,
         port_retry_ms: int = PORT_RETRY_MS,
+        response_timeout_ms: int = READY_TIMEOUT_MS,
     ) -> None:
         """``tls`` returns the newest certificates, and ``sign`` makes the proof of each call."""
         self._tls = tls
         self._sign = sign
         self._patience = patience
         self._port_retry_ms = port_retry_ms
+        self._response_timeout_s = response_timeout_ms / 1000
         self._watched: dict[CallToLeader, asyncio.Task[None]] = {}
 
-    async def dial(self, address: Address, replication_port: int | None) -> CallToLeader:
+    async def dial(
+        self, address: Address, replication_port: int | None, status: LinkStatus
+    ) -> CallToLeader:
         """Wait until the broker at ``address`` can be reached, however long, and call it."""
         preferred = address._replace(port=replication_port or address.port)
         backoff = Backoff(RECONNECT_BACKOFF_MIN_MS, RECONNECT_BACKOFF_MAX_MS)
         while True:
-            with suppress(OSError):  # The controller reports a broker that is down.
-                call = await self._open_either(preferred, address)
+            try:
+                call = await self._call_either(preferred, address, status)
                 break
+            except OSError as error:
+                status.of_port.end()  # The leader may be restarting, so either port may be next.
+                status.of_link.note(reason := f"{address}: {_reason(error)}")
+                if status.of_link.is_lasting or isinstance(error, ssl.SSLCertVerificationError):
+                    emit(LEADER_UNREACHABLE, about=reason, leader=status.leader, reason=reason)
             await backoff.pause()
-        proofs = () if self._sign is None else self._sign(address, METHOD)
-        call.send_headers(
-            [
-                (":method", "POST"),
-                (":scheme", "http" if self._tls is None else "https"),
-                (":path", METHOD),
-                (":authority", str(call.address)),
-                ("content-type", CONTENT_TYPE),
-                ("te", "trailers"),
-                *((PROOF_HEADER, proof) for proof in proofs),
-            ]
-        )
-        self._watched[call] = asyncio.create_task(self._watch(call, preferred))
+        self._watched[call] = asyncio.create_task(self._watch(call, preferred, address, status))
         return call
 
     async def reconnect_all(self) -> None:
@@ -133,72 +148,155 @@ class LeaderDialer:
         await self.reconnect_all()
         await asyncio.gather(*self._watched.values())
 
-    async def _watch(self, call: CallToLeader, preferred: Address) -> None:
+    async def _watch(
+        self, call: CallToLeader, preferred: Address, address: Address, status: LinkStatus
+    ) -> None:
         """Wait until a connection is closed; on the gRPC port, try the other port meanwhile."""
-        moving = None
+        tasks = [asyncio.create_task(self._end_if_unanswered(call, address, status))]
         if call.address != preferred:
-            moving = asyncio.create_task(self._leave_when_reachable(call, preferred))
+            tasks.append(asyncio.create_task(self._return_to(preferred, call, address, status)))
         try:
+            await call.until(lambda: call.has_ended)
+            _note_end(call, status, is_on_port=call.address != address)
             await call.until(lambda: call.is_lost)
         finally:
             del self._watched[call]
-            if moving is not None:
-                moving.cancel()
+            for task in tasks:
+                task.cancel()
 
-    async def _leave_when_reachable(self, call: CallToLeader, preferred: Address) -> None:
-        """The first attempt comes at once, because the leader may only have been starting."""
-        while True:
-            try:
-                (await self._open(preferred)).cancel()
-            except OSError as error:
-                emit(
-                    PORT_UNREACHABLE,
-                    about=preferred,
-                    address=preferred,
-                    reason=str(error) or "there was no response",
-                    advice="replication uses the leader's slower gRPC port; open this port "
-                    "between brokers",
-                )
-                await asyncio.sleep(self._port_retry_ms / 1000)
-            else:
-                call.cancel()
-                return
+    async def _end_if_unanswered(
+        self, call: CallToLeader, address: Address, status: LinkStatus
+    ) -> None:
+        """A proxy responds to pings itself, so they do not show that its leader is missing."""
+        await asyncio.sleep(self._response_timeout_s)
+        if not call.framing.has_data:
+            reason = await self._why_no_leader(call.address, address, status.leader)
+            if reason is None:
+                status.of_link.end()
+            elif not call.framing.has_data:
+                call.fail(reason)
 
-    async def _open_either(self, preferred: Address, address: Address) -> CallToLeader:
-        """Open a connection to ``preferred``, or else to ``address``; raises :exc:`OSError`."""
-        if preferred == address:
-            return await self._open(address)
-        accepted = asyncio.Event()
-        opening = may_go_unretrieved(asyncio.create_task(self._open(preferred, accepted.set)))
+    async def _return_to(
+        self, preferred: Address, call: CallToLeader, address: Address, status: LinkStatus
+    ) -> None:
+        """The first test comes soon, because the leader may only have been starting."""
+        if failures := status.failed_port_calls:
+            delay_ms = backoff_delay_ms(failures, RECONNECT_BACKOFF_MIN_MS, self._port_retry_ms)
+            await asyncio.sleep(delay_ms / 1000)
+        while reason := await self._why_no_leader(preferred, address, status.leader):
+            status.of_port.note(f"{preferred}: {reason}")
+            emit(
+                PORT_UNREACHABLE,
+                about=preferred,
+                address=preferred,
+                reason=reason,
+                advice="replication uses the leader's slower gRPC port; open this port between "
+                "brokers",
+            )
+            await asyncio.sleep(self._port_retry_ms / 1000)
+        status.of_port.end()
+        call.cancel()
+
+    async def _why_no_leader(self, port: Address, address: Address, leader: BrokerId) -> str | None:
+        """Make a test call; return ``None`` if the leader responds to it."""
         try:
-            await asyncio.wait([opening], timeout=HEAD_START_MS / 1000)
-            if not accepted.is_set():
-                fallback = await self._open(address)
-                if not accepted.is_set():
-                    return fallback
-                fallback.cancel()
-            with suppress(OSError):  # For example, only one of the two ports has TLS.
-                return await opening
+            call = await self._call(port, address, leader)
+        except OSError as error:
+            return _reason(error)
+        try:
+            call.send(b"")
+            async with asyncio.timeout(self._response_timeout_s):
+                await call.until(lambda: call.has_ended)
+        except TimeoutError as error:
+            return _reason(error)
         finally:
-            opening.cancel()
-        return await self._open(address)
+            call.cancel()
+        is_leader = dict(call.framing.headers).get("grpc-status") == _INVALID_ARGUMENT
+        return None if is_leader else call.why_ended()
 
-    async def _open(
-        self, address: Address, accepted: Callable[[], None] = lambda: None
+    async def _call_either(
+        self, preferred: Address, address: Address, status: LinkStatus
     ) -> CallToLeader:
-        """Connect, and wait for the peer's settings; raises :exc:`OSError`."""
-        call = CallToLeader(address, self._patience)
+        """Begin a call at ``preferred``, or else at ``address``; raises :exc:`OSError`."""
+        if preferred == address or status.of_port.reason:
+            return await self._call(address, address, status.leader)
+        accepted = asyncio.Event()
+        calling = self._call(preferred, address, status.leader, accepted.set)
+        first = may_go_unretrieved(asyncio.create_task(calling))
         try:
-            async with asyncio.timeout(READY_TIMEOUT_MS / 1000):
-                await self._connect(address, call, accepted)
+            await asyncio.wait([first], timeout=HEAD_START_MS / 1000)
+            if accepted.is_set():
+                await asyncio.wait([first], timeout=RESPONSE_HEAD_START_MS / 1000)
+            if first.done() and first.exception() is None:
+                return first.result()
+            return await self._call_unless_beaten(address, status.leader, first, accepted)
+        except BaseException:
+            _abandon(first)
+            raise
+
+    async def _call_unless_beaten(
+        self,
+        address: Address,
+        leader: BrokerId,
+        first: asyncio.Task[CallToLeader],
+        accepted: asyncio.Event,
+    ) -> CallToLeader:
+        """Begin a call at the gRPC port, and keep it unless the ``first`` call succeeds in time."""
+        has_had_its_time = accepted.is_set()
+        try:
+            fallback = await self._call(address, address, leader)
+        except OSError:
+            if accepted.is_set():
+                await asyncio.wait([first])
+                if first.exception() is None:
+                    return first.result()
+            raise
+        try:
+            if accepted.is_set() and not has_had_its_time:
+                await asyncio.wait([first], timeout=RESPONSE_HEAD_START_MS / 1000)
+        except BaseException:
+            fallback.cancel()
+            raise
+        if first.done() and first.exception() is None:
+            fallback.cancel()
+            return first.result()
+        first.cancel()
+        return fallback
+
+    async def _call(
+        self,
+        port: Address,
+        address: Address,
+        leader: BrokerId,
+        accepted: Callable[[], None] = lambda: None,
+    ) -> CallToLeader:
+        """Begin a call at a ``port`` of the broker at ``address``; raises :exc:`OSError`."""
+        call = CallToLeader(port, self._patience)
+        try:
+            async with asyncio.timeout(self._response_timeout_s):
+                await self._connect(port, call, accepted)
                 await call.until(lambda: call.framing.is_established or call.has_ended)
+                if not call.has_ended:
+                    call.send_headers(self._headers(port, address))
+                if port != address:  # grpcio sends its headers only with its first message.
+                    await call.until(lambda: call.framing.headers or call.has_ended)
+            _check_response(call, leader)
         except BaseException:
             call.cancel()
             raise
-        if call.has_ended:
-            call.cancel()
-            raise ConnectionError(call.failure)
         return call
+
+    def _headers(self, port: Address, address: Address) -> list[tuple[str, str]]:
+        proofs = () if self._sign is None else self._sign(address, METHOD)
+        return [
+            (":method", "POST"),
+            (":scheme", "http" if self._tls is None else "https"),
+            (":path", METHOD),
+            (":authority", str(port)),
+            ("content-type", CONTENT_TYPE),
+            ("te", "trailers"),
+            *((PROOF_HEADER, proof) for proof in proofs),
+        ]
 
     async def _connect(
         self, address: Address, call: CallToLeader, accepted: Callable[[], None]
@@ -213,6 +311,40 @@ class LeaderDialer:
             ssl=tls,
             server_hostname=address.host if tls else None,
         )
+
+
+def _note_end(call: CallToLeader, status: LinkStatus, *, is_on_port: bool) -> None:
+    """After a call that has never worked, choose the other port for the next one."""
+    if call.framing.has_data:
+        if is_on_port:
+            status.failed_port_calls = 0
+    elif not call.is_cancelled:
+        if is_on_port:
+            status.failed_port_calls += 1
+            status.of_port.note(f"{call.address}: {call.why_ended()}")
+        else:
+            status.of_port.end()
+
+
+def _check_response(call: CallToLeader, leader: BrokerId) -> None:
+    if call.has_ended:
+        raise ConnectionError(call.why_ended())
+    # Brokers of 0.7.0 do not name themselves.
+    if (reached := dict(call.framing.headers).get(LEADER_HEADER, str(leader))) != str(leader):
+        raise ConnectionError(f"broker {reached} responds there instead of broker {leader}")
+
+
+def _abandon(calling: asyncio.Task[CallToLeader]) -> None:
+    if not calling.cancel() and not calling.cancelled() and calling.exception() is None:
+        calling.result().cancel()
+
+
+def _reason(error: OSError) -> str:
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return f"the leader's certificate is not accepted: {error.verify_message}"
+    if isinstance(error, TimeoutError):
+        return "there was no response"
+    return str(error) or "the peer has disconnected"
 
 
 async def _connected_socket(address: Address) -> socket.socket:

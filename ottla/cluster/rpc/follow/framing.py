@@ -31,6 +31,7 @@ from ottla.model.limits import GRPC_METADATA_BYTES_MAX, KIB, MIB
 Headers: TypeAlias = Sequence[tuple[str, str]]
 Bytes: TypeAlias = bytes | memoryview
 
+CONTENT_TYPE: Final = "application/grpc"
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 FRAME_HEADER: Final = Struct(">IBI")
@@ -124,6 +125,8 @@ class Framing:
         """Whether the peer's first settings have arrived."""
         self.headers: list[tuple[str, str]] = []
         """The peer's headers, followed by its trailers."""
+        self.has_data = False
+        """Whether any part of a message has arrived."""
         self.messages: deque[memoryview] = deque()
         self.unsent: deque[memoryview] = deque()
         """The messages that wait for the peer's window, or what is left of them."""
@@ -282,6 +285,7 @@ class Framing:
     def _on_data(self, flags: int, stream: int, rest: memoryview) -> None:
         if stream != self._stream or not self.headers:
             raise FramingError(f"stream {stream} has data, but no headers")
+        self.has_data = True
         self._received_bytes += len(rest)
         if self._received_bytes > self._window_bytes:
             raise FramingError(f"the data exceeds the window of {self._window_bytes} bytes")
@@ -403,6 +407,7 @@ class Framing:
                 raise FramingError(f"the headers cannot be decoded: {error}") from None
             self.headers += [(_text(name), _text(value)) for name, value in fields]
             self._header_block, self.has_ended = None, bool(self._header_flags & END_STREAM)
+            self.has_ended |= self._is_client and not _is_grpc(dict(self.headers))
 
     def _on_goaway(self, payload: memoryview) -> None:
         """A server that stops still finishes the calls up to the last one that it names."""
@@ -411,6 +416,12 @@ class Framing:
         last_stream, code = _GOAWAY.unpack_from(payload)
         if self._is_client and last_stream & _LOW_31_BITS < _FIRST_STREAM:
             self.has_ended, self.reset_code = True, code
+
+
+def _is_grpc(response: dict[str, str]) -> bool:
+    """Any other response is a proxy's, and its body is not made of messages."""
+    kind = response.get("content-type", CONTENT_TYPE)
+    return response.get(":status") == "200" and kind.lower().startswith(CONTENT_TYPE)
 
 
 def _without_padding(payload: memoryview) -> memoryview:

@@ -19,8 +19,8 @@ from urllib.parse import quote
 import grpc
 
 from ottla.cluster.replicas.replication.follower_streams import FollowerStreams
-from ottla.cluster.rpc.follow.connection import CONTENT_TYPE, METHOD, Connection, Patience
-from ottla.cluster.rpc.follow.framing import Framing, Headers
+from ottla.cluster.rpc.follow.connection import LEADER_HEADER, METHOD, Connection, Patience
+from ottla.cluster.rpc.follow.framing import CONTENT_TYPE, Framing, Headers
 from ottla.cluster.rpc.guard import Authentication, BrokerGuard
 from ottla.grpc_common.errors import Status, incident, status_of
 from ottla.grpc_common.streams import WRITE_ENDS_MS
@@ -119,7 +119,7 @@ class ReplicationPort:
             async with asyncio.timeout(self._headers_timeout_ms / 1000):
                 await connection.until(lambda: framing.headers or connection.has_ended)
         if framing.headers and not connection.is_invalid:
-            connection.send_headers(_RESPONSE)
+            connection.send_headers([*_RESPONSE, (LEADER_HEADER, str(self._guard.broker_id))])
             connection.finish(_trailers(await self._serve_call(connection, host, authentication)))
         if connection.is_invalid:
             emit(CONNECTION_REJECTED, about=host, caller=host, reason=connection.failure)

@@ -20,7 +20,13 @@ from ottla.cluster.serving.services.recent_changes import RecentChanges
 from ottla.cluster.serving.services.replica_description import ReplicaDescription
 from ottla.cluster.serving.services.topics import check_topic_count, why_unknown
 from ottla.controller.requests import NewTopic
-from ottla.model.administration import BrokerDescription, KafkaListener, Machine, RecentChange
+from ottla.model.administration import (
+    BrokerDescription,
+    KafkaListener,
+    LinkFailure,
+    Machine,
+    RecentChange,
+)
 from ottla.model.confirmation import Confirmation
 from ottla.model.delays import Delays
 from ottla.model.errors import (
@@ -62,6 +68,7 @@ class BrokerClusterService:
         machine: Callable[[], Machine | None] = lambda: None,
         load: Callable[[], Awaitable[BrokerLoad]] | None = None,
         lost_leaders: Callable[[], Mapping[BrokerId, float]] = dict,
+        link_failures: Callable[[], tuple[LinkFailure, ...]] = tuple,
         accepts_unauthenticated_brokers: Callable[[], bool] = bool,
         archive_description_error: Callable[[], str] = str,
         confirmation: Callable[[], Confirmation | None] = lambda: None,
@@ -82,6 +89,7 @@ class BrokerClusterService:
         self._load = load
         self._confirmation = confirmation
         self._delays = delays
+        self._link_failures = link_failures
         self._coordinator_memory_ratio = coordinator_memory_ratio
         self._archive_description_error = archive_description_error
         self._accepts_unauthenticated_brokers = accepts_unauthenticated_brokers
@@ -157,6 +165,7 @@ class BrokerClusterService:
             machine=self._machine(),
             confirmation=self._confirmation(),
             delays=self._delays(),
+            link_failures=self._link_failures(),
             archive_description_error=self._archive_description_error(),
             accepts_unauthenticated_brokers=self._accepts_unauthenticated_brokers(),
             kafka_listeners=tuple(

@@ -101,8 +101,8 @@ class CopyingWorld(World):
         )
         return self.fetcher
 
-    async def _dial(self, address: Address, replication_port: int | None) -> Pipe:
-        del address, replication_port  # there is only one
+    async def _dial(self, address: Address, replication_port: int | None, status) -> Pipe:
+        del address, replication_port, status  # there is only one
         await self.connected.wait()
         assert self.remote is not None
         pipe = Pipe(self.remote.streams)

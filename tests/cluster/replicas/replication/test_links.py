@@ -13,12 +13,14 @@ from ottla.cluster.replicas.replication.leader_link import (
     FOLLOW_REDIAL_MAX_MS,
     FOLLOW_REDIAL_MIN_MS,
 )
+from ottla.cluster.replicas.replication.link_status import LASTING_MS
 from ottla.cluster.replicas.replication.replica_fetcher import LINK_IDLE_MS, ReplicaFetcher
 from ottla.cluster.replicas.rounds.incoming import IncomingRounds
 from ottla.cluster.replicas.rounds.messages import ROUND_ROW, encode_round
 from ottla.cluster.replicas.rounds.write_behind import WriteBehind
 from ottla.config.addresses import Address
 from ottla.config.listeners import REPLICATION_NAMES
+from ottla.model.administration import LinkFailure
 from ottla.model.errors import BrokerNotAvailableError, StorageError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage, GrpcEndpoint
@@ -107,7 +109,7 @@ class Follower:
             catch_up_rate=lambda: self.rate,
         )
 
-    async def _dial(self, address, replication_port):
+    async def _dial(self, address, replication_port, status):
         self.calls.append(Call(address, replication_port))
         return self.calls[-1]
 
@@ -141,6 +143,23 @@ def with_follower(test):
         assert all(call.is_cancelled for call in follower.calls)
 
     return lambda: run_in_virtual_time(scenario())
+
+
+@with_follower
+async def test_failure_is_reported_once_it_lasts_and_until_the_leader_responds(follower):
+    await follower.follow()
+    reports = []
+    for _ in range(LASTING_MS // FOLLOW_REDIAL_MAX_MS + 1):
+        reports.append(follower.fetcher.link_failures())
+        follower.calls[-1].arrive(BrokerNotAvailableError("HTTP status 503"))
+        await let_pass(FOLLOW_REDIAL_MAX_MS + 10)
+    reports.append(follower.fetcher.link_failures())
+    follower.calls[-1].send_records()
+    await let_pass(1)
+
+    assert reports[:2] == [(), ()]
+    assert reports[-1] == (LinkFailure(OTHER, "HTTP status 503", stops_replication=True),)
+    assert follower.fetcher.link_failures() == ()
 
 
 @with_follower

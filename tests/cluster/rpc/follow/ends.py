@@ -6,6 +6,7 @@ from contextlib import AsyncExitStack
 
 import grpc
 
+from ottla.cluster.replicas.replication.link_status import LinkStatus
 from ottla.cluster.rpc.follow.connection import METHOD
 from ottla.cluster.rpc.follow.dialing import LeaderDialer
 from ottla.cluster.rpc.follow.port import ReplicationPort
@@ -13,7 +14,7 @@ from ottla.cluster.rpc.follow.servicer import ReplicationServicer
 from ottla.cluster.rpc.guard import BrokerGuard
 from ottla.config.addresses import Address
 from ottla.config.broker_config import TlsConfig
-from ottla.model.errors import BrokerNotAvailableError, StaleBrokerEpochError
+from ottla.model.errors import BrokerNotAvailableError, InvalidRequestError, StaleBrokerEpochError
 from ottla.model.limits import REQUEST_BYTES_MAX
 from ottla.security.certificate_files import CertificateFiles
 from tests.security.issuing import issue
@@ -35,11 +36,17 @@ class Echo:
         self.calls = []
 
     async def serve(self, call, *, check_caller):
+        is_first = True
+
         def handle(message):
+            nonlocal is_first
             if message[:6] == b"slowly":
                 return False
             if message == b"reject":
                 raise StaleBrokerEpochError(REJECTION)
+            if not message and is_first:
+                raise InvalidRequestError("the first message does not identify the follower")
+            is_first = False
             assert message != b"a bug"
             call.send(
                 bytes(int(message[5:].tobytes())) if message[:5] == b"send " else bytes(message)
@@ -136,7 +143,7 @@ class Site(AsyncExitStack):
         return dialer
 
     async def our_follower(self, address, name=f"broker-{FOLLOWER}", sign=None):
-        return await self.dialer(name, sign).dial(address, None)
+        return await self.dialer(name, sign).dial(address, None, LinkStatus(LEADER))
 
     def channel(self, address, name=f"broker-{FOLLOWER}", options=()):
         options = [("grpc.max_receive_message_length", REQUEST_BYTES_MAX), *options]

@@ -6,6 +6,7 @@ import time
 
 import pytest
 
+from ottla.cluster.replicas.replication.link_status import LinkStatus
 from ottla.cluster.rpc.channels import CONNECT_TIMEOUT_MS, PING_INTERVAL_MS, PING_TIMEOUT_MS
 from ottla.cluster.rpc.follow import framing
 from ottla.cluster.rpc.follow.connection import TICK_MS, Patience
@@ -14,7 +15,7 @@ from ottla.config.addresses import Address
 from ottla.model.errors import BrokerNotAvailableError
 from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
 from ottla.testing.broker_process import free_port
-from tests.cluster.rpc.follow.ends import HOST, echoed
+from tests.cluster.rpc.follow.ends import HOST, LEADER, echoed
 from tests.cluster.rpc.follow.test_framing import frame
 from tests.polling import until
 from tests.security.issuing import issue
@@ -25,13 +26,13 @@ tls_only = pytest.mark.parametrize("site", ["tls"], indirect=True)
 async def test_replication_port_is_preferred(site, caplog):
     grpc_address, port_address = await site.grpcio_leader(), await site.our_leader()
 
-    call = await site.dialer().dial(grpc_address, port_address.port)
+    call = await site.dialer().dial(grpc_address, port_address.port, LinkStatus(LEADER))
 
     assert (call.address, caplog.messages) == (port_address, [])
 
 
 async def test_closed_port_is_reported_and_the_grpc_port_is_used(site, caplog):
-    call = await site.dialer().dial(await site.grpcio_leader(), free_port())
+    call = await site.dialer().dial(await site.grpcio_leader(), free_port(), LinkStatus(LEADER))
 
     assert await echoed(call, b"hello") == b"hello"
     await until(lambda: caplog.messages == ["replication.port_unreachable"])
@@ -45,7 +46,9 @@ async def test_port_that_drops_connections_does_not_delay_the_call(site):
 
     async def time_to_dial_ms():
         began_s = time.monotonic()
-        assert (await dialer.dial(address, full.getsockname()[1])).address == address
+        assert (
+            await dialer.dial(address, full.getsockname()[1], LinkStatus(LEADER))
+        ).address == address
         return 1000 * (time.monotonic() - began_s)
 
     assert min([await time_to_dial_ms() for _ in range(3)]) < CONNECT_TIMEOUT_MS
@@ -57,12 +60,14 @@ async def test_port_with_another_protocol_is_passed_over(site):
     other = await site.our_leader()
     site.has_tls = not site.has_tls
 
-    assert (await site.dialer().dial(address, other.port)).address == address
+    assert (await site.dialer().dial(address, other.port, LinkStatus(LEADER))).address == address
 
 
 async def test_call_on_the_grpc_port_ends_without_an_error_when_the_port_opens(site):
     port = free_port()
-    call = await site.dialer(port_retry_ms=10).dial(await site.grpcio_leader(), port)
+    call = await site.dialer(port_retry_ms=10).dial(
+        await site.grpcio_leader(), port, LinkStatus(LEADER)
+    )
 
     await site.our_leader(port)
 
@@ -85,7 +90,7 @@ async def test_leader_must_have_a_certificate_of_the_ca_for_its_host(site, defec
     address = await site.grpcio_leader()
     impostor = await site.our_leader(files=site.files("broker-1", **defect))
 
-    assert (await site.dialer().dial(address, impostor.port)).address == address
+    assert (await site.dialer().dial(address, impostor.port, LinkStatus(LEADER))).address == address
 
 
 @tls_only
@@ -95,7 +100,7 @@ async def test_follower_that_waits_for_its_leader_takes_new_certificates(site):
     dialer = LeaderDialer(lambda: next(offered, right))
     site.push_async_callback(dialer.close)
 
-    call = await dialer.dial(await site.our_leader(), None)
+    call = await dialer.dial(await site.our_leader(), None, LinkStatus(LEADER))
 
     assert await echoed(call, b"hello") == b"hello"
 
