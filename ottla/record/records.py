@@ -15,9 +15,10 @@ iteration with one of two errors, so a damaged batch cannot crash or stall its r
 from __future__ import annotations
 
 from collections.abc import Generator, Iterator, Sequence
+from contextlib import contextmanager
 from typing import Final, NamedTuple, NoReturn
 
-from ottla.model.errors import InvalidRecordError, UnsupportedCompressionError
+from ottla.model.errors import CorruptMessageError, InvalidRecordError, UnsupportedCompressionError
 from ottla.model.limits import DECOMPRESSED_BYTES_MAX, RECORDS_PER_BATCH_MAX
 from ottla.model.replacing import replace
 from ottla.record.batch import BatchHeader, RecordBatch, TimestampType
@@ -86,6 +87,15 @@ def record_bytes(
         # Compaction leaves empty batches behind, and an empty string is no codec's output.
         return b""
     return decompress(codec, content, size_bytes_max=decompressed_bytes_max)
+
+
+@contextmanager
+def rejecting_undecodable() -> Iterator[None]:
+    """Decode a client's batch whose checksum matches. If that fails, so would every retry."""
+    try:
+        yield
+    except CorruptMessageError as error:
+        raise InvalidRecordError(f"{error}; send smaller batches, or check the codec") from None
 
 
 def picking_records(

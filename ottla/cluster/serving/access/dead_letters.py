@@ -36,7 +36,7 @@ from ottla.model.image import ClusterImage
 from ottla.model.limits import TOPIC_NAME_CHARACTERS_MAX
 from ottla.record.batch import RecordBatch, crc_matches
 from ottla.record.builder import Headers
-from ottla.record.records import iterate_records
+from ottla.record.records import iterate_records, rejecting_undecodable
 from ottla.runtime.memory import decompression_slots
 from ottla.security.access import AccessRules
 
@@ -71,7 +71,7 @@ async def batches_refusal(
 
 def _targets_of(batches: Sequence[RecordBatch]) -> set[str]:
     targets: set[str] = set()
-    with decompression_slots():
+    with decompression_slots(), rejecting_undecodable():
         for batch in filter(crc_matches, batches):  # The others are rejected anyway.
             for record in iterate_records(batch):
                 if record.headers and (target := resend_target(record.headers)) is not None:

@@ -17,7 +17,7 @@ from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.model.errors import CorruptMessageError
 from ottla.model.limits import KIB
 from ottla.record.batch import CODEC_MASK, BatchHeader, RecordBatch, crc_matches
-from ottla.record.records import Record, iterate_records
+from ottla.record.records import Record, iterate_records, rejecting_undecodable
 from ottla.record.rewriting import recompressed
 from ottla.record.validation import RecordCheck, checking_records, need_records, run_to_end
 from ottla.runtime.clock import BrokerClock
@@ -71,11 +71,12 @@ class BatchPreparation:
         """
         if not crc_matches(batch):
             return batch
-        if checks_records(batch.header, settings, wall_ms):
-            batch = await self._checked(batch, settings, check)
-        if settings.codec is None or batch.header.codec is settings.codec:
-            return batch
-        return await decode_on_thread(partial(recompressed, batch, settings.codec))
+        with rejecting_undecodable():
+            if checks_records(batch.header, settings, wall_ms):
+                batch = await self._checked(batch, settings, check)
+            if settings.codec is None or batch.header.codec is settings.codec:
+                return batch
+            return await decode_on_thread(partial(recompressed, batch, settings.codec))
 
     def prepared_at_once(
         self,

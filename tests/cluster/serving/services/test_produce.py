@@ -25,6 +25,8 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import (
+    DECOMPRESSED_BYTES_MAX,
+    MIB,
     PARTITIONS_PER_REQUEST_MAX,
     PRODUCE_TIMEOUT_MAX_MS,
     TAIL_APPEND_BYTES_MAX,
@@ -32,7 +34,7 @@ from ottla.model.limits import (
 from ottla.model.metadata_levels import JOURNAL
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, split_batches, with_header
-from ottla.record.compression import Codec
+from ottla.record.compression import Codec, compress
 from tests.batches import batch
 from tests.cluster.world import ME, OTHER, START_MS, World, error_of, partition, to_append, until
 
@@ -420,6 +422,31 @@ async def test_topics_that_store_what_they_get_need_no_preparation(world: World)
     parts = to_append(*((name, 0, batch()) for name in ("web", "unknown")))
 
     assert world.produce.begin_produce(parts, acks=ALL, timeout_ms=0) is not None
+
+
+@pytest.mark.parametrize("codec", [Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD])
+@pytest.mark.parametrize(
+    "settings", [{"cleanup_policy": "compact"}, {"compression_type": "uncompressed"}]
+)
+async def test_batch_that_cannot_be_decompressed_is_rejected_permanently(
+    world: World, codec: Codec, settings: dict[str, str]
+) -> None:
+    await world.create_topic("decoded", **settings)
+    header = RecordBatch.at(batch(b"a" * 1000, codec=codec)).header
+
+    result = await world.append(bytes(with_header(header, b"\xff" * 20).view), name="decoded")
+
+    assert error_of(result) is InvalidRecordError
+
+
+async def test_batch_that_expands_too_far_is_rejected_permanently(world: World) -> None:
+    await world.create_topic("table", cleanup_policy="compact")
+    header = RecordBatch.at(batch(b"a" * 1000, codec=Codec.GZIP)).header
+    members = compress(Codec.GZIP, bytes(MIB)) * (DECOMPRESSED_BYTES_MAX // MIB + 1)
+
+    result = await world.append(bytes(with_header(header, members).view), name="table")
+
+    assert error_of(result) is InvalidRecordError
 
 
 async def test_records_for_a_compacted_topic_need_a_key(
