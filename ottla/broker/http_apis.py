@@ -97,6 +97,7 @@ class HttpApis:
         )
         keys = KeyHandlers(
             lambda: _wired(self._served()[0].keys),
+            publish=lambda: _wired(self._served()[0].publish),
             access=lambda: _wired(self._served()[0].access),
             converting=_wired(self.converting),
             body_bytes_max=body_bytes_max,

@@ -30,6 +30,10 @@ _BODY_COPIES: Final = 3
 """As received, as records, and in batches."""
 
 
+BodyCheck = Callable[[bytearray, int], None]
+"""Gets what has arrived of a body, and the size that it has at least; raises to reject it."""
+
+
 class Request:
     """Header names are in lower case, and the values of a repeated header are joined."""
 
@@ -61,16 +65,25 @@ class Request:
         """The media type of the body, without parameters; empty if none is given."""
         return self.headers.get("content-type", "").partition(";")[0].strip().lower()
 
-    async def read_body(self, bytes_max: int) -> bytes:
+    @property
+    def has_small_body(self) -> bool:
+        """Whether the body is known to cost almost nothing."""
+        is_announced = "transfer-encoding" not in self.headers
+        return is_announced and int(self.headers.get("content-length", 0)) <= SMALL_BODY_BYTES
+
+    async def read_body(self, bytes_max: int, check: BodyCheck | None = None) -> bytes:
         """Return the whole body. Raises :exc:`OttlaError` if it is too large, late or malformed."""
         if (encoding := self.headers.get("content-encoding", "identity")) != "identity":
             raise HttpRequestError(
                 415, f"content encoding {encoding!r} is not supported; send the body uncompressed"
             )
-        _check_size(int(self.headers.get("content-length", 0)), bytes_max)
+        announced_bytes = int(self.headers.get("content-length", 0))
+        _check_size(announced_bytes, bytes_max)
         loop = asyncio.get_running_loop()
         body, has_more, remaining_s = bytearray(), True, HTTP_REQUEST_TIMEOUT_S
         while has_more:
+            if check is not None:
+                check(body, max(announced_bytes, len(body)))
             started_s = loop.time()
             try:
                 async with asyncio.timeout(remaining_s):

@@ -15,6 +15,7 @@ from ottla.http.errors import JSON, HttpRequestError
 from ottla.http.request import Request
 from ottla.http_api.decoding import batch_records, decode_query, line_records, single_record
 from ottla.http_api.messages import PublishedRecord, PublishQuery, PublishResponse, RecordQuery
+from ottla.http_api.value_limit import value_check
 from ottla.model.acls import Operation, Resource, ResourceType
 from ottla.model.errors import MessageTooLargeError, ThrottlingQuotaExceededError
 from ottla.model.limits import ORDINARY_REQUEST_BYTES
@@ -62,7 +63,15 @@ class Publishing:
             raise HttpRequestError(
                 415, f"only JSON can be encoded by a schema; specify {JSON} or {NDJSON}"
             )
-        body = await request.read_body(self._body_bytes_max)
+        check = await value_check(
+            request,
+            self._service,
+            topic,
+            may_create=True,
+            is_stored="value" not in query.parts_with_schema,
+            separator=b"\n" if kind in _LINES else b"",
+        )
+        body = await request.read_body(self._body_bytes_max, check)
         if not body and not kind:
             raise HttpRequestError(
                 400, "the request has no body; for an empty value, specify a content type"
@@ -77,6 +86,7 @@ class Publishing:
     async def publish_batch(self, request: Request, _session: Session, topic: str) -> None:
         """Append records that each have their own key and headers."""
         query = decode_query(request.raw_query, PublishQuery)
+        await value_check(request, self._service, topic, may_create=True, is_stored=False)
         body = await request.read_json(self._body_bytes_max)
         budget = self._memory.budget
         if len(body) > budget.text_bytes and (not body.isascii() or b"\\u" in body):

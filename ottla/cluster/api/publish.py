@@ -88,5 +88,11 @@ class PublishService(Protocol):
             OttlaError: any error with which a leader rejects records.
         """
 
+    async def value_bytes_max(self, topic: str, *, may_create: bool) -> int | None:
+        """Return a size above which the topic rejects every value, or ``None`` if none is known.
+
+        Raises as :meth:`publish` does for the topic. With ``may_create``, it creates it likewise.
+        """
+
     def open_stream(self) -> PublishStream:
         """Begin an ordered sequence of requests."""

@@ -17,7 +17,7 @@ from msgspec import UNSET
 
 from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.keys import HistoryRange, KeyAppend, KeysService, KeyTopic
-from ottla.cluster.api.publish import RecordToPublish
+from ottla.cluster.api.publish import PublishService, RecordToPublish
 from ottla.cluster.api.subscribe import DeliveredRecords, Delivery
 from ottla.http.api import Session
 from ottla.http.errors import JSON, HttpRequestError
@@ -40,6 +40,7 @@ from ottla.http_api.keys.messages import (
 )
 from ottla.http_api.messages import ReceivedRecord, WriteQuery
 from ottla.http_api.responding import RESPONSE_COPIES, charged, while_open
+from ottla.http_api.value_limit import value_check
 from ottla.model.acls import Operation, Resource, ResourceType
 from ottla.model.errors import InvalidRequestError, MessageTooLargeError
 from ottla.model.keys import LISTED_KEYS_DEFAULT, shown_key
@@ -69,6 +70,7 @@ class KeyHandlers:
         service: Callable[[], KeysService],
         *,
         access: Callable[[], AccessService],
+        publish: Callable[[], PublishService],
         converting: Callable[[], Converting],
         body_bytes_max: int,
         memory: ResponseMemory,
@@ -76,6 +78,7 @@ class KeyHandlers:
         """The functions are called only for requests that have been admitted."""
         self._service = service
         self._access = access
+        self._publish = publish
         self._converting = converting
         self._body_bytes_max = body_bytes_max
         self._memory = memory
@@ -154,7 +157,11 @@ class KeyHandlers:
             raise InvalidRequestError(
                 "the request has no body; send an empty one for an empty value, or use DELETE"
             )
-        value = await request.read_body(self._body_bytes_max)
+        is_stored = "value" not in decode_query(request.raw_query, KeyWriteQuery).parts_with_schema
+        check = await value_check(
+            request, self._publish, topic, may_create=False, is_stored=is_stored
+        )
+        value = await request.read_body(self._body_bytes_max, check)
         if kind == JSON or kind.endswith("+json"):
             check_json(value)
         await self._write(request, topic, key, value)

@@ -41,6 +41,7 @@ from ottla.model.errors import InvalidRequestError, OttlaError, RequestTimedOutE
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import KIB
 from ottla.model.publishers import publisher_id
+from ottla.record.compression import Codec
 from ottla.record.key_hash import partition_for_key
 from ottla.runtime.busy_time import measured
 from ottla.runtime.clock import BrokerClock
@@ -140,6 +141,14 @@ class BrokerPublishService:
             self._in_progress -= 1
             if released is not None:
                 self._gathering.finished(released)
+
+    async def value_bytes_max(self, topic: str, *, may_create: bool) -> int | None:
+        if not may_create and not self._targets.exists(topic):
+            return None
+        _, settings = await self._targets.find(Publication(topic, ()))
+        # Otherwise the limit applies after the leader has compressed the value.
+        is_unchanged = settings.codec in {None, Codec.NONE}
+        return settings.rules.max_message_bytes if is_unchanged else None
 
     def open_stream(self) -> BrokerPublishStream:
         return BrokerPublishStream(self._prepare)

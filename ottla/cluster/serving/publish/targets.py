@@ -55,6 +55,11 @@ class Targets:
         topic = self._metadata.image.topics[name]
         return topic, self.settings(topic)
 
+    def exists(self, name: str) -> bool:
+        """Return whether this broker knows a topic; raises if the caller may not write to it."""
+        self._access.check(Operation.WRITE, Resource(ResourceType.TOPIC, name))
+        return name in self._metadata.image.topics
+
     def settings(self, topic: TopicImage) -> PartitionSettings:
         """Return the settings of a topic of the current image."""
         if topic.name not in self._settings:
