@@ -9,6 +9,7 @@ from ottla.cluster.api.access import Caller
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import Services
 from ottla.cluster.quorum.controller.client import ControllerClient
+from ottla.cluster.quorum.controller.spreading import Spreading
 from ottla.cluster.serving.access.administration import (
     AuthorizedAdministrationService,
     AuthorizedClusterService,
@@ -60,11 +61,16 @@ class BrokerAccessService:
     """
 
     def __init__(
-        self, controller: ControllerClient, metadata: MetadataCache, authorizer: Authorizer | None
+        self,
+        controller: ControllerClient,
+        metadata: MetadataCache,
+        authorizer: Authorizer | None,
+        spreading: Spreading | None = None,
     ) -> None:
         """Without an ``authorizer`` every caller may do everything, and there are no rules."""
         self._controller = controller
         self._metadata = metadata
+        self._spreading = spreading
         self._authorizer = authorizer
 
     @property
@@ -115,6 +121,7 @@ class BrokerAccessService:
         for acl, result in zip(acls, results, strict=True):
             if result.error is None:
                 record_change(f"added the rule: {acl}")
+        await self._wait_in_force()
         return results
 
     async def delete_acls(self, filters: Sequence[AclFilter]) -> Sequence[AclResult]:
@@ -122,6 +129,7 @@ class BrokerAccessService:
         results = await self._submit(DeleteAcls(filters=tuple(filters)))
         for acl in dict.fromkeys(acl for result in results for acl in result.acls):
             record_change(f"deleted the rule: {acl}")
+        await self._wait_in_force()
         return results
 
     def list_users(self, names: Collection[str] = ()) -> dict[str, dict[ScramMechanism, int]]:
@@ -141,10 +149,16 @@ class BrokerAccessService:
             if result.error is None:
                 verb = "deleted" if change.credential is None else "set"
                 record_change(f"{verb} a password for {change.mechanism.title}: {change.user}")
+        await self._wait_in_force()
         return results
 
     async def _submit(self, request: TypedRequest[Answer]) -> Answer:
         return await self._controller.submit(request, timeout_ms=ADMIN_TIMEOUT_DEFAULT_MS)
+
+    async def _wait_in_force(self) -> None:
+        """Call it after a change is logged, because the caller may give up meanwhile."""
+        if self._spreading is not None:
+            await self._spreading.wait()
 
     def _enforced(self, operation: Operation) -> Authorizer:
         if self._authorizer is None:
