@@ -14,10 +14,9 @@ ignore (:func:`ottla.security.chains.hosts_in`). So whatever passes that check p
 
 from __future__ import annotations
 
-import socket
 import ssl
 from collections.abc import Iterable
-from contextlib import suppress
+from ipaddress import ip_address
 from typing import Any, Final
 
 _HOSTS_NAMED_MAX: Final = 5
@@ -34,7 +33,7 @@ def is_among(host: str, hosts: Iterable[str]) -> bool:
 
 def spelled_for_grpc(host: str) -> str:
     """Return an IPv6 address in its usual form, because gRPC compares addresses as text."""
-    return host if "%" in host else as_address(host) or host
+    return host if "%" in host or "." in host else as_address(host) or host
 
 
 def verify_hosts(context: ssl.SSLContext) -> None:
@@ -81,7 +80,7 @@ def _as_name(host: str) -> str:
 
 def as_address(host: str) -> str | None:
     """Return an IP address in its usual form, or ``None`` for a name."""
-    family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    with suppress(OSError, ValueError):
-        return socket.inet_ntop(family, socket.inet_pton(family, host.partition("%")[0].strip()))
-    return None
+    try:
+        return str(ip_address(host.partition("%")[0].strip()))
+    except ValueError:
+        return None

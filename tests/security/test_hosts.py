@@ -9,6 +9,7 @@ import pytest
 from cryptography import x509
 
 from ottla.cluster.rpc.channels import why_unconnected
+from ottla.cluster.rpc.follow.port import ReplicationPort
 from ottla.security.chains import missing_hosts
 from ottla.security.hosts import spelled_for_grpc
 from ottla.security.tls import channel_credentials, client_context, grpc_context, server_context
@@ -25,23 +26,18 @@ async def serve(tmp_path):
     (ca := tmp_path / "ca.pem").write_bytes(AUTHORITY.pem)
     servers = []
 
-    async def greet(reader, writer):
-        writer.write(bytes([0, 0, 0, 4, 0, 0, 0, 0, 0]))  # empty settings of HTTP/2
-        await asyncio.gather(reader.read(), return_exceptions=True)
-        writer.close()
-
     async def start(common_name, names):
         certificate, key = issue(f"CN={common_name}", AUTHORITY, names=names).write(tmp_path, "it")
         context = server_context(
             certificate=certificate, key=key, ca=ca, client_certificate_required=False
         )
         context.set_alpn_protocols(["h2"])
-        servers.append(await asyncio.start_server(greet, "127.0.0.1", ssl=context))
-        return servers[-1].sockets[0].getsockname()[1]
+        servers.append(ReplicationPort(streams=None, guard=None, tls=lambda: context))
+        return await servers[-1].start("127.0.0.1", 0)
 
     yield start
     for server in servers:
-        server.close()
+        await server.stop(grace_s=0)
 
 
 async def openssl_accepts(context, port, host):

@@ -18,7 +18,9 @@ def waited_ms(standing_at, *, fenced_ms=None):
 
     async def scenario():
         brokers = {ME: broker(ME), OTHER: broker(OTHER)}
-        metadata = SimpleNamespace(image=ClusterImage(metadata_offset=7, brokers=brokers))
+        metadata = SimpleNamespace(
+            image=ClusterImage(cluster_id="c", metadata_offset=7, brokers=brokers)
+        )
         began_ms = now_ms()
 
         def fence():
