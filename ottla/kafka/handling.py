@@ -23,7 +23,6 @@ from ottla.config.addresses import Address
 from ottla.model.errors import OttlaError, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, ADMIN_TIMEOUT_MAX_MS
-from ottla.record.batch import BatchHeader
 from ottla.runtime.response_memory import Reservation
 from ottla.security.session import SaslSession
 from ottla.wire.api_keys import ApiKey
@@ -33,8 +32,6 @@ Message = Any
 
 M = TypeVar("M")
 
-RejectedBatches = dict[TopicPartition, tuple[BatchHeader, int]]
-"""Each partition's first batch that a producer has yet to retry, and its error code."""
 
 BARE_TOKEN_VERSION: Final = -1
 """Stands for a ``SaslAuthenticate`` without header; see :mod:`ottla.kafka.security.sasl`."""
@@ -74,8 +71,6 @@ class Connection(Struct, frozen=True, kw_only=True):
     sasl: SaslSession | None = None
     """The state of authentication, on a SASL listener."""
     awaited: Awaited = field(default_factory=Awaited)
-    rejected_batches: RejectedBatches = field(default_factory=dict)
-    """The rejected batches that await a retry; see :mod:`ottla.kafka.data.rejected_batches`."""
     quota: QuotaUse = field(default_factory=QuotaUse)
     on_close: dict[Hashable, Callable[[], None]] = field(default_factory=dict)
     """What handlers must release when the connection is gone."""

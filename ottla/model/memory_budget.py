@@ -168,7 +168,7 @@ class MemoryBudget(Struct, frozen=True):
 
     @property
     def rejected_batches(self) -> int:
-        """The rejected batches that all Kafka connections remember, at about 500 bytes each."""
+        """The rejected batches whose retries a broker awaits, at up to 500 bytes each."""
         return self.limit_bytes // 32 // 500
 
     @property

@@ -30,6 +30,7 @@ from ottla.simulation.workloads.lost_objects import LossWorkload
 from ottla.simulation.workloads.mirror_mistakes import MirrorMistakesWorkload
 from ottla.simulation.workloads.mirrors import CaptureOfCopies, MirrorWorkload
 from ottla.simulation.workloads.moves import MoveWorkload
+from ottla.simulation.workloads.new_producers import NewProducersWorkload
 from ottla.simulation.workloads.pair_workload import PairWorkload
 from ottla.simulation.workloads.publishers import PublishWorkload
 from ottla.simulation.workloads.queue_workload import QueueWorkload
@@ -168,7 +169,7 @@ MOVES: Final = replace(
     groups=1 / 2,
     transactions=1 / 4,
     topics_max=3,
-    services=((1.0, MoveWorkload),),
+    services=((1.0, MoveWorkload), (1 / 2, NewProducersWorkload)),
 )
 """The controller moves replicas towards goals."""
 
@@ -223,7 +224,11 @@ CROWDS: Final = replace(
     QUEUES,
     members=1 / 3,
     transactions=1 / 3,
-    services=(*QUEUES.services, (1.0, partial(CrowdWorkload, is_only_fault=False))),
+    services=(
+        *QUEUES.services,
+        (1.0, partial(CrowdWorkload, is_only_fault=False)),
+        (1 / 2, NewProducersWorkload),
+    ),
     hanging_disk_drill=1 / 6,
 )
 """Faults on saturated brokers, where a request may wait for its turn at every step."""
@@ -278,7 +283,12 @@ FULL_DISKS: Final = replace(
     compaction=1 / 4,
     hanging_disk_drill=0.0,
     hanging_leader_drill=0.0,
-    services=((1 / 3, QueueWorkload), (1 / 4, ScheduleWorkload), (1.0, ShortageWorkload)),
+    services=(
+        (1 / 3, QueueWorkload),
+        (1 / 4, ScheduleWorkload),
+        (1.0, ShortageWorkload),
+        (1 / 2, NewProducersWorkload),
+    ),
 )
 """One topic fills all disks, and an operator or workers free them."""
 

@@ -66,6 +66,7 @@ from ottla.simulation.workloads.clients.producers_consumers import (
     SimulatedProducer,
 )
 from ottla.simulation.workloads.clients.values import Updates
+from ottla.simulation.workloads.new_producers import NewProducersWorkload
 from ottla.simulation.workloads.service_workload import Plan, ServiceWorkload, partitions_of
 from ottla.simulation.workloads.workload import (
     ACCOUNTS,
@@ -517,7 +518,7 @@ class Scenario:
         )
 
 
-USUAL: Final = Profile()
+USUAL: Final = Profile(services=((3 / 4, NewProducersWorkload),))
 
 
 def run_seed(

@@ -162,7 +162,8 @@ class LogServicer:
         2. Use one ProduceStream per broker, with acks = -1 and at most five batches in flight per
         partition.
         3. After a retriable error or a broken stream, resend every unacknowledged batch to the current
-        leader, unchanged and in order.
+        leader, unchanged and in order. A partition that has forgotten the producer, for example
+        after a day without a write, returns such an error once.
         4. After OUT_OF_ORDER_SEQUENCE_NUMBER or INVALID_PRODUCER_EPOCH, stop the producer.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)

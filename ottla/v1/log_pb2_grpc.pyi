@@ -99,7 +99,8 @@ class LogStub:
     2. Use one ProduceStream per broker, with acks = -1 and at most five batches in flight per
        partition.
     3. After a retriable error or a broken stream, resend every unacknowledged batch to the current
-       leader, unchanged and in order.
+       leader, unchanged and in order. A partition that has forgotten the producer, for example
+       after a day without a write, returns such an error once.
     4. After OUT_OF_ORDER_SEQUENCE_NUMBER or INVALID_PRODUCER_EPOCH, stop the producer.
     """
 
@@ -174,7 +175,8 @@ class LogAsyncStub(LogStub):
     2. Use one ProduceStream per broker, with acks = -1 and at most five batches in flight per
        partition.
     3. After a retriable error or a broken stream, resend every unacknowledged batch to the current
-       leader, unchanged and in order.
+       leader, unchanged and in order. A partition that has forgotten the producer, for example
+       after a day without a write, returns such an error once.
     4. After OUT_OF_ORDER_SEQUENCE_NUMBER or INVALID_PRODUCER_EPOCH, stop the producer.
     """
 
@@ -288,7 +290,8 @@ class LogServicer(metaclass=_abc_1.ABCMeta):
         2. Use one ProduceStream per broker, with acks = -1 and at most five batches in flight per
            partition.
         3. After a retriable error or a broken stream, resend every unacknowledged batch to the current
-           leader, unchanged and in order.
+           leader, unchanged and in order. A partition that has forgotten the producer, for example
+           after a day without a write, returns such an error once.
         4. After OUT_OF_ORDER_SEQUENCE_NUMBER or INVALID_PRODUCER_EPOCH, stop the producer.
         """
 

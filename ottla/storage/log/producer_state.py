@@ -17,6 +17,9 @@ an older epoch                                   INVALID_PRODUCER_EPOCH
 no transaction, while the producer has one open  INVALID_TXN_STATE
 ===============================================  =======================================
 
+The first batch of an unknown producer must not overtake an earlier one. The produce service checks
+that before the append (:mod:`ottla.cluster.serving.services.rejected_batches`).
+
 A publisher (:mod:`ottla.model.publishers`) numbers its requests instead. Any higher number is
 accepted, the number of one of the five is a duplicate, and any other is out of order.
 
@@ -44,7 +47,7 @@ log below its offset. It has only the last of the five batches; the others are i
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import groupby, islice, starmap
 from operator import attrgetter
@@ -209,6 +212,7 @@ class ProducerStates:
         "_removed",
         "_restored_ms",
         "evictions",
+        "knows",
     )
 
     def __init__(
@@ -216,7 +220,10 @@ class ProducerStates:
     ) -> None:
         self._expiration_ms = expiration_ms
         self._producers_max = producers_max
-        self._producers: dict[int, _Producer] = {}  # the longest silent first
+        self._producers: dict[int, _Producer]  # the longest silent first
+        self.knows: Callable[[int], bool]
+        """Whether a producer has written here, and was not forgotten."""
+        self._set_producers({})
         self._open: SortedDict[Offset, ProducerId] = SortedDict()  # by first offset
         self._completed: list[CompletedTransaction] = []  # see _remember
         self._restored_ms: int | None = None  # when the restored producers were first checked
@@ -294,10 +301,6 @@ class ProducerStates:
                 previous[header.producer_id] = header
             duplicates.append(duplicate)
         return duplicates
-
-    def knows(self, producer_id: int) -> bool:
-        """Whether a producer has written here, and was not forgotten."""
-        return producer_id in self._producers
 
     def last_sequence(self, producer_id: int, epoch: int) -> int | None:
         """Return the sequence number of a producer's last record here, if it has that epoch."""
@@ -533,11 +536,12 @@ class ProducerStates:
         """Keep forgotten producers from returning when the state is read from the log again."""
         known, evictions = set(self._producers), self.evictions
         yield
-        self._producers = {
+        kept = {
             producer_id: producer
             for producer_id, producer in self._producers.items()
             if producer_id in known or producer.transaction_first_offset != NO_OFFSET
         }
+        self._set_producers(kept)
         self.evictions = evictions
 
     def set_expiration(self, expiration_ms: int) -> None:
@@ -656,7 +660,12 @@ class ProducerStates:
         del self._producers[producer_id]
         self._removed += 1
         if self._removed > len(self._producers):  # A dictionary does not shrink by itself.
-            self._producers, self._removed = dict(self._producers), 0
+            self._set_producers(dict(self._producers))
+            self._removed = 0
+
+    def _set_producers(self, producers: dict[int, _Producer]) -> None:
+        self._producers = producers
+        self.knows = producers.__contains__  # Every append asks, and a method would cost a call.
 
 
 def decode_entries(content: bytes) -> list[ProducerEntry]:

@@ -229,22 +229,25 @@ async def test_a_producer_goes_on_after_its_records_were_deleted(
     assert (again.error_code, again.base_offset) == (NONE, 1)
 
 
-async def test_a_forgotten_producer_goes_on_where_it_is(kafka_server: DataServer) -> None:
+async def test_a_forgotten_producer_goes_on_where_it_is_when_it_retries(
+    kafka_server: DataServer,
+) -> None:
     await kafka_server.produced(batch(b"a", producer_id=7, producer_epoch=0, sequence=0))
     states = kafka_server.world.partition().log.producer_states
     assert states.expire(START_MS + 2 * 86_400_000) == 1
 
-    assert (
-        await kafka_server.produced(batch(b"b", producer_id=7, producer_epoch=0, sequence=5))
-    ).error_code == NONE
+    late = batch(b"b", producer_id=7, producer_epoch=0, sequence=5)
+    await kafka_server.produced(late)
+
+    assert (await kafka_server.produced(late)).error_code == NONE
 
 
 async def test_producers_are_described_with_their_last_batch(kafka_server: DataServer) -> None:
-    await kafka_server.produced(batch(b"a", b"b", producer_id=7, producer_epoch=3, sequence=10))
+    await kafka_server.produced(batch(b"a", b"b", producer_id=7, producer_epoch=3, sequence=0))
 
     (producer,) = (await described(kafka_server)).active_producers
 
-    assert (producer.producer_id, producer.producer_epoch, producer.last_sequence) == (7, 3, 11)
+    assert (producer.producer_id, producer.producer_epoch, producer.last_sequence) == (7, 3, 1)
     assert (producer.last_timestamp, producer.current_txn_start_offset) == (START_MS, -1)
 
 

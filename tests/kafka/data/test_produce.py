@@ -280,7 +280,8 @@ async def test_the_sixth_last_batch_is_out_of_order(kafka_server: DataServer) ->
 
 
 async def test_sequences_go_on_at_zero_after_the_largest(kafka_server: DataServer) -> None:
-    await kafka_server.produced(numbered(2**31 - 2, b"a", b"b"))
+    for _attempt in range(2):
+        await kafka_server.produced(numbered(2**31 - 2, b"a", b"b"))
 
     answer = await kafka_server.produced(numbered(0))
 
@@ -300,9 +301,10 @@ async def after_rejecting(kafka_server, sequence):
 async def test_batch_after_a_transient_rejection_gets_the_same_error(kafka_server):
     on = await after_rejecting(kafka_server, 1)
 
-    codes = [(await kafka_server.produced(numbered(n), on=on)).error_code for n in (2, 3, 1, 2, 9)]
+    sequences = (2, 3, 1, 2, 3, 9)
+    codes = [(await kafka_server.produced(numbered(n), on=on)).error_code for n in sequences]
 
-    assert codes == [NOT_LEADER, NOT_LEADER, NONE, NONE, OUT_OF_ORDER]
+    assert codes == [NOT_LEADER, NOT_LEADER, NONE, NONE, NONE, OUT_OF_ORDER]
 
 
 async def test_real_gap_is_reported_when_the_rejected_batch_is_retried(kafka_server):
@@ -328,8 +330,19 @@ async def test_gap_in_a_later_epoch_is_not_masked(kafka_server):
     assert (await kafka_server.produced(numbered(2, epoch=1), on=on)).error_code == OUT_OF_ORDER
 
 
-async def test_an_unknown_producer_begins_anywhere(kafka_server: DataServer) -> None:
-    assert (await kafka_server.produced(numbered(1_234))).error_code == NONE
+async def test_an_unknown_producer_begins_anywhere_with_its_retry(kafka_server: DataServer) -> None:
+    codes = [(await kafka_server.produced(numbered(1_234))).error_code for _attempt in range(2)]
+
+    assert codes == [NOT_ENOUGH_REPLICAS, NONE]
+
+
+async def test_batch_does_not_overtake_one_whose_topic_id_was_unknown(kafka_server):
+    first = await kafka_server.produced(numbered(0), name="new")
+    await kafka_server.world.create_topic("new")
+
+    second = await kafka_server.produced(numbered(1), name="new")
+
+    assert (first.error_code, second.error_code) == (UNKNOWN_TOPIC_ID, NOT_ENOUGH_REPLICAS)
 
 
 async def test_a_producer_with_a_new_epoch_begins_at_zero(kafka_server: DataServer) -> None:

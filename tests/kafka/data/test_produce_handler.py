@@ -18,7 +18,7 @@ from ottla.model.replacing import replace
 from ottla.record.batch import HEADER_BYTES
 from ottla.simulation.loop import now_ms
 from tests.batches import batch
-from tests.kafka.data.server import address_of, context, produce_response, producing
+from tests.kafka.data.server import address_of, answered, context, produce_response, producing
 from tests.kafka.data.test_quotas import produce_request, set_quota
 from tests.virtual_time import in_virtual_time
 
@@ -42,15 +42,44 @@ class Exceeded:
             raise ThrottlingQuotaExceededError("too many wait")
 
 
+class Refusals:
+    """A produce service for parts that come with their errors."""
+
+    def begin_produce(self, parts, **_):
+        return SimpleNamespace(results=lambda: [part.refusal for part in parts])
+
+
 @in_virtual_time
 async def test_request_that_cannot_queue_for_its_quota_is_delayed_and_then_times_out():
-    handler = producing(None, None, None, Exceeded(is_queue_full=True))
+    handler = producing(Refusals(), None, None, Exceeded(is_queue_full=True))
 
     response = produce_response((await handler(context(12), produce_request())).build())
 
     (result,) = response.responses[0].partition_responses
     assert (result.error_code, result.error_message) == (RequestTimedOutError.code, "too many wait")
     assert now_ms() == 2_000
+
+
+class Full(Exceeded):
+    """A quota whose queue is full for the first request of each connection, but only briefly."""
+
+    def wait_ms(self):
+        return 1
+
+    def spend(self, _sizes):
+        pass
+
+
+async def test_batch_does_not_overtake_one_that_a_quota_rejects_on_each_connection(kafka_server):
+    world = kafka_server.world
+    handler = producing(world.produce, world.metadata, None, Full(is_queue_full=True))
+
+    for connection in (context(12), context(12)):
+        for sequence in (0, 1):
+            records = batch(producer_id=7, producer_epoch=0, sequence=sequence)
+            await answered(handler(connection, produce_request(records)), 12)
+
+    assert world.log_end() == 0
 
 
 async def test_request_that_waited_for_its_quota_is_prepared_and_appended(kafka_server):

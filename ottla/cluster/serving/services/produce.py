@@ -18,7 +18,9 @@ acks  a partition is acknowledged
 This module validates the request; :mod:`ottla.record.validation` validates batches from their
 headers and checksums; the partition checks leadership and replicas; the log checks the
 sequences of idempotent producers; and :mod:`ottla.cluster.replicas.partitions.size_limits` checks
-``max.topic.bytes``. Either all batches of a partition are appended, or none.
+``max.topic.bytes``. Either all batches of a partition are appended, or none. Every failure goes
+through :mod:`ottla.cluster.serving.services.rejected_batches`, which keeps later batches from
+overtaking the failed one. A caller that rejects batches itself passes them in with a ``refusal``.
 
 Individual records are examined in only three cases: the topic's ``compression.type`` requires
 recompression; every record needs a key (compaction, ``key.index``) or a schema id; or a batch's
@@ -54,6 +56,7 @@ from ottla.cluster.serving.services.batch_preparation import (
     checks_records,
     must_recompress,
 )
+from ottla.cluster.serving.services.rejected_batches import RejectedBatches
 from ottla.cluster.serving.services.transaction_verification import TransactionVerifier
 from ottla.cluster.serving.services.transactional_appends import TransactionalAppends
 from ottla.model.errors import (
@@ -68,18 +71,20 @@ from ottla.model.errors import (
     Result,
     RetriableError,
     StaleMetadataError,
+    ThrottlingQuotaExceededError,
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import PRODUCE_TIMEOUT_MAX_MS
 from ottla.model.publishers import PUBLISHER_ID_MIN
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS, SCHEDULED_RECORDS
-from ottla.record.batch import TRANSACTIONAL_BIT, RecordBatch
+from ottla.record.batch import TRANSACTIONAL_BIT, BatchHeader, RecordBatch
 from ottla.record.builder import Headers
 from ottla.record.validation import RecordCheck, check_client_batch
 from ottla.replication.leader import ACKS_ALL, PartitionLeader
 from ottla.runtime.clock import BrokerClock
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.memory import memory_budget
 from ottla.runtime.purgatory import Outcome
 from ottla.runtime.scheduler import Work, paced
 from ottla.schemas.required_ids import UnknownSchemaIdError
@@ -132,6 +137,8 @@ class PendingAppend(Struct, eq=False):
     provisional: list[Result[PartitionAppended]]
     """The results, which are final unless a partition fails before it is committed."""
     timeout_ms: int
+    rejected: Callable[[TopicPartition, BatchHeader, OttlaError], OttlaError]
+    """Notes a failure, and returns the result."""
     outstanding: int = 0
     """How many partitions have yet to :meth:`settle`."""
     done: Callable[[], None] | None = None
@@ -152,13 +159,14 @@ class PendingAppend(Struct, eq=False):
             await is_done
         return self.provisional
 
-    def settle(self, index: int, partition: Partition, outcome: Outcome | OttlaError) -> None:
+    def settle(
+        self, index: int, partition: Partition, first: BatchHeader, outcome: Outcome | OttlaError
+    ) -> None:
         """Record that the partition at ``index`` is committed, or why it is not."""
         is_committed = outcome is _COMMITTED
         if not is_committed:
-            self.provisional[index] = (
-                outcome if isinstance(outcome, OttlaError) else self._timed_out(partition)
-            )
+            error = outcome if isinstance(outcome, OttlaError) else self._timed_out(partition)
+            self.provisional[index] = self.rejected(partition.topic_partition, first, error)
         self.outstanding -= 1
         if self.outstanding or self.done is None:
             return
@@ -217,6 +225,7 @@ class BrokerProduceService:
         self._intake = intake
         self._transactions = TransactionalAppends(verifier)
         self._preparation = BatchPreparation(clock)
+        self._rejected = RejectedBatches(memory_budget().rejected_batches)
 
     def begin_produce(
         self, partitions: Sequence[PartitionToAppend], *, acks: int, timeout_ms: int
@@ -230,39 +239,64 @@ class BrokerProduceService:
         """
         timeout_ms = self._checked_timeout_ms(partitions, acks, timeout_ms)
         wall_ms = self._clock.wall_ms()
-        admitted: list[tuple[PartitionToAppend, Partition] | OttlaError] = []
+        admitted: list[tuple[PartitionToAppend, Partition | OttlaError]] = []
         for part in partitions:
             try:
                 partition = self._find(part)
                 ready = self._ready(part, partition, wall_ms, len(partitions))
             except OttlaError as error:
                 # Without the traceback, whose cycle would keep the batches in memory.
-                admitted.append(error.with_traceback(None))
+                admitted.append((part, error.with_traceback(None)))
                 continue
             if ready is None:
                 return None
             admitted.append((ready, partition))
-        pending = PendingAppend([], timeout_ms)
+        pending = PendingAppend([], timeout_ms, self._note_rejected)
         results, deadline_ms = pending.provisional, self._clock.now_ms() + timeout_ms
-        for each in admitted:
-            if not isinstance(each, tuple):
-                results.append(each)
+        for part, found in admitted:
+            if isinstance(found, OttlaError):
+                results.append(self._failed(part, found))
                 continue
-            part, partition = each
+            partition = found
             try:
                 appended = self._append(part, partition, acks, wall_ms)
             except OttlaError as error:
-                results.append(error.with_traceback(None))
+                results.append(self._failed(part, error))
                 continue
+            if self._rejected.awaited:
+                for batch in part.batches:
+                    self._rejected.appended(part.topic_partition, batch.header)
             results.append(appended)
             leader = partition.leadership
             assert leader is not None, partition
             waits = acks == ACKS_ALL or (acks == 1 and leader.commits_alone)
             if waits and leader.high_watermark < appended.end_offset:
                 pending.outstanding += 1
-                settle = partial(pending.settle, len(results) - 1, partition)
+                settle = partial(
+                    pending.settle, len(results) - 1, partition, part.batches[0].header
+                )
                 self._commits.watch(part.topic_partition, appended.end_offset, deadline_ms, settle)
         return pending
+
+    def _failed(self, part: PartitionToAppend, error: OttlaError) -> OttlaError:
+        """Note that nothing of a part is appended, and return its result."""
+        error = error.with_traceback(None)
+        results = [self._note_rejected(part.topic_partition, each, error) for each in _firsts(part)]
+        return results[0] if results else error
+
+    def _note_rejected(
+        self, topic_partition: TopicPartition, batch: BatchHeader, error: OttlaError
+    ) -> OttlaError:
+        return self._rejected.rejected(topic_partition, batch, error, self._clock.now_ms())
+
+    def _check_unknown_producers(
+        self, part: PartitionToAppend, partition: Partition, acks: int
+    ) -> None:
+        """With ``acks=0``, a producer learns of no rejection, and so retries nothing."""
+        knows = partition.log.producer_states.knows
+        for first in _firsts(part):
+            if acks != 0 and not knows(first.producer_id):
+                self._rejected.check_first(part.topic_partition, first)
 
     def _ready(
         self, part: PartitionToAppend, partition: Partition, wall_ms: int, part_count: int
@@ -320,7 +354,7 @@ class BrokerProduceService:
         if not is_scheduled or part.is_prepared or self._intake is None:
             return part
         try:
-            self._find(part)
+            self._check_unknown_producers(part, self._find(part), acks)
             accepted = await self._intake.accept(part, acks=acks)
         except OttlaError as error:
             return replace(part, refusal=error.with_traceback(None))
@@ -447,7 +481,12 @@ class BrokerProduceService:
             check_partitions([part.topic_partition for part in partitions])
         if acks != 0:
             # Now, because once a batch is appended it is too late to reject its request.
-            self._commits.check_capacity(len(partitions))
+            try:
+                self._commits.check_capacity(len(partitions))
+            except ThrottlingQuotaExceededError as error:
+                for part in partitions:
+                    self._failed(part, part.refusal or error)
+                raise
         return timeout_ms or PRODUCE_TIMEOUT_DEFAULT_MS
 
     def _find(self, part: PartitionToAppend) -> Partition:
@@ -485,16 +524,23 @@ class BrokerProduceService:
             return _accepted(part, partition)
         batches = part.batches
         rules = partition.settings.rules
+        knows = partition.log.producer_states.knows
         records = size_bytes = 0
+        has_unknown_producer = False
         for batch in batches:
             check_client_batch(batch, rules)
             header = batch.header
             if header.attributes & TRANSACTIONAL_BIT or part.transaction is not None:
                 self._transactions.check(partition, part, header)
-            if header.base_sequence == 0:
-                _count_if_new(partition, header.producer_id)
+            # Publishers are counted by the broker that their client calls.
+            if 0 <= header.producer_id < PUBLISHER_ID_MIN and not knows(header.producer_id):
+                has_unknown_producer = True
+                if header.base_sequence == 0:
+                    partition.instruments.producers.created()
             records += header.record_count
             size_bytes += batch.view.nbytes
+        if has_unknown_producer:
+            self._check_unknown_producers(part, partition, acks)
         use = Use.COPIES if part.uses_reserve else partition.producers_use
         appended = partition.append(batches, acks=acks, wall_ms=wall_ms, use=use)
         if not appended.duplicate:
@@ -510,10 +556,12 @@ class BrokerProduceService:
         )
 
 
-def _count_if_new(partition: Partition, producer_id: int) -> None:
-    """Publishers are counted by the broker that their client calls."""
-    if 0 <= producer_id < PUBLISHER_ID_MIN and not partition.log.producer_states.knows(producer_id):
-        partition.instruments.producers.created()
+def _firsts(part: PartitionToAppend) -> list[BatchHeader]:
+    """Return the first batch of each producer."""
+    firsts: dict[int, BatchHeader] = {}
+    for batch in part.batches:
+        firsts.setdefault(batch.header.producer_id, batch.header)
+    return list(firsts.values())
 
 
 def _continues(part: PartitionToAppend, partition: Partition) -> bool:

@@ -27,8 +27,9 @@ from ottla.cluster.api.services import (
     ProduceService,
     QuotasService,
 )
-from ottla.model.errors import Result
+from ottla.model.errors import Result, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
 from ottla.runtime.busy_time import measured
 from ottla.storage.log.producer_state import ProducerEntry
 
@@ -77,7 +78,13 @@ class ThrottledProduceService:
             (each.topic_partition.topic, sum(len(batch.view) for batch in each.batches))
             for each in partitions
         ]
-        await wait_to_write(self._quotas, sizes)
+        try:
+            await wait_to_write(self._quotas, sizes)
+        except ThrottlingQuotaExceededError as error:
+            # The service must see the rejection, so that it lets no later batch overtake these.
+            rejected = [replace(each, refusal=error) for each in partitions]
+            await self._begin(rejected, acks=acks, timeout_ms=timeout_ms)
+            raise
         begun = self._begin(partitions, acks=acks, timeout_ms=timeout_ms)
         return await _timed(begun, self._quotas.time_rate(*caller_names()))
 

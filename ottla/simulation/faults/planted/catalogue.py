@@ -40,6 +40,7 @@ from ottla.simulation.faults.planted.in_journal import (
 )
 from ottla.simulation.faults.planted.in_lifetimes import LIFETIME_FAULTS
 from ottla.simulation.faults.planted.in_mirrors import MIRROR_FAULTS
+from ottla.simulation.faults.planted.in_producers import AcceptsAnyFirstBatch
 from ottla.simulation.faults.planted.in_publishing import AppendsOlderRepeats
 from ottla.simulation.faults.planted.in_recovery import RECOVERY_FAULTS
 from ottla.simulation.faults.planted.in_replication import (
@@ -70,6 +71,7 @@ from ottla.simulation.workloads.changers import Changer, Eraser, Mover, Relay
 from ottla.simulation.workloads.clients.timed_clients import TimedWriter
 from ottla.simulation.workloads.crowds import UnscheduledCrowdWorkload
 from ottla.simulation.workloads.degraded_workload import DegradedWorkload
+from ottla.simulation.workloads.new_producers import NewProducersWorkload
 from ottla.simulation.workloads.pair_workload import PairWorkload
 from ottla.simulation.workloads.publishers import PublishWorkload
 from ottla.simulation.workloads.schedules import ScheduleWorkload
@@ -145,6 +147,18 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             machinery=Machinery(plant=commit_what_is_delivered),
         ),
         found_by=frozenset({"SubscribedInOrder"}),
+    ),
+    "overtaken-batch": PlantedFault(
+        what="a producer's second batch is appended although its first was rejected",
+        profile=replace(
+            SMALL,
+            services=((1.0, partial(NewProducersWorkload, java_share=0.0)),),
+            machinery=Machinery(partition=AcceptsAnyFirstBatch),
+            interval_ms=(300, 600),
+            pause_max_ms=(500, 900),
+        ),
+        found_by=frozenset({"NoLostWrite"}),
+        seeds_max=30,
     ),
     "committed-isr": PlantedFault(
         what="the high watermark waits for the committed in-sync set only",

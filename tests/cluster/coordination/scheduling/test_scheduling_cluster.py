@@ -74,9 +74,16 @@ def test_a_large_batch_that_is_retried_at_the_next_leader_is_delivered_once(clus
     assert delivered(cluster, target) == values
 
 
+def test_a_batch_does_not_overtake_its_producers_first(cluster):
+    target = TopicPartition("web", 0)
+    assert schedule(cluster, target, [b"second"], delay_ms=0, sequence=1).retriable
+    assert schedule(cluster, target, [b"first"], delay_ms=0).base_offset == 0
+
+
 def test_a_batch_that_was_overtaken_is_not_mistaken_for_a_retry(cluster):
     target = TopicPartition("web", 0)
-    schedule(cluster, target, [b"second"], delay_ms=0, sequence=1)
+    for _attempt in range(2):
+        schedule(cluster, target, [b"second"], delay_ms=0, sequence=1)
     assert isinstance(schedule(cluster, target, [b"first"], delay_ms=0), OutOfOrderSequenceError)
 
 

@@ -114,8 +114,7 @@ async def test_silent_producers_are_forgotten(world: World) -> None:
 
     await world.maintenance.run_due()
 
-    late = batch(producer_id=7, producer_epoch=0, sequence=55, timestamp_ms=-1)
-    assert (await world.appended(late)).base_offset == 1
+    assert not world.partition().log.producer_states.knows(7)
 
 
 @pytest.mark.parametrize("operation", ["append", "rename"])
