@@ -3,7 +3,7 @@
 Retention and expiry go by the brokers' clocks. So a timestamp or an age that the library chooses
 must not come from a wrong local clock. Each metadata response has the broker's time, which is
 continued on the monotonic clock. While that differs from the local clock, either may have been set
-since, so the time is requested again before it is used. Brokers before 0.6.0 report none.
+since, so the time is requested again before it is used.
 """
 
 from __future__ import annotations

@@ -48,7 +48,7 @@ class TopicLeaders:
     """Of each partition: why it has no leader, as far as the broker asked knows."""
 
     max_message_bytes: int = 0
-    """The topic's ``max.message.bytes``; 0 from brokers before 0.4.0."""
+    """The topic's ``max.message.bytes``."""
 
     topic_id: bytes = b""
 

@@ -9,13 +9,11 @@ A value that would not arrive identical is left to :mod:`ottla.client.inexact_va
 from __future__ import annotations
 
 import json
-import logging
-import re
 import warnings
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from enum import Enum
-from functools import lru_cache, partial
+from functools import partial
 from types import NoneType, UnionType
 from typing import Any, Union, get_args, get_origin
 
@@ -33,8 +31,6 @@ from ottla.schemas.codec.reviewing import write_tolerant_json
 
 GivenHeaders = Mapping[str, bytes | str | None] | Iterable[tuple[str, bytes | str | None]]
 """Headers as an application passes them. Text is sent as UTF-8."""
-
-_log = logging.getLogger("ottla.values")
 
 
 def to_bytes(
@@ -77,32 +73,14 @@ def key_bytes(key: object, settings: ProducerSettings) -> bytes | None:
     if settings.plain_keys:
         text: str = json.loads(made)
         return text.encode()
-    _report_quoted_key(
+    warnings.warn(
         f"a key of type {type(key).__qualname__} is sent in JSON's quotes, so its text is another "
         "key, which may be in another partition; set plain_keys=True to send the text, or "
-        "plain_keys=False if the topic already has such keys"
+        "plain_keys=False if the topic already has such keys",
+        QuotedKeyWarning,
+        stacklevel=1,  # shown once for each type
     )
     return made
-
-
-def _report_quoted_key(text: str) -> None:
-    """Log it, unless the application's filters show or ignore the warning, or name its class.
-
-    A filter that turns all warnings into errors would break programs from before this warning.
-    """
-    for action, message, category, module, _ in warnings.filters:
-        is_ours = issubclass(QuotedKeyWarning, category) and re.match(module or "", __name__)
-        if is_ours and re.match(message or "", text):
-            if action == "error" and category is not QuotedKeyWarning:
-                break
-            warnings.warn(text, QuotedKeyWarning, stacklevel=1)  # shown once for each type
-            return
-    _log_once(text)
-
-
-@lru_cache(maxsize=256)
-def _log_once(text: str) -> None:
-    _log.warning("%s", text)
 
 
 def _inexact_json(name: str, content: object, rejection: Exception, *, is_strict: bool) -> bytes:

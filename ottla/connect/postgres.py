@@ -191,14 +191,6 @@ def check_same_keys(before: Mapping[str, str], after: Mapping[str, str]) -> None
         )
 
 
-def is_from_earlier_version(config: Mapping[str, str]) -> bool:
-    """Whether Ottla 0.2.0 made these settings."""
-    return (
-        config.get("connector.class") == DEBEZIUM_CLASS
-        and config.get("message.prefix.exclude.list") == "ottla"
-    )
-
-
 def upgraded(config: Mapping[str, str]) -> dict[str, str]:
     """Return a connector's settings with the defaults that Ottla 0.3.0 and 0.4.0 lacked."""
     added = (_DELETIONS, _TYPES) if "transforms.row.type" in config else ()

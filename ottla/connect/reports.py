@@ -30,11 +30,6 @@ _AT_ONCE: Final = 8
 _CHECK_TIMEOUT_MS: Final = 5_000
 """Longer than the worker waits for a database, and shorter than Prometheus waits for a scrape."""
 
-_ADDED_EARLIER: Final = (
-    "it was added by Ottla 0.2.0, so NULL arrives as the column's default and its tables are not "
-    "checked; repeat its 'ottla connect add' with --replace"
-)
-
 
 @dataclass(frozen=True, slots=True)
 class Report:
@@ -88,7 +83,7 @@ def report(
     def redacted(text: str) -> str:
         return secrets.redact(text, known)
 
-    warnings = [_ADDED_EARLIER] if postgres.is_from_earlier_version(config) else []
+    warnings: list[str] = []
     snapshot = slot = None
     commits: list[Commit] = []
     try:

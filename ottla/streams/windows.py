@@ -134,7 +134,3 @@ class WindowCloser(TransformFunction):
         is_grouped = "--groupby--" in self._frame.stream_id
         deserializer = self._frame.topics[0]._key_deserializer
         return b"" if isinstance(deserializer, BytesDeserializer) and not is_grouped else ""
-
-
-Closer = WindowCloser
-"""Its name in 0.2.0."""

@@ -69,11 +69,6 @@ GRPC_LISTENER_SETTINGS: Final = frozenset(
 )
 """A test that has one of these arranges the gRPC listener itself, and gets no proxy for it."""
 
-GRPC_FAULTS: Final = "testing.grpc.faults.enable"
-"""A setting of the sandbox, not of a broker. With ``false``, ``grpc`` is the direct address, as it
-was up to 0.2.0.
-"""
-
 VOTERS_MAX: Final = 3
 """Brokers of a large cluster that vote, the first ones."""
 
@@ -111,10 +106,6 @@ class OttlaCluster:
         """The brokers by id, from 0; empty unless the cluster is started."""
         self._size = size
         self._settings = {**SETTINGS, **(settings or {})}
-        grpc_faults = str(self._settings.pop(GRPC_FAULTS, "true")).lower()
-        if grpc_faults not in {"true", "false"}:
-            raise ValueError(f"{GRPC_FAULTS} is {grpc_faults!r}; specify true or false")
-        self._has_grpc_faults = grpc_faults == "true"
         self._start_timeout_s = start_timeout_s
         self._processes: Sequence[BrokerProcess] = ()
         self._links: dict[tuple[int, int], LinkProxy] = {}
@@ -287,7 +278,7 @@ class OttlaCluster:
             REPLICATION_LISTEN: "",  # followers would bypass the proxies between brokers
         }
         grpc_proxy = None
-        if self._has_grpc_faults and not GRPC_LISTENER_SETTINGS & settings.keys():
+        if not GRPC_LISTENER_SETTINGS & settings.keys():
             # Brokers use the first listener, and clients get the proxies of the second.
             behind = HeldPort()
             self._undo.callback(behind.release)

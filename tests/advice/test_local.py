@@ -263,20 +263,13 @@ def test_open_broker_gets_certificates_and_then_its_host(user, tmp_path):
 # --- Connectors -----------------------------------------------------------------------
 
 
-def test_connector_is_listed_resumed_replaced_and_removed(user):
+def test_connector_is_listed_resumed_and_removed(user):
     with FakeWorker() as worker:
         user.set_variable("OTTLA_CONNECT_WORKER", worker.url)
-        worker.configs["shop"] = {
-            "connector.class": DEBEZIUM_CLASS,
-            "message.prefix.exclude.list": "ottla",
-        }
+        worker.configs["shop"] = {"connector.class": DEBEZIUM_CLASS}
         worker.states["shop"] = "RUNNING"
         unknown = user.run("connect", "describe", "shpo", status=1)
-        listed = user.follow("connect/worker_client.py", "connect list", unknown)
-        user.follow(
-            "connect/reports.py", "connect add", listed, "shop", "--from", DATABASE, "--replace"
-        )
-        assert "0.2.0" not in user.run("connect", "list")
+        assert "shop" in user.follow("connect/worker_client.py", "connect list", unknown)
 
         user.follow("cli/connect/run.py", "connect resume", user.run("connect", "pause", "shop"))
         assert worker.states["shop"] == "RUNNING"

@@ -58,7 +58,7 @@ class FakePartition:
     """Batches that were recognised and not appended again."""
     keeps_batches: bool = True
     tells_epoch_ends: bool = True
-    """Brokers before 0.4.0 do not."""
+    """Whether the leader knows where earlier epochs ended."""
     replicates: bool = False
     """Whether records are committed some time after they are appended, instead of at once."""
     committed: int = 0

@@ -284,7 +284,7 @@ async def test_loss_of_records_that_were_read_is_a_typed_error(
     assert (raised.value.offset, raised.value.divergent_offset) == (10, 6)
 
 
-async def test_reset_policy_decides_after_a_loss_that_an_old_broker_cannot_locate(
+async def test_reset_policy_decides_after_a_loss_that_the_leader_cannot_locate(
     trio: FakeCluster,
 ) -> None:
     trio.topics["web"][0].tells_epoch_ends = False
@@ -322,7 +322,7 @@ async def test_records_deleted_behind_the_reader_are_no_loss(trio: FakeCluster) 
         assert offsets(await take(consumer, 3)) == [10, 11, 12]
 
 
-async def test_shorter_log_of_an_old_broker_is_a_typed_error(trio: FakeCluster) -> None:
+async def test_shorter_log_without_epoch_ends_is_a_typed_error(trio: FakeCluster) -> None:
     trio.topics["web"][0].tells_epoch_ends = False
     async with reading(trio, auto_offset_reset="none") as consumer:
         await at_ten(trio, consumer)

@@ -34,7 +34,6 @@ from ottla.model.errors import (
     InvalidRequestError,
     PolicyViolationError,
     UnknownTopicOrPartitionError,
-    UnsupportedVersionError,
 )
 from ottla.runtime.broker_memory import BrokerMemory
 from ottla.testing.broker_process import free_port
@@ -325,12 +324,6 @@ async def test_rejected_creation_is_unknown_only_after_a_lost_attempt(
     async with breaking(cluster, index) as other:
         with pytest.raises(error):
             await other.put(key, "second", if_offset=ABSENT)
-
-
-async def test_broker_without_the_service_is_reported_as_too_old(cluster, key):
-    async with breaking(cluster, 0, Status.UNIMPLEMENTED) as keys:
-        with pytest.raises(UnsupportedVersionError, match="upgrade all brokers"):
-            await keys.put(key, "v")
 
 
 async def test_append_without_any_broker_is_known_to_have_failed():

@@ -2,13 +2,12 @@
 
 import subprocess
 import sys
-import warnings
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from enum import Enum
 from typing import Any
-from uuid import UUID, uuid4
+from uuid import UUID
 
 import msgspec
 import pytest
@@ -133,37 +132,6 @@ def test_key_keeps_its_quotes_with_a_warning_unless_they_are_chosen(key, text):
     with pytest.warns(QuotedKeyWarning, match=type(key).__name__):
         assert key_bytes(key, ProducerSettings()) == b'"%b"' % text
     assert key_bytes(key, ProducerSettings(plain_keys=False)) == b'"%b"' % text
-
-
-@pytest.mark.parametrize(
-    ("filters", "is_logged"),
-    [
-        ([], True),
-        ([("error", "", Warning)], True),
-        ([("error", "", UserWarning)], True),
-        ([("error", "", Warning), ("always", "another text", Warning)], True),
-        ([("error", "", Warning), ("ignore", "", QuotedKeyWarning)], False),
-    ],
-)
-def test_quoted_key_is_logged_once_and_sent_unless_a_filter_asks_for_its_warning(
-    filters, is_logged, caplog
-):
-    key = Enum(f"Shade{uuid4().hex}", {"RED": "red"}).RED
-    with warnings.catch_warnings(record=True) as shown:
-        warnings.resetwarnings()
-        for each in filters:
-            warnings.filterwarnings(*each)
-        assert [key_bytes(key, ProducerSettings()) for _ in range(2)] == [b'"red"'] * 2
-
-    assert (shown, caplog.text.count("plain_keys=True")) == ([], is_logged)
-
-
-def test_quoted_key_raises_if_its_own_warning_is_an_error():
-    with (
-        warnings.catch_warnings(action="error", category=QuotedKeyWarning),
-        pytest.raises(QuotedKeyWarning),
-    ):
-        key_bytes(UUID(int=7), ProducerSettings())
 
 
 @pytest.mark.parametrize(("key", "text"), QUOTED_KEYS)

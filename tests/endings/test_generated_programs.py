@@ -36,16 +36,16 @@ def each_of(generated):
 
 @pytest.fixture(scope="module")
 def broker():
-    with OttlaCluster(1, SETTINGS | {"testing.grpc.faults.enable": "false"}) as cluster:
+    with OttlaCluster(1, SETTINGS) as cluster:
         yield cluster.brokers[0]
 
 
 def run_in_group(program, broker, directory, **options):
     """Return how many records the program has finished, and where its successor begins."""
     topic = broker.topic()
-    fill(broker.grpc, topic)
-    successor = partial(successor_begins_at, broker.grpc, topic)
-    finished, begin = outcome(program, directory, broker.grpc, topic, successor, **options)
+    fill(broker.direct_grpc, topic)
+    successor = partial(successor_begins_at, broker.direct_grpc, topic)
+    finished, begin = outcome(program, directory, broker.direct_grpc, topic, successor, **options)
     return len(finished), begin
 
 
@@ -73,13 +73,15 @@ def test_successor_of_a_subscriber_gets_every_unfinished_record(program, broker,
 @each_of(programs.workers())
 def test_successor_of_a_worker_gets_every_unfinished_job(program, broker, tmp_path):
     queue = broker.queue().name
-    fill(broker.grpc, queue)
+    fill(broker.direct_grpc, queue)
     done = set()
 
     def successor():
-        return Worker(queue, lambda value: done.add(int(value)), bootstrap_servers=broker.grpc)
+        return Worker(
+            queue, lambda value: done.add(int(value)), bootstrap_servers=broker.direct_grpc
+        )
 
-    finished, worker = outcome(program, tmp_path, broker.grpc, queue, successor)
+    finished, worker = outcome(program, tmp_path, broker.direct_grpc, queue, successor)
 
     assert 3 not in finished
     with worker:
@@ -91,5 +93,5 @@ def test_successor_of_a_worker_gets_every_unfinished_job(program, broker, tmp_pa
 def test_loop_that_waits_for_records_ends_when_a_signal_handler_closes(reading, broker, tmp_path):
     source = programs.HEAD + programs.IDLE_CONSUMER.format(reading=reading)
 
-    with running(tmp_path, "-c", source, broker.grpc, broker.topic(), "{}") as program:
+    with running(tmp_path, "-c", source, broker.direct_grpc, broker.topic(), "{}") as program:
         assert program.process.wait(PATIENCE_S) == 0, program.output.read_text()

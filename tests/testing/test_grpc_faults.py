@@ -11,7 +11,6 @@ from ottla.model.errors import (
     PolicyViolationError,
     TopicAuthorizationError,
 )
-from ottla.testing.sandbox import OttlaCluster
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults]
 
@@ -137,13 +136,3 @@ def test_clients_of_a_cluster_reach_every_leader_through_its_proxy(ottla_shared_
             producer.send_and_wait(topic, b"x", partition=number)
 
     assert sum(each.requests("Produce") for each in ottla_shared_cluster.brokers) == 3
-
-
-def test_one_setting_keeps_grpc_calls_free_of_faults_as_in_0_2_0():
-    with OttlaCluster(1, {"testing.grpc.faults.enable": "false"}) as cluster:
-        (broker,), topic = cluster.brokers, cluster.topic()
-        broker.refuse("Produce", "INVALID_RECORD")
-        with Producer(broker.grpc) as producer:
-            assert producer.send_and_wait(topic, b"v").offset == 0
-
-        assert broker.requests("Produce") == 0

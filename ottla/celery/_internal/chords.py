@@ -147,18 +147,15 @@ class Chord:
         """Record that an added task was sent."""
         self._store.put(self._adder_key(adder_id), b"-" + task_id.encode())
 
-    def join(
-        self, member: Returned, lazy: Collection[str] = (), nothing: bytes = b""
-    ) -> list[Returned] | None:
+    def join(self, member: Returned, lazy: Collection[str] = ()) -> list[Returned] | None:
         """Return all members in order if the caller must send the body, and then :meth:`close`.
 
-        ``lazy`` are the tasks that this run has added for others to send. ``nothing`` is the result
-        of a void member, which workers of 0.5.0 pass to the body.
+        ``lazy`` are the tasks that this run has added for others to send.
         """
         offset, adder_key = self.note(member), self._adder_key(member.task_id)
         found = self._store.get_many([self._key, self._tally_key, adder_key])
         for task_id in self._unsent(found.get(adder_key)).difference(lazy):
-            void = Returned(task_id, None, has_failed=False, result=nothing, is_void=True)
+            void = Returned(task_id, None, has_failed=False, result=b"", is_void=True)
             offset, found = self.note(void), {}
         while True:  # repeated only for an entry of another task
             found = found or self._store.get_many([self._key, self._tally_key])

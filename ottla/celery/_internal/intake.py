@@ -22,7 +22,6 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from ottla.celery import frames
-from ottla.celery._internal.former_names import watch_former_name
 from ottla.celery._internal.operations import Operations, is_transient
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.client.tasks import ClientTasks
@@ -178,7 +177,6 @@ class Intake:
         topics = self._operations.topics
         first = await topics.of_queue(queue)
         await self._add_sources(queue, await topics.existing(queue) | {0: first})
-        self._tasks.spawn(watch_former_name(self._operations.settings, queue, first))
 
     async def _discover_steps(self) -> None:
         """Add the priority steps that senders create. One watch covers all queues."""

@@ -1,7 +1,7 @@
 """Translates a kombu connection into client settings and a layout.
 
 Every option of the Redis transport is used here or by kombu, or asks for what Ottla always does.
-Unknown options and TLS keys get a warning and not an error, because earlier releases accepted them.
+Unknown options and TLS keys get a warning and not an error, as kombu ignores them too.
 """
 
 from __future__ import annotations

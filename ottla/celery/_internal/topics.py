@@ -139,17 +139,11 @@ class Topics:
         reason = "allow_auto_create_topics is False"
         if self._settings.allow_auto_create_topics:
             try:
-                name = await self._create(names)
+                return await self._create(names)
             except DENIED as error:
                 if first is None:
                     raise
                 reason = str(error)
-            else:
-                if not (found or step or name == queue):
-                    from ottla.celery._internal import former_names  # noqa: PLC0415 -- rarely used
-
-                    await former_names.check_former_name(self._admin, queue, name)
-                return name
         if found or first is None:
             return names[0]
         warn_once(

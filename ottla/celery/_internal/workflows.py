@@ -284,8 +284,7 @@ class WorkflowBackend(KeyBackend):
         has_failed = state in states.PROPAGATE_STATES
         member = Returned(str(request.id), request.group_index, has_failed, encoded)
         lazy = () if has_failed else getattr(request, "_ottla_unsent", ())
-        nothing = ensure_bytes(self.encode([None]))
-        return self._retrying(self._chord(request.group).join, member, lazy, nothing)
+        return self._retrying(self._chord(request.group).join, member, lazy)
 
     def _send_body(self, body: Any, group_id: str, members: list[Returned]) -> None:
         """The errors begin as those of Celery's own backends, because applications match them."""

@@ -1,4 +1,4 @@
-"""Reads the last hour that brokers keep for charts. Brokers before 0.3.0 keep none."""
+"""Reads the last hour that brokers keep for charts."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
 """Collects a list of groups or transactions from all coordinators.
 
 Each broker lists only what it coordinates, and names those partitions of the coordinators' topic.
-While one of them moves or has no leader, no broker names it, and all are asked again. Brokers
-before 0.6.0 name none, so a list that includes one of them cannot be checked.
+While one of them moves or has no leader, no broker names it, and all are asked again.
 """
 
 from __future__ import annotations
@@ -44,8 +43,6 @@ async def from_all_coordinators(
     retries = Retries(session.connections, timeout_ms, from_first_failure=True)
     while True:
         responses = await session.call_every(method, request)
-        if not all(each.HasField("coverage") for each in responses):
-            return responses
         count = max((each.coverage.partition_count for each in responses), default=0)
         missing = set(range(count)).difference(*(each.coverage.partitions for each in responses))
         if not missing:

@@ -4,8 +4,7 @@ Each partition succeeds or fails separately. One without a leader fails at once 
 the result; :attr:`Logs.errors` has the reason. While leadership moves, requests are retried for a
 short time.
 
-Leaders do the counting (``ottla.storage.log.counting``). Brokers before 0.3.0 cannot, so the
-number of offsets stands in as an upper bound.
+Leaders do the counting (``ottla.storage.log.counting``).
 """
 
 from __future__ import annotations
@@ -29,7 +28,6 @@ from ottla.client.offset_lookup import (
 )
 from ottla.client.routing import ask_leaders, no_leader
 from ottla.model.errors import (
-    InvalidRequestError,
     InvalidTopicError,
     LeaderNotAvailableError,
     OttlaError,
@@ -233,12 +231,6 @@ class Logs:
                 address, lambda to: to.log.ListOffsets, request, timeout_ms=RESPONSE_TIMEOUT_MS
             )
         except OttlaError as error:
-            is_count = request.partitions[0].HasField("count_until")
-            if is_count and isinstance(error, InvalidRequestError):  # a broker of 0.1.0
-                return [
-                    _Response(topic=topic, partition=number, timestamp_ms=-1)
-                    for topic, number in partitions
-                ]
             if not isinstance(error, RequestTimedOutError):
                 await session.metadata.renew()  # the broker may have a new address
             raise
@@ -293,13 +285,11 @@ def _count_request(partition: TopicPartition, offsets: range, *, with_aborted: b
 
 
 def _count(response: _Response, offsets: range) -> Count:
+    if not response.records:
+        return Count(0)
     timestamp_ms = response.timestamp_ms if response.timestamp_ms >= 0 else None
     first_offset = max(response.offset, offsets.start)
-    if response.HasField("records") and response.records:
-        return Count(response.records, not response.is_upper_bound, timestamp_ms, first_offset)
-    if response.HasField("records") or response.offset < 0:
-        return Count(0)
-    return Count(len(offsets), False, timestamp_ms, first_offset)  # noqa: FBT003
+    return Count(response.records, not response.is_upper_bound, timestamp_ms, first_offset)
 
 
 async def describe_existing(admin: TopicAdmin, names: Sequence[str]) -> list[TopicDescription]:

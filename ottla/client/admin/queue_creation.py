@@ -31,7 +31,6 @@ from ottla.model.errors import (
     ClusterAuthorizationError,
     GroupAuthorizationError,
     GroupIdNotFoundError,
-    InvalidConfigError,
     InvalidRequestError,
     InvalidTopicError,
     OttlaError,
@@ -173,11 +172,11 @@ def _check_name(name: str) -> None:
 
 
 async def _may_keep_unfinished(admin: ShareGroupAdmin, group: ConfigResource) -> bool:
-    """A cluster whose upgrade is not finished lacks the setting, and a user may lack its right."""
+    """The setting needs a right to the topic, which a user may lack."""
     try:
         changes = [ConfigChange(KEEP_UNFINISHED, "true")]
         await admin.alter_configs({group: changes}, validate_only=True)
-    except (InvalidConfigError, InvalidRequestError, TopicAuthorizationError):
+    except TopicAuthorizationError:
         return False
     return True
 

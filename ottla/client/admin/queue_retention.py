@@ -1,6 +1,6 @@
 """Explains a topic's own retention limits where they do not apply to unfinished jobs.
 
-In queues that 0.3.0 created they do, so a user who sets one may expect jobs to expire.
+In a plain topic they do, so a user who sets one may expect jobs to expire.
 """
 
 from __future__ import annotations
@@ -34,6 +34,6 @@ async def retention_warning(admin: ShareGroupAdmin, name: str) -> str | None:
     }:
         return None
     return (
-        f"queue {name} keeps unfinished jobs beyond {' and '.join(limits)}; to let them expire, as "
-        f"in Ottla 0.3.0, set {KEEP_UNFINISHED}=false on the queue"
+        f"queue {name} keeps unfinished jobs beyond {' and '.join(limits)}; to let them expire, "
+        f"set {KEEP_UNFINISHED}=false on the queue"
     )

@@ -517,7 +517,7 @@ class AdminMethods(BlockingClient):
         """Demote a broker for maintenance, or end its demotion, whatever the cause.
 
         A demoted broker keeps replicating, but leads and is in sync only where others do not
-        suffice. Raises BrokerIdNotRegisteredError, or UnsupportedVersionError during an upgrade.
+        suffice. Raises BrokerIdNotRegisteredError.
         """
         self._call(self._admin.set_demoted, broker_id, demoted=demoted)
 

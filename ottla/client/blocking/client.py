@@ -92,10 +92,6 @@ class BlockingClient:
         """Stop the client. This is :meth:`stop` under the name that other Python clients use."""
         self.stop()
 
-    def begin_anew(self, refusal: ClientClosedError | None) -> None:
-        """Run the hook that follows a fork. Applications need not call this; 0.2.0 offered it."""
-        self._after_fork(refusal)
-
     def _before_fork(self) -> None:
         """Disconnect until the next use, if the client is idle. By default it stays connected."""
 

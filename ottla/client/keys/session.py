@@ -29,7 +29,6 @@ from ottla.model.errors import (
     OutcomeUnknownError,
     RequestTimedOutError,
     UnknownTopicOrPartitionError,
-    UnsupportedVersionError,
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.keys import AppendAttempts, PublisherNames, conflict
@@ -144,8 +143,6 @@ class KeysSession:
                 return await self._attempt(address, request, _patience_ms(request, left_ms, turn))
             except UnknownTopicOrPartitionError:
                 raise  # The broker has checked with the controller.
-            except UnsupportedVersionError as error:
-                raise _unsupported(request, error) from None
             except OttlaError as error:
                 if attempts is not None:
                     attempts.failed(error)
@@ -290,12 +287,3 @@ def _patience_ms(request: Request, left_ms: float, turn: int) -> float:
     if isinstance(request, pb.ListKeysRequest):  # It has no stream that would end with its broker.
         left_ms = min(left_ms, request.timeout_ms * (turn + 1))
     return left_ms + LAST_WORD_MS
-
-
-def _unsupported(request: Request, error: OttlaError) -> UnsupportedVersionError:
-    is_listing = isinstance(request, pb.ListKeysRequest)
-    what, last = ("listing keys", "0.5.0") if is_listing else ("requests by key", "0.4.0")
-    return UnsupportedVersionError(
-        f"the broker does not support {what} ({error}); upgrade all brokers to a version after "
-        f"{last}"
-    )

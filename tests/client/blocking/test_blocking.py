@@ -180,7 +180,7 @@ def test_producer_is_not_paused_while_a_record_waits(served: ServedCluster) -> N
 
 def test_client_of_a_parent_process_says_so() -> None:
     producer = Producer("127.0.0.1:1")
-    producer.begin_anew(ClientClosedError("forked"))
+    producer._after_fork(ClientClosedError("forked"))
 
     with pytest.raises(ClientClosedError, match="forked"):
         producer.send("web", b"x")

@@ -11,9 +11,9 @@ from ottla.client import blocking
 
 ONLY_ASYNCIO = {"Producer": {"send_nowait", "wait_for_space"}}
 ONLY_BLOCKING = {
-    "Admin": {"begin_anew", "close", "pause"},
-    "Consumer": {"begin_anew", "close"},
-    "Producer": {"begin_anew", "close", "pause"},
+    "Admin": {"close", "pause"},
+    "Consumer": {"close"},
+    "Producer": {"close", "pause"},
 }
 EXTRA_PARAMETERS = {("Producer", "flush"): ["timeout_s"]}
 """An asyncio program uses ``asyncio.timeout`` instead."""

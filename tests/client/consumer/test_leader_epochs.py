@@ -97,7 +97,7 @@ async def test_member_that_has_read_nothing_yet_detects_a_truncation(trio):
         assert offsets(await take(consumer, 1)) == [6]
 
 
-@pytest.mark.parametrize("tells_epoch_ends", [True, False], ids=["0.4.0", "0.3.0"])
+@pytest.mark.parametrize("tells_epoch_ends", [True, False])
 async def test_clean_election_leaves_the_committed_offset_valid(trio, tells_epoch_ends):
     trio.topics["web"][0].tells_epoch_ends = tells_epoch_ends
     await committed_at_ten(trio)
