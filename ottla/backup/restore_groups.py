@@ -21,7 +21,7 @@ from ottla.client.admin.values import CreatedTopic
 from ottla.client.backoff import Retries
 from ottla.client.group_offsets import OffsetAndMetadata
 from ottla.coordinator.records import read_offset, read_offset_names, split_offset_key
-from ottla.model.errors import GroupIdNotFoundError, UnknownMemberIdError
+from ottla.model.errors import GroupIdNotFoundError
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.record.records import Record, iterate_records
@@ -98,15 +98,9 @@ async def _commit(
     offsets: Mapping[TopicPartition, OffsetAndMetadata],
     topic: CreatedTopic,
 ) -> None:
-    try:
-        await commit_copied_offsets(
-            session_of(admin), group, offsets, topic_id=topic.topic_id.bytes, forces=True
-        )
-    except UnknownMemberIdError:
-        raise BackupError(
-            f"group {group!r} has active members, which its coordinator is too old to remove; "
-            "stop them, or omit --with-offsets"
-        ) from None
+    await commit_copied_offsets(
+        session_of(admin), group, offsets, topic_id=topic.topic_id.bytes, forces=True
+    )
 
 
 async def _members(admin: Admin, group: str) -> int:

@@ -51,14 +51,7 @@ class BrokerStorage:
             ),
         )
         report_directory(self._directory.path, report)
-        metadata = parts.control.metadata
-        parts.rounds.use_journal(
-            parts.logs.journal,
-            report.journaled,
-            metadata_level=metadata.image.metadata_level,
-            grower=parts.log_thread,
-        )
-        metadata.subscribe(lambda newer: parts.rounds.set_metadata_level(newer.metadata_level))
+        parts.rounds.use_journal(parts.logs.journal, report.journaled, grower=parts.log_thread)
         alone = parts.control.is_sole_voter
         if alone and not image.brokers and (parts.logs.logs or parts.logs.offline):
             # What the metadata does not know is deleted; this much of it would be a mistake.

@@ -54,7 +54,7 @@ ARCHIVE_ROWS: Final = (
         section=Section.STORAGE,
         kind=Number(minimum=1_000, maximum=_DELAY_MAX_MS, unit="ms"),
         default="300000",
-        deletes=Deletes(least_with=str(_DELAY_MAX_MS), since=7, until_confirmed=False),
+        deletes=Deletes(least_with=str(_DELAY_MAX_MS), until_confirmed=False),
         documentation="How long objects stay in the archive after their records were deleted, so "
         "that reads in progress can finish. The delay also gives brokers time to detect a [copy "
         "of the cluster](archive.md#copies-of-a-cluster) that still needs the objects.",

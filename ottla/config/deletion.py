@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from msgspec import Struct
+
+OLDEST_RELEASE: Final = 7
+"""The minor version of the oldest release that runs beside this one."""
 
 
 class Deletes(Struct, frozen=True, kw_only=True):
@@ -13,8 +18,9 @@ class Deletes(Struct, frozen=True, kw_only=True):
 
     least_with: str
     """The value that keeps the most. Of two numbers, a larger or negative one keeps more."""
-    since: int
-    """The minor version of the first release whose brokers compare the setting."""
+    since: int = OLDEST_RELEASE
+    """The minor version of the first release whose brokers compare the setting. A new
+    setting must specify it."""
     until_confirmed: bool = True
     """Whether ``least_with`` applies until peers are heard. If not, the broker's own value does,
     because the other would have lasting effects."""

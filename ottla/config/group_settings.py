@@ -128,7 +128,7 @@ GROUP_ROWS: Final = (
         section=Section.GROUPS,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="minutes"),
         default="10080",
-        deletes=Deletes(least_with=str(INT32_MAX), since=6),
+        deletes=Deletes(least_with=str(INT32_MAX)),
         documentation="How long committed offsets are kept after a group becomes empty. For a "
         "consumer that is not a group member, the time counts from the commit.",
     ),

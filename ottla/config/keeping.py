@@ -15,7 +15,7 @@ from functools import partial
 from math import inf
 from typing import Final
 
-from ottla.config.deletion import Deletes
+from ottla.config.deletion import OLDEST_RELEASE, Deletes
 from ottla.config.settings import SETTINGS
 from ottla.config.topic_setting import split_list
 from ottla.model.errors import InvalidConfigError
@@ -34,7 +34,7 @@ KEEPING_ALL: Final[Mapping[str, str]] = {
 """The values that apply until peers have confirmed any. With them, no cleanup policy deletes."""
 
 _RELEASE: Final = "release"
-"""Among a broker's settings: the last :attr:`Deletes.since` that it knows. 0.6.0 sends none."""
+"""Among a broker's settings: the last :attr:`Deletes.since` that it knows."""
 
 
 def with_defaults(values: Mapping[str, str]) -> dict[str, str]:
@@ -63,7 +63,7 @@ def confirmed_settings(
 
 def _is_reported(key: str, vote: Mapping[str, str]) -> bool:
     """An older broker omits the settings that it does not compare, whatever their values."""
-    return DELETING[key].since <= int(vote.get(_RELEASE, 6))
+    return DELETING[key].since <= int(vote.get(_RELEASE, OLDEST_RELEASE))
 
 
 def _value(key: str, values: Mapping[str, str]) -> str:

@@ -34,7 +34,7 @@ AUTO: Final = "AUTO"
 REPLICATION_LISTEN: Final = "grpc.replication.listen"
 REPLICATION: Final = "replication"
 """The name under which a broker registers ``grpc.replication.listen`` if it requires certificates.
-Configured listeners have names in upper case, and brokers before 0.4.0 ignore this one."""
+Configured listeners have names in upper case, so none has this one."""
 UNCERTIFIED_REPLICATION: Final = "replication-uncertified"
 """The name under which a broker registers ``grpc.replication.listen`` if it requires no
 certificates. Brokers before 0.7.0 must ignore such a port, because they would sign their calls to

@@ -17,7 +17,7 @@ RESUME_ROW: Final = BrokerSetting(
     section=Section.GROUPS,
     kind=Flag(),
     default="true",
-    deletes=Deletes(least_with="true", since=7),
+    deletes=Deletes(least_with="true"),
     documentation="Whether a group whose committed offset was deleted resumes at the first "
     "remaining record. With false, the consumer's `auto.offset.reset` decides, as in Kafka.",
     dynamic=True,

@@ -431,7 +431,7 @@ _OWN_ROWS: Final = (
         section=Section.TOPICS,
         kind=Flag(),
         default="true",
-        deletes=Deletes(least_with="false", since=6),
+        deletes=Deletes(least_with="false"),
         documentation="Whether topics can be deleted. Give all brokers the same value.",
     ),
     BrokerSetting(
@@ -534,7 +534,7 @@ _OWN_ROWS: Final = (
         section=Section.STORAGE,
         kind=Number(minimum=0, maximum=INT32_MAX, unit="ms"),
         default="21600000",
-        deletes=Deletes(least_with=str(INT32_MAX), since=7),
+        deletes=Deletes(least_with=str(INT32_MAX)),
         documentation="If the clocks of all brokers jump ahead by more than a day, data keeps "
         "expiring as if there had been no jump. That lasts for this long, which gives you time to "
         "correct the clocks.",
@@ -567,7 +567,7 @@ _OWN_ROWS: Final = (
         section=Section.STORAGE,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),
         default="86400000",
-        deletes=Deletes(least_with=str(INT32_MAX), since=6),
+        deletes=Deletes(least_with=str(INT32_MAX)),
         documentation="How long a partition keeps the state of an inactive idempotent producer. A "
         "later retry is not recognised as a duplicate.",
     ),

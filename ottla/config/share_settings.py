@@ -93,9 +93,7 @@ def _row(
 _LOCK_DURATION: Final = Number(minimum=1, maximum=LOCK_DURATION_MAX_MS, unit="ms")
 _BACKOFF: Final = Number(maximum=RETRY_BACKOFF_MAX_MS, unit="ms")
 _INTERVAL: Final = Number(minimum=1, maximum=INT32_MAX, unit="ms")
-_USES_ATTEMPTS_UP: Final = Deletes(
-    least_with=str(RETRY_BACKOFF_MAX_MS), since=7, until_confirmed=False
-)
+_USES_ATTEMPTS_UP: Final = Deletes(least_with=str(RETRY_BACKOFF_MAX_MS), until_confirmed=False)
 
 _OVERRIDABLE_ROWS: Final = (
     _row(
@@ -104,7 +102,7 @@ _OVERRIDABLE_ROWS: Final = (
         30_000,
         "How long a member of a share group may hold a record without acknowledging it or renewing "
         "the lock. After that, the record is delivered again.",
-        Deletes(least_with=str(LOCK_DURATION_MAX_MS), since=7, until_confirmed=False),
+        Deletes(least_with=str(LOCK_DURATION_MAX_MS), until_confirmed=False),
     ),
     _row(
         "group.share.delivery.count.limit",
@@ -112,7 +110,7 @@ _OVERRIDABLE_ROWS: Final = (
         5,
         "How often a share group delivers a record. After the last attempt, the record becomes a "
         "dead letter, or is skipped if the group has no dead-letter topic.",
-        Deletes(least_with=str(DELIVERY_COUNT_MAX), since=6),
+        Deletes(least_with=str(DELIVERY_COUNT_MAX)),
     ),
     _row(
         "group.share.partition.max.record.locks",

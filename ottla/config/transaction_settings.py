@@ -31,7 +31,7 @@ TRANSACTION_ROWS: Final = (
         section=Section.TRANSACTIONS,
         kind=Number(minimum=1, maximum=INT32_MAX, unit="ms"),
         default="604800000",
-        deletes=Deletes(least_with=str(INT32_MAX), since=6),
+        deletes=Deletes(least_with=str(INT32_MAX)),
         documentation="How long an unused transactional id is kept before it expires.",
     ),
     BrokerSetting(

@@ -87,6 +87,6 @@ async def _happenings(admin: Admin, brokers: Sequence[BrokerRow]) -> list[Happen
     )
     try:
         changes = await admin.list_recent_changes(oldest.address.broker_id)
-    except OttlaError:  # an older version, or it has just stopped
+    except OttlaError:  # it has just stopped
         return []
     return happenings(changes, servers_of(row.address for row in brokers))

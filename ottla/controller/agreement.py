@@ -82,12 +82,6 @@ class Electorate(Struct, frozen=True, kw_only=True):
         needed = max(len(voting) // 2 + 1, min(2, len(set(machines.values()))))
         return cls(me=me, machines=machines, needed=needed)
 
-    @classmethod
-    def of_all(cls, brokers: Collection[BrokerId], *, me: BrokerId) -> Electorate:
-        """Return an electorate that needs this broker and all of ``brokers``."""
-        members = sorted({me, *brokers})
-        return cls(me=me, machines={each: each for each in members}, needed=len(members))
-
     def votes(self, by_broker: Mapping[BrokerId, Vote]) -> list[Vote]:
         """Return one value per machine; this broker speaks for its own."""
         by_machine: dict[str | BrokerId, Vote] = {}

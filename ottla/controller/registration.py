@@ -182,7 +182,7 @@ def _check_identity(state: MetadataState, request: RegisterBroker) -> None:
         )
     if request.metadata_level < image.metadata_level:
         raise UnsupportedVersionError(
-            f"broker {request.broker_id} runs Ottla {request.version[:100] or '0.1.0'}, but the "
+            f"broker {request.broker_id} runs Ottla {request.version[:100] or 'unknown'}, but the "
             f"cluster is at metadata level {image.metadata_level}, which needs "
             f"{VERSIONS[image.metadata_level]} or later; start the broker with that version"
         )

@@ -34,7 +34,7 @@ EXPIRED_ROUNDS: Final = 2
 
 
 class Standing(Struct, frozen=True):
-    """A broker's state in the metadata of a peer. A peer of an older version reports none."""
+    """A broker's state in the metadata of a peer."""
 
     metadata_offset: MetadataOffset = NO_METADATA
     is_fenced: bool = False

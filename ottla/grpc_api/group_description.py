@@ -21,7 +21,7 @@ from ottla.coordinator.share.requests import (
     DescribeShareGroup,
     ShareGroupDescription,
 )
-from ottla.model.errors import GroupIdNotFoundError, UnsupportedVersionError
+from ottla.model.errors import GroupIdNotFoundError
 from ottla.model.ids import TopicId
 from ottla.model.image import ClusterImage
 from ottla.v1 import groups_pb2
@@ -48,7 +48,7 @@ async def _of_any_type(
     with suppress(GroupIdNotFoundError):
         return _consumer_group(await groups.submit(DescribeConsumerGroup(group_id=group_id)), image)
     if include_share:
-        with suppress(GroupIdNotFoundError, UnsupportedVersionError):
+        with suppress(GroupIdNotFoundError):
             return _share_group(await groups.submit(DescribeShareGroup(group_id=group_id)), image)
     return _classic_group(await groups.submit(DescribeClassicGroup(group_id=group_id)), image)
 

@@ -10,7 +10,6 @@ from ottla.health.disks import Disk, disks_of
 from ottla.health.facts import Facts, number
 from ottla.health.finding import Finding, Severity, first_topics
 from ottla.model.administration import BrokerDescription
-from ottla.model.limits import DISK_GROWTH_MEASURED_MIN_MS
 from ottla.model.wording import as_size, counted, duration, named
 
 DISK_LEFT_SHARE_MIN: Final = 0.1
@@ -31,10 +30,7 @@ INODES_EXHAUSTED: Final = 16
 
 def disk_growth(broker: BrokerDescription) -> int | None:
     """Return the bytes per hour by which a broker's disk fills; ``None`` if it is too early."""
-    machine = broker.machine
-    if machine is None or machine.now_ms - broker.started_at_ms < DISK_GROWTH_MEASURED_MIN_MS:
-        return None  # brokers of 0.2.0 report a growth after ten minutes
-    return machine.disk_growth_bytes_per_hour
+    return None if broker.machine is None else broker.machine.disk_growth_bytes_per_hour
 
 
 def check_failures(facts: Facts) -> Iterator[Finding]:

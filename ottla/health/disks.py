@@ -1,7 +1,7 @@
 """The brokers' disks, and what takes the space on each.
 
 Brokers that share a disk, as those of ``ottla up`` do, are added up. Space that none of them
-accounts for belongs to other files. A broker of 0.5.0 or earlier accounts only for its topics.
+accounts for belongs to other files.
 """
 
 from __future__ import annotations

@@ -60,7 +60,7 @@ class BrokerStatus:
     metadata: str
     """The broker's role in the metadata quorum."""
     version: str = ""
-    """The broker's version of Ottla; empty if it is 0.1.0 or unknown."""
+    """The broker's version of Ottla; empty if it is unknown."""
     certificate_ends_at_ms: int = 0
     """The earliest expiry of the broker's certificates; 0 if it has none, or reports none."""
 

@@ -265,7 +265,7 @@ class Copier:
             await self._target.admin.delete_records({cursor.place.partition: cursor.new_start})
         except OttlaError as error:
             # A new copy hides no hole, so a refusal need not stop it. The mirror's user may lack
-            # the right, and brokers of 0.6.0 do not move the start of a compacted copy.
+            # the right.
             if error.retriable or not cursor.was_empty:
                 raise
         cursor.new_start = 0

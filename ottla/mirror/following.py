@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import suppress
 from typing import Final
 
 from ottla.mirror.copier import Copier, Cursor
@@ -20,7 +19,7 @@ from ottla.mirror.settings import CopySettings, settings_of_copy
 from ottla.mirror.source import Place, Source, SourceCluster, SourceTopic
 from ottla.mirror.status import MISSED_TOMBSTONES, MISSING_AT_SOURCE, why_not_written
 from ottla.mirror.target import UNKNOWN_OFFSET, Copy, Target, append_of
-from ottla.model.errors import OttlaError, PolicyViolationError, TopicAlreadyExistsError
+from ottla.model.errors import OttlaError, TopicAlreadyExistsError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import RESTORED_OFFSETS_PER_REQUEST_MAX
 from ottla.model.replacing import replace
@@ -379,16 +378,10 @@ class Follower:
 
     async def move_starts(self) -> None:
         """Delete the records that the source has deleted."""
-        await self._move_starts(deletes=True)
-        with suppress(PolicyViolationError):  # from brokers of 0.6.0
-            await self._move_starts(deletes=False)
-
-    async def _move_starts(self, *, deletes: bool) -> None:
         starts = {}
         for partition, cursor in self.copier.cursors.items():
             topic, start = self.topics[partition.topic], min(cursor.bounds.start, cursor.copied_end)
-            is_meant = topic.settings is not None and topic.settings.deletes is deletes
-            if is_meant and start > topic.starts.get(partition.partition, 0):
+            if topic.settings is not None and start > topic.starts.get(partition.partition, 0):
                 starts[partition] = topic, start
         if starts:
             await self._target.admin.delete_records({p: start for p, (_, start) in starts.items()})

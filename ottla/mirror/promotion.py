@@ -119,7 +119,7 @@ async def _copy_offsets(target: Target, topics: Sequence[TopicStatus]) -> None:
         except OttlaError as error:
             errors.append(f"cannot copy the offsets of group {name}: {error}")
             return
-        # Brokers of 0.6.0 do not tell that a group has moved, so one that is ahead is rejected.
+        # A group that is already as far here has no use for the offsets.
         if is_rejected and any(group.here.get(p, -1) < its.offset for p, its in wanted.items()):
             errors.append(
                 f"group {name} began to read {topic.copy.name} in this cluster before its last "

@@ -97,7 +97,7 @@ class BrokerImage:
     metadata_level: int = FIRST_LEVEL
     """The highest level of the metadata log that it can read."""
     version: str = ""
-    """The broker's version of Ottla; empty if it is unknown, as for 0.1.0."""
+    """The broker's version of Ottla; empty if it is unknown."""
     previous_epoch: BrokerEpoch = NO_BROKER_EPOCH
     """The epoch of the broker's previous registration; only a clean stop in it closed its logs."""
     reports_logs: bool = False

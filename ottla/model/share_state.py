@@ -65,8 +65,8 @@ class ShareState(Struct, frozen=True):
     """In ascending order, without overlap."""
     dead_records: int = 0
     """Records that were rejected or used up their attempts, since the last reset."""
-    members: Sequence[str] | None = ()
-    """The members that subscribe to the topic now; ``None`` from a coordinator of 0.3.0."""
+    members: Sequence[str] = ()
+    """The members that subscribe to the topic now."""
 
 
 class ShareStateRead(Struct, frozen=True):
@@ -75,7 +75,7 @@ class ShareStateRead(Struct, frozen=True):
     partition: SharePartitionId
     leader_epoch: LeaderEpoch
     history: History = ()
-    """Of the leader's log. Brokers of 0.3.0 send none."""
+    """Of the leader's log."""
 
 
 class ShareStateWrite(Struct, frozen=True):

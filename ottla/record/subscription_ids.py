@@ -10,8 +10,9 @@ position without a group   base64url of a topic tag, a varint per partition, and
 Numbers count a subscription's deliveries of records, so a late acknowledgement cannot be mistaken
 for one of a later delivery of the same record.
 
-From metadata level 4, the offsets of a position are followed by a separator, and by the leader
-epoch in which each was valid. An unclean election after that may have given it to another record.
+The offsets of a position are followed by a separator, and by the leader epoch in which each was
+valid. An unclean election after that may have given it to another record. Positions that clients
+stored from early releases have no epochs.
 """
 
 from __future__ import annotations

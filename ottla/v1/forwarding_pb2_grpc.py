@@ -27,7 +27,7 @@ class ForwardingServicer:
 
     def Forward(self, request_iterator, context):
         """Appends with acks=all. Each run gets its results when it is committed, whatever happens to other runs, so a
-        caller that needs order has one run per partition in flight. Brokers before 0.3.0 respond with UNIMPLEMENTED.
+        caller that needs order has one run per partition in flight.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -33,7 +33,7 @@ class ForwardingStub:
     def __new__(cls, channel: _aio.Channel) -> ForwardingAsyncStub: ...
     Forward: _grpc.StreamStreamMultiCallable[_forwarding_pb2.ForwardRequest, _forwarding_pb2.ForwardResponse]
     """Appends with acks=all. Each run gets its results when it is committed, whatever happens to other runs, so a
-    caller that needs order has one run per partition in flight. Brokers before 0.3.0 respond with UNIMPLEMENTED.
+    caller that needs order has one run per partition in flight.
     """
 
 @_typing.type_check_only
@@ -41,7 +41,7 @@ class ForwardingAsyncStub(ForwardingStub):
     def __init__(self, channel: _aio.Channel) -> None: ...
     Forward: _aio.StreamStreamMultiCallable[_forwarding_pb2.ForwardRequest, _forwarding_pb2.ForwardResponse]  # type: ignore[assignment]
     """Appends with acks=all. Each run gets its results when it is committed, whatever happens to other runs, so a
-    caller that needs order has one run per partition in flight. Brokers before 0.3.0 respond with UNIMPLEMENTED.
+    caller that needs order has one run per partition in flight.
     """
 
 class ForwardingServicer(metaclass=_abc_1.ABCMeta):
@@ -52,7 +52,7 @@ class ForwardingServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_abc.Iterator[_forwarding_pb2.ForwardResponse], _abc.AsyncIterator[_forwarding_pb2.ForwardResponse]]:
         """Appends with acks=all. Each run gets its results when it is committed, whatever happens to other runs, so a
-        caller that needs order has one run per partition in flight. Brokers before 0.3.0 respond with UNIMPLEMENTED.
+        caller that needs order has one run per partition in flight.
         """
 
 def add_ForwardingServicer_to_server(servicer: ForwardingServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

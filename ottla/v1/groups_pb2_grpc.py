@@ -112,7 +112,7 @@ class GroupsServicer:
         minutes, and is then to be repeated. If it is cancelled or its connection closes, the member is
         removed after 3.5 s, unless it has another such call by then. A heartbeat also keeps it, except
         in the first 0.4 s. Call it after joining, and again after a failed heartbeat or a change of
-        coordinator. Static members get INVALID_REQUEST. Brokers up to 0.6.0 return UNIMPLEMENTED.
+        coordinator. Static members get INVALID_REQUEST.
         Send keepalive pings every second, or a pause of 10 s can look like the end of the process.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)

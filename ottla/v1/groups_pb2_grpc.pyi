@@ -59,7 +59,7 @@ class GroupsStub:
     minutes, and is then to be repeated. If it is cancelled or its connection closes, the member is
     removed after 3.5 s, unless it has another such call by then. A heartbeat also keeps it, except
     in the first 0.4 s. Call it after joining, and again after a failed heartbeat or a change of
-    coordinator. Static members get INVALID_REQUEST. Brokers up to 0.6.0 return UNIMPLEMENTED.
+    coordinator. Static members get INVALID_REQUEST.
     Send keepalive pings every second, or a pause of 10 s can look like the end of the process.
     """
     CommitOffsets: _grpc.UnaryUnaryMultiCallable[_groups_pb2.CommitOffsetsRequest, _groups_pb2.CommitOffsetsResponse]
@@ -108,7 +108,7 @@ class GroupsAsyncStub(GroupsStub):
     minutes, and is then to be repeated. If it is cancelled or its connection closes, the member is
     removed after 3.5 s, unless it has another such call by then. A heartbeat also keeps it, except
     in the first 0.4 s. Call it after joining, and again after a failed heartbeat or a change of
-    coordinator. Static members get INVALID_REQUEST. Brokers up to 0.6.0 return UNIMPLEMENTED.
+    coordinator. Static members get INVALID_REQUEST.
     Send keepalive pings every second, or a pause of 10 s can look like the end of the process.
     """
     CommitOffsets: _aio.UnaryUnaryMultiCallable[_groups_pb2.CommitOffsetsRequest, _groups_pb2.CommitOffsetsResponse]  # type: ignore[assignment]
@@ -172,7 +172,7 @@ class GroupsServicer(metaclass=_abc_1.ABCMeta):
         minutes, and is then to be repeated. If it is cancelled or its connection closes, the member is
         removed after 3.5 s, unless it has another such call by then. A heartbeat also keeps it, except
         in the first 0.4 s. Call it after joining, and again after a failed heartbeat or a change of
-        coordinator. Static members get INVALID_REQUEST. Brokers up to 0.6.0 return UNIMPLEMENTED.
+        coordinator. Static members get INVALID_REQUEST.
         Send keepalive pings every second, or a pause of 10 s can look like the end of the process.
         """
 

@@ -26,7 +26,7 @@ class LagsServicer:
     """Missing associated documentation comment in .proto file."""
 
     def MeasureLags(self, request, context):
-        """How much lies at and after some offsets. Brokers of 0.1.0 answer UNIMPLEMENTED; those lags are left out.
+        """How much lies at and after some offsets.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -32,13 +32,13 @@ class LagsStub:
     @_typing.overload
     def __new__(cls, channel: _aio.Channel) -> LagsAsyncStub: ...
     MeasureLags: _grpc.UnaryUnaryMultiCallable[_lags_pb2.MeasureLagsRequest, _lags_pb2.MeasureLagsResponse]
-    """How much lies at and after some offsets. Brokers of 0.1.0 answer UNIMPLEMENTED; those lags are left out."""
+    """How much lies at and after some offsets."""
 
 @_typing.type_check_only
 class LagsAsyncStub(LagsStub):
     def __init__(self, channel: _aio.Channel) -> None: ...
     MeasureLags: _aio.UnaryUnaryMultiCallable[_lags_pb2.MeasureLagsRequest, _lags_pb2.MeasureLagsResponse]  # type: ignore[assignment]
-    """How much lies at and after some offsets. Brokers of 0.1.0 answer UNIMPLEMENTED; those lags are left out."""
+    """How much lies at and after some offsets."""
 
 class LagsServicer(metaclass=_abc_1.ABCMeta):
     @_abc_1.abstractmethod
@@ -47,6 +47,6 @@ class LagsServicer(metaclass=_abc_1.ABCMeta):
         request: _lags_pb2.MeasureLagsRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_lags_pb2.MeasureLagsResponse, _abc.Awaitable[_lags_pb2.MeasureLagsResponse]]:
-        """How much lies at and after some offsets. Brokers of 0.1.0 answer UNIMPLEMENTED; those lags are left out."""
+        """How much lies at and after some offsets."""
 
 def add_LagsServicer_to_server(servicer: LagsServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

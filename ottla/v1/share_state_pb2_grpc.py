@@ -7,7 +7,7 @@ from ottla.v1 import share_state_pb2 as ottla_dot_v1_dot_share__state__pb2
 
 
 class ShareStatesStub:
-    """Called only from metadata level 3 on. Both calls respond after the commit.
+    """Both calls respond after the commit.
     """
 
     def __init__(self, channel):
@@ -29,7 +29,7 @@ class ShareStatesStub:
 
 
 class ShareStatesServicer:
-    """Called only from metadata level 3 on. Both calls respond after the commit.
+    """Both calls respond after the commit.
     """
 
     def ReadShareState(self, request, context):
@@ -68,7 +68,7 @@ def add_ShareStatesServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class ShareStates:
-    """Called only from metadata level 3 on. Both calls respond after the commit.
+    """Both calls respond after the commit.
     """
 
     @staticmethod

@@ -29,7 +29,7 @@ GRPC_GENERATED_VERSION: str
 GRPC_VERSION: str
 
 class ShareStatesStub:
-    """Called only from metadata level 3 on. Both calls respond after the commit."""
+    """Both calls respond after the commit."""
 
     @_typing.overload
     def __new__(cls, channel: _grpc.Channel) -> _Self: ...
@@ -42,7 +42,7 @@ class ShareStatesStub:
 
 @_typing.type_check_only
 class ShareStatesAsyncStub(ShareStatesStub):
-    """Called only from metadata level 3 on. Both calls respond after the commit."""
+    """Both calls respond after the commit."""
 
     def __init__(self, channel: _aio.Channel) -> None: ...
     ReadShareState: _aio.UnaryUnaryMultiCallable[_share_state_pb2.ReadShareStateRequest, _share_state_pb2.ReadShareStateResponse]  # type: ignore[assignment]
@@ -51,7 +51,7 @@ class ShareStatesAsyncStub(ShareStatesStub):
     """Store changes with one append."""
 
 class ShareStatesServicer(metaclass=_abc_1.ABCMeta):
-    """Called only from metadata level 3 on. Both calls respond after the commit."""
+    """Both calls respond after the commit."""
 
     @_abc_1.abstractmethod
     def ReadShareState(

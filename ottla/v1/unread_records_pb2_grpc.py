@@ -26,8 +26,7 @@ class UnreadRecordsServicer:
     """Missing associated documentation comment in .proto file."""
 
     def FindUnread(self, request, context):
-        """Brokers up to 0.5.0 respond with UNIMPLEMENTED, and the jobs stay.
-        """
+        """Missing associated documentation comment in .proto file."""
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')

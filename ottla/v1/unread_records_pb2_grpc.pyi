@@ -34,13 +34,11 @@ class UnreadRecordsStub:
     @_typing.overload
     def __new__(cls, channel: _aio.Channel) -> UnreadRecordsAsyncStub: ...
     FindUnread: _grpc.UnaryUnaryMultiCallable[_unread_records_pb2.FindUnreadRequest, _unread_records_pb2.FindUnreadResponse]
-    """Brokers up to 0.5.0 respond with UNIMPLEMENTED, and the jobs stay."""
 
 @_typing.type_check_only
 class UnreadRecordsAsyncStub(UnreadRecordsStub):
     def __init__(self, channel: _aio.Channel) -> None: ...
     FindUnread: _aio.UnaryUnaryMultiCallable[_unread_records_pb2.FindUnreadRequest, _unread_records_pb2.FindUnreadResponse]  # type: ignore[assignment]
-    """Brokers up to 0.5.0 respond with UNIMPLEMENTED, and the jobs stay."""
 
 class UnreadRecordsServicer(metaclass=_abc_1.ABCMeta):
     @_abc_1.abstractmethod
@@ -48,7 +46,6 @@ class UnreadRecordsServicer(metaclass=_abc_1.ABCMeta):
         self,
         request: _unread_records_pb2.FindUnreadRequest,
         context: _ServicerContext,
-    ) -> _typing.Union[_unread_records_pb2.FindUnreadResponse, _abc.Awaitable[_unread_records_pb2.FindUnreadResponse]]:
-        """Brokers up to 0.5.0 respond with UNIMPLEMENTED, and the jobs stay."""
+    ) -> _typing.Union[_unread_records_pb2.FindUnreadResponse, _abc.Awaitable[_unread_records_pb2.FindUnreadResponse]]: ...
 
 def add_UnreadRecordsServicer_to_server(servicer: UnreadRecordsServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

@@ -275,7 +275,7 @@ def test_upgrade_that_is_not_finished_is_said_with_the_versions(capsys: CaptureF
 
     print_status(found)
 
-    assert capsys.readouterr().out.endswith("upgrade\t1\t2\t0.1.0 on 1,2, 0.2.0 on 0\n")
+    assert capsys.readouterr().out.endswith("upgrade\t1\t2\t0.2.0 on 0, unknown on 1,2\n")
 
 
 def test_kept_records_are_named_with_their_broker(capsys: CaptureFixture) -> None:

@@ -7,12 +7,11 @@ from ottla.client.admin.admin import Admin
 from tests.client.conftest import trio  # noqa: F401 -- a fixture
 
 
-async def test_brokers_that_are_older_or_down_are_listed_with_the_reason(trio):  # noqa: F811
+async def test_brokers_that_are_down_are_listed_with_the_reason(trio):  # noqa: F811
     async with Admin(trio.bootstrap) as admin:
         cluster = await admin.describe_cluster()
         await trio.brokers[2].stop()
 
         logs = await fetch_logs(admin, cluster)
 
-    assert "before 0.4.0" in logs[1].missing_because
     assert str(cluster.brokers[2].address) in logs[3].missing_because

@@ -157,7 +157,8 @@ async def put_together(**settings: str) -> dict[str, object]:
         server.serve(broker._kafka_apis(parts, served), served.quotas)
         parts.control.membership._broker_epoch = BrokerEpoch(1)  # as if it had registered
         confirmed = parts.control.settings
-        confirmed.count({}, Electorate.of_all((), me=config.node.node_id))
+        me = config.node.node_id
+        confirmed.count({}, Electorate(me=me, machines={me: me}, needed=1))
         demoter = DegradationParts(
             config, parts.control, broker._directory, parts.waiters.commits, parts.fetcher
         ).demoter

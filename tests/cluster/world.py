@@ -319,14 +319,9 @@ class World:
         self.opening = self.logs.open_all(lambda _: LogConfig(), wall_ms=self.clock.wall_ms())
         if self.journal_file_bytes:
             self.logs.journal.grow()
-        self.rounds.use_journal(
-            self.logs.journal,
-            self.opening.journaled,
-            metadata_level=self.image.metadata_level if self.journal_file_bytes else 0,
-            grower=self.log_thread,
-        )
-        if self.journal_file_bytes:
-            self.metadata.subscribe(lambda new: self.rounds.set_metadata_level(new.metadata_level))
+            self.rounds.use_journal(
+                self.logs.journal, self.opening.journaled, grower=self.log_thread
+            )
         self.gate.open()
         self._tasks = [
             asyncio.create_task(self.rounds.run()),

@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from ottla.config.deletion import OLDEST_RELEASE
 from ottla.config.keeping import DELETING, confirmed_settings, keeping_settings
 from ottla.config.settings import SETTINGS
 
@@ -79,9 +80,10 @@ def test_only_settings_that_delete_are_sent_to_peers():
     assert vote.keys() & SETTINGS.keys() == {"log.retention.ms"}
 
 
-def test_brokers_of_0_6_vote_only_on_the_settings_that_they_report():
+def test_brokers_do_not_vote_on_settings_that_came_after_their_release():
     own = keeping_settings({"log.retention.ms": "5", "log.local.retention.ms": "5"})
-    assert confirmed_settings(own, [own, {}, {}]) == {"log.retention.ms": "604800000"}
+    older = {"release": str(OLDEST_RELEASE - 1)}
+    assert confirmed_settings(own, [own, older, older]) == {}
 
 
 def test_every_setting_whose_name_suggests_deleting_is_confirmed_or_only_sets_a_pace():

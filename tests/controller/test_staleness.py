@@ -48,7 +48,6 @@ def test_one_peer_with_newer_metadata_proves_that_the_broker_was_replaced(standi
         pytest.param((REFUSED, REFUSED), id="the others have crashed"),
         pytest.param((REFUSED, SILENT), id="one has crashed and one is off"),
         pytest.param((Standing(9, is_fenced=True), OWN), id="a peer lags"),
-        pytest.param((Standing(), SILENT), id="a peer has an older version"),
         pytest.param((SILENT, SILENT, OWN), id="an observer responds"),
     ],
 )

@@ -27,6 +27,7 @@ from tests.cluster.replicas.replication.following import (
     ORDERS,
     THIRD,
     Leading,
+    unpacked,
 )
 from tests.cluster.world import ME, OTHER, until
 
@@ -80,7 +81,7 @@ async def records_of(call: Call) -> bytes:
     while True:
         response = await call.read()
         assert isinstance(response, FollowResponse), response
-        for entry in response.partitions:
+        for entry in unpacked(response.SerializeToString()).partitions:
             assert not entry.HasField("error"), entry
             if entry.records:
                 acknowledged = FollowAcknowledgement(handle=5, generation=1, end_offset=1)

@@ -498,13 +498,6 @@ def test_broker_that_accepts_unauthenticated_brokers() -> None:
     assert "reaches broker 1 can act as a broker" in finding.problem
 
 
-def test_full_disk_is_not_predicted_from_minutes_of_data() -> None:
-    answer = answered(2, disk_growth_bytes_per_hour=50 * GB)
-    young = replace(answer, broker=replace(answer.broker, started_at_ms=NOW_MS - 13 * 60_000))
-
-    assert examine(replace(SOUND, answers={**SOUND.answers, 2: young})) == []
-
-
 def test_broker_that_the_user_may_not_describe_is_not_reported_as_down() -> None:
     assert examine(replace(SOUND, answers={}, hidden_brokers=frozenset(range(3)))) == []
 

@@ -25,7 +25,7 @@ from ottla.model.archive_repair import (
     ArchiveCheck,
     ArchiveFault,
 )
-from ottla.model.errors import OttlaError, UnsupportedVersionError
+from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.wording import as_size, counted, named
 from ottla.runtime.bounded_map import for_each
@@ -83,8 +83,6 @@ class _Run(StatusLine):
         async def attempt(each: PartitionRepair) -> None:
             try:
                 await work(each)
-            except UnsupportedVersionError:
-                self.failed[each.partition] = "the leader is older than 0.5.0; upgrade it"
             except OttlaError as error:
                 self.failed[each.partition] = str(error)
             self._finished += 1

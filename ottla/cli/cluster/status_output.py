@@ -157,7 +157,7 @@ def _versions(status: ClusterStatus) -> str:
     """Return the versions in the cluster, and which brokers have them."""
     brokers: dict[str, list[str]] = {}
     for broker in status.brokers:
-        brokers.setdefault(broker.version or "0.1.0", []).append(str(broker.broker_id))
+        brokers.setdefault(broker.version or "unknown", []).append(str(broker.broker_id))
     return ", ".join(f"{version} on {','.join(ids)}" for version, ids in sorted(brokers.items()))
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.values import BrokerAddress, ClusterDescription
 from ottla.health.collect import AT_ONCE
-from ottla.model.errors import ClusterAuthorizationError, OttlaError, UnsupportedVersionError
+from ottla.model.errors import ClusterAuthorizationError, OttlaError
 from ottla.runtime.bounded_map import for_each
 from ottla.v1 import cluster_pb2
 
@@ -37,8 +37,6 @@ async def _fetch(admin: Admin, broker: BrokerAddress) -> BrokerLog:
             lambda connection: connection.cluster.ListLogEvents,
             cluster_pb2.ListLogEventsRequest(),
         )
-    except UnsupportedVersionError:
-        reason = "brokers before 0.4.0 do not serve their logs"
     except ClusterAuthorizationError:
         reason = "reading logs requires alter on the cluster"
     except OttlaError as error:

@@ -20,7 +20,6 @@ class ShareStateStore(Protocol):
     * ``GroupIdNotFoundError``: there is no such share group. A heartbeat creates it.
     * ``UnknownTopicIdError``, ``UnknownTopicOrPartitionError``: the coordinator does not know the
       partition, not yet or no longer.
-    * ``UnsupportedVersionError``: the cluster's upgrade is not finished.
     * Any retriable error: the coordinator is unavailable. A write may or may not be stored; repeat
       it, or include its changes in a write with a higher sequence.
     """

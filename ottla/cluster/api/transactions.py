@@ -138,7 +138,7 @@ class TransactionMarker(Struct, frozen=True):
     KIP-890's second version. Then a late copy of the marker cannot end the next transaction."""
     leaderships: Sequence[Leadership] = ()
     """For each partition, the only leadership in which the marker may be appended. Empty, and not
-    checked, in markers from operators and from brokers of 0.2.0."""
+    checked, in markers from operators."""
     coordinator_partition: int | None = None
     """The partition of ``__transaction_state`` whose leader epoch :attr:`coordinator_epoch` is."""
     decided_at_ms: int | None = None

@@ -96,11 +96,6 @@ class RemoteLeaders:
 class _Stream(CallingEnd[Run, _Results, pb.ForwardResponse]):
     """The runs of one call; a :class:`~ottla.cluster.serving.forwarding.leader.Leader`."""
 
-    unsupported = (
-        "the partition's leader runs a version before 0.3.0, which does not accept forwarded "
-        "records; upgrade all brokers"
-    )
-
     def __init__(self, broker_id: BrokerId) -> None:
         super().__init__(MESSAGE_BYTES_MAX)
         self._broker_id = broker_id

@@ -14,12 +14,12 @@ from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Iterable
 from contextlib import suppress
 from itertools import count
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
 import grpc
 
 from ottla.grpc_common.errors import abort
-from ottla.model.errors import BrokerNotAvailableError, OttlaError, Result, UnsupportedVersionError
+from ottla.model.errors import BrokerNotAvailableError, OttlaError, Result
 from ottla.model.ids import BrokerId
 from ottla.runtime.outbox import Outbox
 from ottla.security.identity import check_broker
@@ -42,9 +42,6 @@ RequestT = TypeVar("RequestT", bound=FromBroker)
 
 class CallingEnd(ABC, Generic[CallT, ReplyT, MessageT]):
     """Sends calls, and matches the replies in each ``MessageT`` to them."""
-
-    unsupported: ClassVar[str]
-    """The error message if the other broker does not implement the stream."""
 
     def __init__(self, message_bytes_max: int) -> None:
         self.failure: OttlaError | None = None
@@ -112,10 +109,7 @@ class CallingEnd(ABC, Generic[CallT, ReplyT, MessageT]):
                     if replied is not None and not replied.done():
                         replied.set_result(reply)
         except grpc.aio.AioRpcError as error:
-            if error.code() is grpc.StatusCode.UNIMPLEMENTED:
-                self.end(UnsupportedVersionError(self.unsupported))
-            else:
-                self.end(BrokerNotAvailableError(f"{error.code().name}: {error.details()}"))
+            self.end(BrokerNotAvailableError(f"{error.code().name}: {error.details()}"))
         finally:
             self.end(BrokerNotAvailableError("the stream to another broker has ended; retry"))
 

@@ -91,7 +91,7 @@ class RemoteShareState:
                 Offset(each.start_offset),
                 _ranges(each.ranges),
                 each.dead_records,
-                list(each.members) if each.lists_members else None,
+                list(each.members),
             )
             for each in response.partitions
         ]

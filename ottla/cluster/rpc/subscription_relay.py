@@ -76,10 +76,6 @@ def _message_from(broker_id: BrokerId, relayed: dict[int, pb.Relayed]) -> pb.Rel
 class _RemoteLink(CallingEnd[pb.Relayed, object, pb.RelayMessage]):
     """The calling end of a stream."""
 
-    unsupported = (
-        "a broker that the subscription needs runs a version before 0.3.0; upgrade all brokers"
-    )
-
     def __init__(self, broker_id: BrokerId) -> None:
         super().__init__(MESSAGE_BYTES)
         self._broker_id = broker_id

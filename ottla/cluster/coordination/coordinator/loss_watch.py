@@ -217,7 +217,7 @@ class LossWatch:
         """Return the stable offsets of these partitions, from the leaders or else from here."""
         ends = {each._replace(offset=_BEYOND_THE_END): None async for each in paced(positions)}
         lags = await self._ask_leaders(ends)
-        if unknown := [each for each in ends if each not in lags or lags[each].offsets is None]:
+        if unknown := [each for each in ends if each not in lags]:
             lags |= await self._measure(self._broker_id, unknown)
         return {at[:2]: lag.offsets for at, lag in lags.items() if lag.offsets is not None}
 

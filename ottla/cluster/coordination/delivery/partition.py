@@ -10,7 +10,7 @@ It therefore delivers only while the broker holds its lease.
 
 Locks are not stored, but the members know theirs. So a new leader delivers nothing until every
 member of the group has attached, and has *reclaimed* its records with the same message. That needs
-nothing of the previous leader, which may have failed or be of an older version.
+nothing of the previous leader, which may have failed.
 """
 
 from __future__ import annotations
@@ -49,9 +49,6 @@ RECLAIM_WAIT_MAX_MS: Final = 5_000
 """How long delivery waits for absent members, unless locks are shorter. A client needs a few
 hundred milliseconds to find a new leader; a dead one stays a member until its session expires.
 """
-
-_UNKNOWN_MEMBERS: Final = ("",)
-"""No member has this id, so the wait lasts its whole time."""
 
 
 class Member(Holder):
@@ -176,9 +173,9 @@ class SharePartition:
             self.turn = None
         self.changed()
 
-    def wait_for(self, members: Sequence[str] | None) -> None:
+    def wait_for(self, members: Sequence[str]) -> None:
         """Deliver nothing until these members have attached, and could reclaim their records."""
-        self._absent.update(_UNKNOWN_MEMBERS if members is None else members)
+        self._absent.update(members)
         wait_ms = min(RECLAIM_WAIT_MAX_MS, self.group.settings.lock_duration_ms)
         self._absent_until_ms = self._context.clock.now_ms() + wait_ms
 

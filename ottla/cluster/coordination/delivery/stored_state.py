@@ -69,8 +69,8 @@ class StateOwner(Protocol):
     def changed(self) -> None:
         """A call to the store has succeeded."""
 
-    def wait_for(self, members: Sequence[str] | None) -> None:
-        """Wait for these members, or unknown ones, which may hold records acquired earlier."""
+    def wait_for(self, members: Sequence[str]) -> None:
+        """Wait for these members, which may hold records acquired earlier."""
 
     def discarded(self, machine: DeliveryMachine | None) -> None:
         """The state was reset or deleted, and is read again."""

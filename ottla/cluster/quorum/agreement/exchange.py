@@ -4,10 +4,6 @@ Clocks are compared through the controller's *monotonic* clock, which each respo
 broker relates that to its own to within half of the round trip, and reports its wall clock as a
 distance from it. So a heartbeat that is delayed reports no wrong time, and the controller's wall
 clock is only one vote.
-
-A controller of 0.5.0 or earlier passes no views on. Its response still shows its own wall clock,
-and both clocks then count as the majority. Its settings are unknown. Heartbeats of those releases
-show no clock, so a controller without an upgraded peer compares its own with its predecessor's.
 """
 
 from __future__ import annotations
@@ -48,8 +44,6 @@ class ViewExchange:
         self._voters = voters
         self._controller_ahead_ms: int | None = None
         """The controller's monotonic clock less ours, as measured in this session."""
-        self._older_controller: dict[BrokerId, int] = {}
-        """The last controller of 0.5.0 or earlier, and its wall clock less our monotonic clock."""
         self.heard: Final = asyncio.Event()
         """An event that is set once enough peers have been heard for both time and settings."""
         self.confirmed: Final = asyncio.Event()
@@ -83,7 +77,7 @@ class ViewExchange:
         clock_ms = None if ahead_ms is None else clock.machine_offset_ms - ahead_ms
         return BrokerView(self._broker_id, clock_ms, clock.is_right, self._settings.own, delays)
 
-    def answered(self, answer: SessionAnswer, *, controller: BrokerId, sent_ms: int) -> None:
+    def answered(self, answer: SessionAnswer, *, sent_ms: int) -> None:
         """Count the views in the response to a heartbeat that was sent at ``sent_ms``."""
         round_trip_ms = self._clock.now_ms() - sent_ms
         if round_trip_ms > ROUND_TRIP_MAX_MS:
@@ -92,28 +86,19 @@ class ViewExchange:
         # The controller read its clock during the round trip; the middle has the least error.
         error_ms = round_trip_ms // 2
         answered_ms = sent_ms + error_ms
-        if answer.monotonic_ms is None:
-            self._count_older_controller(answer, controller, answered_ms, error_ms)
-        else:
-            self._controller_ahead_ms = answer.monotonic_ms - answered_ms
-            self._count(answer.all_views(), self._controller_ahead_ms, error_ms)
+        self._controller_ahead_ms = answer.monotonic_ms - answered_ms
+        self._count(answer.all_views(), self._controller_ahead_ms, error_ms)
         if self._clock.is_confirmed and self._settings.is_confirmed:
             self.heard.set()
             if self._clock.is_certain:
                 self.confirmed.set()
 
     def _count(self, views: Collection[BrokerView], ahead_ms: int, error_ms: int) -> None:
-        image, older = self._applied.image, self._older_controller
+        image = self._applied.image
         electorate = Electorate.of(image, me=self._broker_id, voters=self._voters())
         peers = [each for each in views if each.broker_id != self._broker_id]
         self._settings.count({each.broker_id: each.settings for each in peers}, electorate)
         self._clock.postpone_jumps_by(self._settings.number("clock.jump.delay.ms"))
-        # No peer can vote, so this broker would confirm its own clock. An older one that was the
-        # controller has at least shown its time.
-        if electorate.needed == 1 and (image.brokers.keys() - electorate.machines) & older.keys():
-            both = Electorate.of_all(older, me=self._broker_id)
-            self._clock.count(older, both, confirmed=(), error_ms=error_ms)
-            return
         self._clock.count(
             {
                 each.broker_id: each.clock_ms + ahead_ms
@@ -124,20 +109,3 @@ class ViewExchange:
             confirmed=[each.broker_id for each in peers if each.is_confirmed],
             error_ms=error_ms,
         )
-
-    def _count_older_controller(
-        self, answer: SessionAnswer, controller: BrokerId, answered_ms: int, error_ms: int
-    ) -> None:
-        me = self._broker_id
-        if not self._settings.is_confirmed:
-            self._settings.count({}, Electorate.of_all((), me=me))
-        offsets = {
-            each.broker_id: each.heard_at_ms - answered_ms
-            for each in answer.positions
-            if each.broker_id == controller
-        }
-        self._older_controller = offsets or self._older_controller
-        # Until its own first heartbeat, a controller is missing from the positions.
-        if offsets or not answer.positions:
-            both = Electorate.of_all(offsets, me=me)
-            self._clock.count(offsets, both, confirmed=(), error_ms=error_ms)

@@ -84,7 +84,7 @@ class Heartbeat(NamedTuple):
     """How far it has applied the metadata log."""
     view: BrokerView | None = None
     accepts_summary: bool = True
-    """False for a broker of 0.6.0 or earlier."""
+    """Always true. It is still sent, because a controller of 0.7.0 sends no summary otherwise."""
 
 
 class SessionAnswer(NamedTuple):
@@ -96,8 +96,8 @@ class SessionAnswer(NamedTuple):
     """Whether the broker is fenced. It must then catch up to ``metadata_offset``, and ask to be
     unfenced by the controller."""
     positions: tuple[MetadataPosition, ...] = ()
-    """How far all brokers are; nothing from a controller of a version without positions."""
-    monotonic_ms: int | None = None
+    """How far all brokers are."""
+    monotonic_ms: int = 0
     views: tuple[BrokerView, ...] = ()
     """The brokers' views. They and ``monotonic_ms`` are for
     :mod:`ottla.cluster.quorum.agreement.exchange`."""
@@ -236,7 +236,7 @@ class BrokerSessionsShell:
         if heartbeat.view is not None:
             controller_term.views.report(broker_id, heartbeat.view, now_ms=now_ms)
         answer = SessionAnswer(image.controller_epoch, latest, fenced, monotonic_ms=now_ms)
-        if heartbeat.accepts_summary and broker_id not in self._voters():
+        if broker_id not in self._voters():
             return answer._replace(summary=self._summary(controller_term, now_ms))
         return answer._replace(
             positions=controller_term.positions.positions(image, wall_ms=wall_ms),

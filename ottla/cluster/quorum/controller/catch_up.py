@@ -8,14 +8,13 @@ broker at a time.
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
 from typing import Final
 
 from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.client import ControllerClient
 from ottla.controller.requests import CatchUp
-from ottla.model.errors import RequestTimedOutError, RetriableError, UnsupportedVersionError
+from ottla.model.errors import RequestTimedOutError, RetriableError
 from ottla.model.image import ClusterImage
 
 CATCH_UP_TIMEOUT_MS: Final = 8_000
@@ -65,9 +64,7 @@ class MetadataCatchUp:
         try:
             if self._completed < needed:
                 self._sent += 1
-                # A controller that does not know the request is of a version without schemas.
-                with suppress(UnsupportedVersionError):
-                    await self._controller.submit(CatchUp(), timeout_ms=deadline.left_ms)
+                await self._controller.submit(CatchUp(), timeout_ms=deadline.left_ms)
                 self._completed, self._has_failed = self._sent, False
         except RetriableError as error:
             raise _unconfirmed(str(error).partition(" (waited")[0]) from error

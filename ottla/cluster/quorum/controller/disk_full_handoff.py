@@ -1,7 +1,7 @@
 """Announces to the controller whether the data directory is writable.
 
 A broker that rejects producers must not lead, and leaders must not wait for its replicas. That
-holds at every metadata level, for any number of brokers, and without automatic demotions. So it
+holds for any number of brokers, and without automatic demotions. So it
 makes the announcement of a stopping broker, and withdraws it as soon as it has space.
 
 It is also demoted (:mod:`ottla.controller.degradation`), and its probation decides when it leads

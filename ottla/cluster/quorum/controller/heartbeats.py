@@ -193,7 +193,7 @@ class BrokerSession:
         async with self._in_time(controller):
             answer = await session.beat(self._heartbeat(self._views.view(self._delays())))
         self._lease.renew(sent_ms, answer)
-        self._views.answered(answer, controller=controller, sent_ms=sent_ms)
+        self._views.answered(answer, sent_ms=sent_ms)
         if self._with is None:
             self._with = controller
             emit(SESSION_OPENED, controller=controller)

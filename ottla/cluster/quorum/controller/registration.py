@@ -14,10 +14,6 @@ responses to its heartbeats. It then catches up with the metadata log to the con
 so that it knows the current leaders, and asks to be unfenced. A broker without a session gets no
 such response, and does not ask. One that is fenced repeatedly is demoted
 (:mod:`ottla.controller.degradation`).
-
-During an upgrade, a controller of an older version omits broker fields that it does not know from
-the metadata log. So each broker repeats its registration to every new controller until the cluster
-is at the latest level.
 """
 
 from __future__ import annotations
@@ -33,14 +29,12 @@ from ottla.controller.requests import BeginShutdown, RegisterBroker, UnfenceBrok
 from ottla.model.errors import OttlaError, RetriableError, StaleBrokerEpochError
 from ottla.model.ids import (
     NO_BROKER_EPOCH,
-    NO_CONTROLLER_EPOCH,
     NO_METADATA,
     BrokerEpoch,
     BrokerId,
     MetadataOffset,
 )
 from ottla.model.image import ClusterImage, PartitionImage
-from ottla.model.metadata_levels import LATEST_LEVEL
 from ottla.model.replacing import replace
 from ottla.runtime.logging import Event, Severity, emit
 
@@ -60,11 +54,6 @@ same, a moment later."""
 
 REPORT_TIMEOUT_MS: Final = 30_000
 """For what is good to know. Elections take a second."""
-
-UPGRADE_WAIT_MS: Final = 60_000
-"""For one wait for a new controller during an upgrade; another follows."""
-
-RETRY_DELAY_MS: Final = 500
 
 
 class Membership:
@@ -211,28 +200,6 @@ class Membership:
             await self._controller.serve(self._registration, timeout_ms=REPORT_TIMEOUT_MS)
         except OttlaError as error:
             emit(NOT_REPORTED, reason=str(error))
-
-    async def stay_known(self) -> None:
-        """Say who this broker is to every new controller; return at the latest metadata level."""
-        assert self._registration is not None, "not registered"
-        reported_in = NO_CONTROLLER_EPOCH
-
-        def is_due(image: ClusterImage) -> bool:
-            return image.controller_epoch != reported_in or image.metadata_level >= LATEST_LEVEL
-
-        while (image := self._applied.image).metadata_level < LATEST_LEVEL:
-            known = image.brokers.get(self._broker_id)
-            if known is None or known.broker_epoch != self._broker_epoch:
-                return  # another process is this broker by now, and is not to be driven out
-            try:
-                if image.controller_epoch != reported_in:
-                    await self._controller.serve(self._registration, timeout_ms=UNFENCE_TIMEOUT_MS)
-                    reported_in = image.controller_epoch
-                await self._applied.wait_for(
-                    is_due, timeout_ms=UPGRADE_WAIT_MS, what="the end of the upgrade"
-                )
-            except RetriableError:
-                await asyncio.sleep(RETRY_DELAY_MS / 1000)
 
     def answered(self, answer: SessionAnswer) -> None:
         """Take an answer to a heartbeat."""

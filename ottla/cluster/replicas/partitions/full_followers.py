@@ -3,7 +3,7 @@
 A leader with free space would otherwise accept records until its full followers had used up their
 reserves. They could then never reach the end of its log, and no transaction marker would be
 committed. So each follower reports which uses its disk rejects, and the leader rejects the same
-ones wherever too few other replicas are in sync. Followers of earlier versions report nothing.
+ones wherever too few other replicas are in sync.
 """
 
 from __future__ import annotations

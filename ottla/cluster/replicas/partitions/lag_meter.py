@@ -50,8 +50,7 @@ class Lag(NamedTuple):
     """The position's offset, or the earlier one where the log differs. Only a position with a log
     epoch has it."""
     offsets: range | None = None
-    """The offsets from the log's start to its last stable offset. A broker before 0.6.0 reports
-    ``None``."""
+    """The offsets from the log's start to its last stable offset. They are added last."""
 
     @property
     def start_offset(self) -> int:

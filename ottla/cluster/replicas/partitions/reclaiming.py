@@ -216,7 +216,7 @@ class Reclaimer:
                 self._roll(partition)
             partition.sync()
         if chosen:
-            # Recovery then skips the segments. An earlier release would truncate one that overlaps.
+            # Recovery then skips the segments.
             await self._checkpoint()
         self._waiting += sorted(chosen, key=lambda one: one[1].kept_bytes / one[1].deleted_bytes)
 

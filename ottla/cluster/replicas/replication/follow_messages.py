@@ -5,8 +5,7 @@ round (:mod:`ottla.cluster.replicas.rounds.messages`). The follower's next reque
 acknowledgements in one field. ``replication.proto`` defines the layouts. Batches are copied once,
 into the message, and read from it without copying.
 
-Brokers before 0.3.0 know only a message per partition, and those before 0.4.0 no rounds. A follower
-says which responses it reads, and packs its acknowledgements once it has received a packed one.
+A follower of 0.7.0 sends a message per acknowledgement until it has received a packed response.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from struct import error as StructError  # noqa: N812
 from typing import Final, TypeAlias
 
 from google.protobuf.message import DecodeError
-from msgspec.structs import asdict, astuple
+from msgspec.structs import astuple
 
 from ottla.cluster.replicas.partitions.recent_appends import ScatteredBytes
 from ottla.cluster.replicas.partitions.sent import Sent
@@ -48,10 +47,8 @@ Acknowledgement: TypeAlias = tuple[int, int, Offset, Offset | None]
 """The fields of ``ACKNOWLEDGEMENT`` as a tuple; older followers report no log start offset."""
 
 
-def encode(response: Response, *, packed: bool) -> bytes:
+def encode(response: Response) -> bytes:
     """Return the ``FollowResponse``."""
-    if not packed:
-        return FollowResponse(partitions=map(_as_message, response)).SerializeToString()
     rejections: list[FollowedPartition] = []
     table: list[bytes] = []
     records: list[Buffer] = []
@@ -147,14 +144,6 @@ def _single_acknowledgements(request: FollowRequest) -> Iterator[Acknowledgement
     for each in request.acknowledgements:
         start = Offset(each.log_start_offset) if each.HasField("log_start_offset") else None
         yield each.handle, each.generation, Offset(each.end_offset), start
-
-
-def _as_message(sent: Sent | FollowedPartition) -> FollowedPartition:
-    if not isinstance(sent, Sent):
-        return sent
-    records = sent.records
-    content = b"".join(records.buffers) if isinstance(records, ScatteredBytes) else bytes(records)
-    return FollowedPartition(**asdict(sent) | {"records": content})
 
 
 def _from_message(message: Buffer) -> Response:

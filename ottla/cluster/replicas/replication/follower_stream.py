@@ -115,7 +115,6 @@ class FollowerStream:
         self._is_full = False
         self._indexing: frozenset[int] = frozenset()
         """The handles whose key index is far behind at the follower."""
-        self._reads_packed = False
 
     def __repr__(self) -> str:
         return (
@@ -131,9 +130,7 @@ class FollowerStream:
         Raises the reason given to :meth:`end`, and the errors of invalid messages, reads and
         writes.
         """
-        self._reads_packed = first.reads_packed
-        if first.reads_rounds:
-            self._rounds.add_follower(self._sent_rounds)
+        self._rounds.add_follower(self._sent_rounds)
         reader = asyncio.create_task(self._read(first))
         writer = asyncio.create_task(self._write())
         try:
@@ -175,7 +172,7 @@ class FollowerStream:
             await self._call.writable()
             message = await self._send_queue.next_response()
             if not isinstance(message, bytes):
-                message = encode(message, packed=self._reads_packed)
+                message = encode(message)
                 self._sent_rounds.measure_room()
             self._call.send(message)
             await asyncio.sleep(0)  # Neither wait above may have returned to the event loop.

@@ -18,8 +18,8 @@ its followers at the same time.
                    └─► written behind ─► checkpoint: synced, and its entries are released
 
 A log is synced directly (:mod:`ottla.cluster.replicas.rounds.log_syncs`) if its new batches are
-large, if it has rolled a segment, if the journal is full, or if the metadata level does not allow
-the journal. :mod:`ottla.cluster.replicas.rounds.journal_checkpoints` frees the journal.
+large, if it has rolled a segment, or if the journal is full.
+:mod:`ottla.cluster.replicas.rounds.journal_checkpoints` frees the journal.
 """
 
 from __future__ import annotations
@@ -55,7 +55,6 @@ from ottla.cluster.replicas.rounds.sent import SentRounds
 from ottla.metrics.instruments import Instruments
 from ottla.model.ids import BrokerId, Offset
 from ottla.model.limits import MIB
-from ottla.model.metadata_levels import JOURNAL, JOURNAL_WITNESS
 from ottla.runtime.disk_waits import DiskWait
 from ottla.runtime.files import Buffer
 from ottla.runtime.futures import may_go_unretrieved
@@ -128,9 +127,8 @@ class Rounds:
         self._round_waiters: list[asyncio.Future[None]] = []
         self._writer: JournalWriter | None = None
         self._writing: asyncio.Future[None] | None = None
-        self._metadata_level = 0
         self._entry_bytes_max = 0
-        """It is 0 until there is a journal that the metadata level allows."""
+        """It is 0 until there is a journal."""
 
     # --- Start and end ---
 
@@ -139,25 +137,19 @@ class Rounds:
         journal: Journal,
         journaled: Iterable[PartitionLog | None],
         *,
-        metadata_level: int,
         grower: Executor,
     ) -> None:
-        """Write rounds to ``journal`` once the metadata level allows it.
+        """Write rounds to ``journal``.
 
         ``journaled`` are the logs that have entries in it; ``None`` for one that is not open.
         """
-        self.set_metadata_level(metadata_level)
-        journal.may_have_witness = lambda: self._metadata_level >= JOURNAL_WITNESS
+        self._entry_bytes_max = JOURNAL_ENTRY_BYTES_MAX
+        journal.may_have_witness = lambda: True
         worker = self._worker
         self._writer = JournalWriter(journal, worker=worker, grower=grower, guard=self._guard)
         self._writing = self._writer.start()
         self._writing.add_done_callback(self._watch)
         self.logs.use_journal(self._writer, journaled)
-
-    def set_metadata_level(self, level: int) -> None:
-        """Apply the level of a new image, after :meth:`use_journal`."""
-        self._metadata_level = level
-        self._entry_bytes_max = JOURNAL_ENTRY_BYTES_MAX if level >= JOURNAL else 0
 
     async def run(self) -> None:
         """Run until :meth:`stop`; raise any error of a callback or a thread."""

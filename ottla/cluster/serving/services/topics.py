@@ -95,7 +95,7 @@ class BrokerTopicsService:
     async def delete_topics(
         self, topics: Sequence[str | TopicId], *, timeout_ms: int = 0
     ) -> list[Result[None]]:
-        check_deletion_enabled(self._broker_configs)  # A controller of 0.5.0 would not.
+        check_deletion_enabled(self._broker_configs)  # The controller's may differ.
         results = await self._controller.submit(
             DeleteTopics(
                 names=tuple(topic for topic in topics if isinstance(topic, str)),

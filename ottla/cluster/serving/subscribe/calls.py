@@ -93,7 +93,7 @@ class FindOffset(Call[Offsets], frozen=True):
     timestamp_ms: int | None
     read_committed: bool
     ended_epoch: int | None = None
-    """Instead, find where this leader epoch ended. From metadata level 4."""
+    """Instead, find where this leader epoch ended."""
 
 
 class OpenShare(Call[Done], frozen=True):
@@ -349,7 +349,7 @@ class Unsubscribe(Call[Done], frozen=True):
     subscription_id: str
 
 
-# --- To the leaders of keys, from metadata level 5: the methods of ``KeyLeader`` ---
+# --- To the leaders of keys: the methods of ``KeyLeader`` ---
 
 
 class KeyRecords(Struct, frozen=True):
@@ -398,7 +398,7 @@ class ListedKeys(Struct, frozen=True):
 
 
 class ListKeys(Call[ListedKeys], frozen=True):
-    """List keys from a digest on; from metadata level 6."""
+    """List keys from a digest on."""
 
     at: KeyPartition
     start: bytes

@@ -69,7 +69,9 @@ class _ForgetsConfirmations(ClusterClock):
 class _TrustsItsFile(ConfirmedSettings):
     def count(self, peers: Mapping[BrokerId, Mapping[str, str]], electorate: Electorate) -> None:
         del peers
-        super().count({}, Electorate.of_all((), me=electorate.me))
+        super().count(
+            {}, Electorate(me=electorate.me, machines={electorate.me: electorate.me}, needed=1)
+        )
 
 
 class _KeepsTheReserveUnused(DataDirectory):

@@ -183,26 +183,6 @@ def test_a_jump_and_its_correction_are_each_logged_once(brokers, logged, events)
     assert [len(events(name)) for name in logged] == [1, 1]
 
 
-def test_an_older_controller_confirms_the_time_with_its_own_clock():
-    async def scenario(cluster):
-        cluster[CONTROLLER].is_older = True
-        await started(cluster)
-        await set_clocks(cluster, [1], YEAR_MS)
-        return error_ms(cluster[1].cluster_clock.expiry_ms()), cluster[1].settings.is_confirmed
-
-    assert with_cluster(scenario) == (0, True)
-
-
-@pytest.mark.parametrize("wrong", [CONTROLLER, 1])
-def test_beside_an_older_controller_the_earlier_of_both_clocks_decides(wrong):
-    async def scenario(cluster):
-        cluster[CONTROLLER].is_older = True
-        await started(cluster, wrong, YEAR_MS)
-        return error_ms(cluster[1].cluster_clock.expiry_ms())
-
-    assert with_cluster(scenario) == 0
-
-
 async def two_started(cluster, by_ms):
     cluster[1].clock.wall_set_by_ms = by_ms
     cluster.elect(CONTROLLER, term=1)
@@ -359,7 +339,7 @@ def test_a_broker_reports_no_clock_once_its_responses_are_slow():
         await started(cluster)
         slow = SessionAnswer(1, 0, fenced=False)
         sent_ms = cluster[1].clock.now_ms() - ROUND_TRIP_MAX_MS - 1
-        cluster[1].views.answered(slow, controller=CONTROLLER, sent_ms=sent_ms)
+        cluster[1].views.answered(slow, sent_ms=sent_ms)
         return cluster[1].views.view(None).clock_ms
 
     assert with_cluster(scenario) is None

@@ -88,8 +88,6 @@ class Network:
         """How long the response to a heartbeat takes."""
         self.submitted: list[tuple[BrokerId, str]] = []
         """The requests over the network, with their targets."""
-        self.without_summaries: set[BrokerId] = set()
-        """These brokers, or their controller, are of 0.6.0."""
         self.last_answers: dict[BrokerId, SessionAnswer] = {}
         """The last response to each broker's heartbeats."""
         self._cut: dict[BrokerId, asyncio.Event] = {}
@@ -128,8 +126,6 @@ class Node:
         self.machine = MetadataStateMachine(cluster_id=cluster.cluster_id)
         self.metadata = MetadataCache(self.machine.image)
         self.resigned_term = None
-        self.is_older = False
-        """As a controller, it responds to other brokers as 0.5.0 does."""
         self.lags = False
         """Applies nothing, until it is let catch up."""
         self.proposals_fail: list[Proposed] = []
@@ -339,12 +335,8 @@ class RemoteSession:
             await asyncio.Event().wait()
         if self._session is None:
             self._session = self._node.shell.open(heartbeat)
-        if self._node.is_older or heartbeat.broker_id in self._network.without_summaries:
-            heartbeat = heartbeat._replace(accepts_summary=False)
         answer = await self._session.beat(heartbeat)
         self._network.last_answers[heartbeat.broker_id] = answer
-        if self._node.is_older:
-            answer = answer._replace(monotonic_ms=None, views=())
         if self._network.response_delay_ms:
             await asyncio.sleep(self._network.response_delay_ms / 1000)
         if self._node.broker_id in self._network.mute:

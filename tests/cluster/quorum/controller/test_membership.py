@@ -3,23 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Any
 
 from ottla.cluster.api.metadata_cache import MetadataCache
-from ottla.cluster.quorum.controller.driver import Served
 from ottla.cluster.quorum.controller.registration import SHUTDOWN_NOTICE_TIMEOUT_MS, Membership
-from ottla.controller.requests import CreateTopics, NewTopic, TypedRequest
+from ottla.controller.requests import CreateTopics, NewTopic
 from ottla.model.ids import (
-    BrokerEpoch,
     BrokerId,
-    ControllerEpoch,
-    MetadataOffset,
     TopicPartition,
 )
-from ottla.model.image import BrokerImage, ClusterImage
-from ottla.model.metadata_levels import LATEST_LEVEL
-from ottla.model.replacing import replace
-from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
+from ottla.simulation.loop import let_pass, now_ms
 from tests.cluster.quorum.controller.controllers import (
     LONG_MS,
     Cluster,
@@ -74,64 +66,6 @@ def test_broker_registers_before_it_carries_anything_out_and_serves_after() -> N
         assert cluster[0].fenced == set()
 
     with_cluster(scenario)
-
-
-class Controllers:
-    """Register a broker, and remember how often it was asked to."""
-
-    def __init__(self) -> None:
-        self.requested: list[TypedRequest[Any]] = []
-
-    async def serve(self, request: TypedRequest[Any], *, timeout_ms: int) -> Served[Any]:
-        self.requested.append(request)
-        return Served(BrokerEpoch(7), MetadataOffset(1))
-
-    async def submit(self, request: TypedRequest[Any], *, timeout_ms: int) -> Any:
-        return (await self.serve(request, timeout_ms=timeout_ms)).answer
-
-
-def image_of(*, controller_epoch: int, offset: int, level: int = 1) -> ClusterImage:
-    """Broker 1 as a controller of the first version has registered it."""
-    broker = BrokerImage(
-        broker_id=BrokerId(1),
-        broker_epoch=BrokerEpoch(7),
-        host="host",
-        grpc_port=7092,
-        rack="",
-        incarnation_id=b"",
-        fenced=False,
-    )
-    return ClusterImage(
-        cluster_id="c",
-        metadata_offset=MetadataOffset(offset),
-        controller_epoch=ControllerEpoch(controller_epoch),
-        brokers={broker.broker_id: broker},
-        metadata_level=level,
-    )
-
-
-def test_broker_says_its_level_to_every_new_controller_until_the_upgrade_is_finished() -> None:
-    async def scenario() -> None:
-        controllers = Controllers()
-        metadata = MetadataCache(image_of(controller_epoch=1, offset=1))
-        membership = Membership(
-            broker_id=BrokerId(1),
-            controller=controllers,
-            applied=metadata,
-            metadata=metadata,
-        )
-        await membership.register(registration(1), timeout_ms=LONG_MS)
-        staying = asyncio.create_task(membership.stay_known())
-        await let_pass(100)
-        metadata.publish(image_of(controller_epoch=2, offset=2))
-        metadata.publish(image_of(controller_epoch=2, offset=3))
-        await let_pass(100)
-        metadata.publish(image_of(controller_epoch=3, offset=4, level=LATEST_LEVEL))
-        await staying
-
-        assert controllers.requested == 3 * [replace(registration(1), replaces_epoch=7)]
-
-    run_in_virtual_time(scenario())
 
 
 def test_leaving_broker_leads_nothing() -> None:

@@ -140,10 +140,8 @@ def test_the_controllers_work_grows_in_proportion_to_the_brokers():
 
 
 @pytest.mark.parametrize("wrong", [[0], [0, 1, 2], [3, 7, 8]])
-@pytest.mark.parametrize("older", [[], [4, 7], range(9)])
-def test_observers_get_the_time_of_most_machines_whoever_votes(wrong, older):
+def test_observers_get_the_time_of_most_machines_whoever_votes(wrong):
     async def scenario(cluster):
-        cluster.network.without_summaries.update(older)
         await settled(cluster)
         for each in wrong:
             cluster[each].clock.wall_set_by_ms = YEAR_MS
@@ -177,16 +175,11 @@ def test_dead_brokers_leave_the_views_of_a_summary_and_keep_their_position():
     assert among(6, scenario) == ([0, 1, 2, 3, 5], True)
 
 
-def test_only_voters_and_older_brokers_get_a_list_of_all_brokers():
+def test_only_voters_get_a_list_of_all_brokers():
     async def scenario(cluster):
         await settled(cluster)
-        cluster.network.without_summaries.add(4)
         cluster.voters[5] = cluster.voters[0]._replace(port=5)
         await let_pass(SETTLED_MS)
         return {key: len(each.views) for key, each in cluster.network.last_answers.items()}
 
-    assert among(6, scenario) == {1: 6, 2: 6, 3: 0, 4: 6, 5: 6}
-
-
-def test_a_heartbeat_of_an_older_broker_accepts_no_summary():
-    assert not value_of(Heartbeat, controller_pb2.SessionHeartbeat(broker_id=4)).accepts_summary
+    assert among(6, scenario) == {1: 6, 2: 6, 3: 0, 4: 0, 5: 6}

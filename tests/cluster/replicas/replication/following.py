@@ -4,11 +4,17 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import NamedTuple, cast
 from uuid import UUID
 
+from msgspec.structs import asdict
+
+from ottla.cluster.replicas.partitions.sent import Sent
+from ottla.cluster.replicas.replication.follow_messages import decode, probe_of
 from ottla.cluster.replicas.replication.follower_streams import FollowerStreams
 from ottla.cluster.replicas.rounds.messages import decode_round, is_round
+from ottla.cluster.replicas.rounds.rounds import Rounds
+from ottla.cluster.replicas.rounds.sent import SentRounds
 from ottla.model.errors import OttlaError, error_for
 from ottla.model.ids import BrokerId, TopicId
 from ottla.model.image import TopicImage
@@ -32,6 +38,19 @@ CREDIT_BYTES = 1 << 20
 ORDERS = TopicId(UUID(int=77))
 
 
+class OptionalRounds:
+    """Leaves followers out of the rounds until they are on, so that the send queue gets all."""
+
+    def __init__(self, rounds: Rounds) -> None:
+        self.are_on = False
+        self._rounds = rounds
+        self.acknowledge, self.remove_follower = rounds.acknowledge, rounds.remove_follower
+
+    def add_follower(self, sent: SentRounds) -> None:
+        if self.are_on:
+            self._rounds.add_follower(sent)
+
+
 class Leading(World):
     """A world in which this broker leads ``orders``, which brokers 2 and 3 copy."""
 
@@ -39,10 +58,11 @@ class Leading(World):
         await super().start()
         self.sending_rate: int | None = None
         """Bytes a second, from the next image on."""
+        self.sent_rounds = OptionalRounds(self.rounds)
         self.streams = FollowerStreams(
             broker_id=ME,
             find=self.replicas.by_topic_id,
-            rounds=self.rounds,
+            rounds=cast("Rounds", self.sent_rounds),
             metadata=self.metadata,
             clock=self.clock,
             readers=self.readers,
@@ -68,13 +88,25 @@ class Leading(World):
             await follower.leave()
         await super().stop()
 
-    def follower(
-        self, broker_id: int = OTHER, *, reads_rounds: bool = False, **identity: object
-    ) -> Follower:
+    def follower(self, broker_id: int = OTHER, **identity: object) -> Follower:
         """Open a stream, with an identity that is right unless the test says otherwise."""
-        follower = Follower(self.streams, BrokerId(broker_id), identity, reads_rounds=reads_rounds)
+        follower = Follower(self.streams, BrokerId(broker_id), identity)
         self.followers.append(follower)
         return follower
+
+
+def unpacked(response: bytes) -> FollowResponse:
+    """Return a response with one message per partition, which is easier to inspect."""
+    if probe := probe_of(response):
+        return FollowResponse(probe=probe)
+    return FollowResponse(
+        partitions=[
+            FollowedPartition(**asdict(each) | {"records": bytes(each.records)})
+            if isinstance(each, Sent)
+            else each
+            for each in decode(response)
+        ]
+    )
 
 
 class Round(NamedTuple):
@@ -93,8 +125,6 @@ class Follower:
         streams: FollowerStreams,
         broker_id: BrokerId,
         identity: dict[str, object],
-        *,
-        reads_rounds: bool,
     ) -> None:
         self.messages: list[FollowResponse] = []
         self.rounds: list[Round] = []
@@ -105,7 +135,6 @@ class Follower:
         self.say(
             identity=FollowerIdentity(**described),  # type: ignore[arg-type]
             credit_bytes=CREDIT_BYTES,
-            reads_rounds=reads_rounds,
         )
         self.call = asyncio.create_task(streams.serve(self._leader, check_caller=self._check))
 
@@ -116,7 +145,7 @@ class Follower:
         if is_round(response):
             self.rounds.append(Round(bytes(decode_round(response)[2])))
         else:
-            self.messages.append(FollowResponse.FromString(response))
+            self.messages.append(unpacked(response))
 
     # --- What it says ---
 

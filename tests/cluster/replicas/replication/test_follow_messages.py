@@ -31,36 +31,27 @@ RESPONSES = st.builds(
 )
 
 
-@given(response=RESPONSES, packed=st.booleans())
-def test_what_is_encoded_is_decoded(response, packed):
-    assert decode(encode(response, packed=packed)) == response
+@given(response=RESPONSES)
+def test_what_is_encoded_is_decoded(response):
+    assert decode(encode(response)) == response
 
 
 def test_packed_response_is_ordinary_protobuf():
-    message = FollowResponse.FromString(encode([DIVERGED, Sent(1, 2, records=b"ab")], packed=True))
+    message = FollowResponse.FromString(encode([DIVERGED, Sent(1, 2, records=b"ab")]))
 
     assert (list(message.partitions), message.packed[-2:]) == ([DIVERGED], b"ab")
 
 
-def test_older_follower_gets_a_message_per_partition():
-    message = encode([Sent(1, 2, high_watermark=3, records=b"ab")], packed=False)
-
-    assert FollowResponse.FromString(message) == FollowResponse(
-        partitions=[FollowedPartition(handle=1, generation=2, high_watermark=3, records=b"ab")]
-    )
-
-
 def test_batches_are_not_copied_out_of_the_message():
-    message = encode([Sent(1, 1, records=b"batches")], packed=True)
+    message = encode([Sent(1, 1, records=b"batches")])
 
     (sent,) = decode(message)
 
     assert sent.records.obj is message
 
 
-@pytest.mark.parametrize("packed", [True, False])
-def test_message_that_is_cut_anywhere_is_rejected(packed):
-    message = encode([Sent(1, 1, records=bytes(200))], packed=packed)
+def test_message_that_is_cut_anywhere_is_rejected():
+    message = encode([Sent(1, 1, records=bytes(200))])
 
     for size in range(1, len(message)):
         with pytest.raises(CorruptMessageError):

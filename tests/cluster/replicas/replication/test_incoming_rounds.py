@@ -10,7 +10,6 @@ from ottla.cluster.replicas.rounds.write_behind import WriteBehind
 from ottla.model.errors import StorageError
 from ottla.model.ids import NO_BROKER, LeaderEpoch, TopicPartition
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX
-from ottla.model.metadata_levels import JOURNAL
 from ottla.record.batch import RecordBatch, restamped, split_batches
 from ottla.storage.journal.entries import NO_EPOCH, Part, log_key
 from tests.batches import batch
@@ -247,8 +246,8 @@ async def test_round_that_the_journal_cannot_take_is_excluded(pair):
     assert len(request.excluded) == 1
 
 
-async def test_follower_without_a_journal_syncs_the_parts_of_rounds(pair):
-    await pair.put(to=(pair.two,), metadata_level=JOURNAL - 1)
+async def test_follower_whose_journal_fails_syncs_the_parts_of_rounds(pair):
+    pair.two.disk.fail("overwrite", errno.EIO)
 
     await pair.one.appended(name="orders")
 

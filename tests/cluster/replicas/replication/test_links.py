@@ -54,7 +54,7 @@ class Call(End):
         self.began_ms = now_ms()
 
     def send_records(self, size_bytes=0):
-        self.arrive(encode([Sent(999, 1, records=bytes(size_bytes))], packed=False))
+        self.arrive(encode([Sent(999, 1, records=bytes(size_bytes))]))
 
     def send_round(self, number, *, handle):
         body = Part(bytes(20), 0, 0, 0, 1, memoryview(b"batch")).encode()

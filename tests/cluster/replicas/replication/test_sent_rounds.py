@@ -6,24 +6,18 @@ from ottla.cluster.replicas.rounds.sent import ROUNDS_IN_FLIGHT_MAX
 from ottla.model.errors import InvalidRequestError
 from ottla.v1.replication_pb2 import ExcludedPart
 from tests.batches import batch
-from tests.cluster.replicas.replication.following import THIRD, append, turns
+from tests.cluster.replicas.replication.following import THIRD, turns
 from tests.cluster.world import ME, OTHER, until
 
 
 @pytest.fixture
 async def followers(leading):
     """Brokers 2 and 3, which have the first record of three partitions."""
-    return await with_first_records(leading, reads_rounds=(True, True))
-
-
-async def with_first_records(leading, *, reads_rounds):
+    leading.sent_rounds.are_on = True
     for number in range(3):
         await leading.appended(name="orders", number=number, acks=1)
     await leading.flushed()
-    followers = [
-        leading.follower(broker_id, reads_rounds=reads)
-        for broker_id, reads in zip((OTHER, THIRD), reads_rounds, strict=True)
-    ]
+    followers = [leading.follower(broker_id) for broker_id in (OTHER, THIRD)]
     for follower in followers:
         follower.begin(0, 1, 2, fetch_offset=1, durable_end_offset=1, last_fetched_epoch=0)
     await until(lambda: committed(leading) == [1, 1, 1])
@@ -135,19 +129,6 @@ async def test_acknowledgement_of_a_round_that_was_not_sent_ends_the_call(
     followers[0].say(acknowledged_round=number)
 
     assert isinstance(await followers[0].ended(), InvalidRequestError)
-
-
-async def test_older_follower_gets_the_records_and_no_round(leading):
-    newer, older = await with_first_records(leading, reads_rounds=(True, False))
-
-    append(leading)
-    await older.has(2)
-    await newer.heard(lambda: newer.rounds)
-    newer.say(acknowledged_round=1)
-    older.acknowledge(2)
-
-    await until(lambda: committed(leading) == [2, 1, 1])
-    assert not older.rounds
 
 
 async def test_rounds_that_precede_a_slow_journal_are_committed_only_once_it_has_them(

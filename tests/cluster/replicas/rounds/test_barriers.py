@@ -9,7 +9,6 @@ from ottla.cluster.replicas.rounds.incoming import ReceivedRound
 from ottla.cluster.replicas.rounds.journal_checkpoints import JOURNAL_PARTS_MAX
 from ottla.model.errors import StorageError
 from ottla.model.limits import WRITE_BEHIND_INTERVAL_MS
-from ottla.model.metadata_levels import JOURNAL
 from ottla.simulation.loop import let_pass
 from tests.cluster.replicas.rounds.test_round_steps import LARGE, Hosted, Site
 from tests.virtual_time import in_virtual_time
@@ -29,8 +28,8 @@ class Replica:
         self.settled += self.incoming.withdraw(self)
 
 
-async def started():
-    site = Site()
+async def started(**options):
+    site = Site(**options)
     await let_pass(1)
     return site
 
@@ -93,13 +92,10 @@ async def test_lone_append_that_waited_for_a_round_gathers_the_appends_that_foll
     assert site.finished == [(1, 0), (2, 0)]
 
 
-@pytest.mark.parametrize(("level", "is_journaled"), [(JOURNAL, True), (JOURNAL - 1, False)])
+@pytest.mark.parametrize("is_journaled", [True, False])
 @in_virtual_time
-async def test_received_round_is_acknowledged_with_its_part_journaled_or_withdrawn(
-    level, is_journaled
-):
-    site, acknowledged = await started(), []
-    site.rounds.set_metadata_level(level)
+async def test_received_round_is_acknowledged_with_its_part_journaled_or_withdrawn(is_journaled):
+    site, acknowledged = await started(has_journal=is_journaled), []
     replica = Replica(site.host())
     received = ReceivedRound(1, memoryview(b"body"), acknowledged.append, {replica: "part"})
 
@@ -115,8 +111,7 @@ async def test_received_round_is_acknowledged_with_its_part_journaled_or_withdra
 
 @in_virtual_time
 async def test_without_the_journal_an_append_during_a_sync_is_written_at_once():
-    site = await started()
-    site.rounds.set_metadata_level(JOURNAL - 1)
+    site = await started(has_journal=False)
     site.syncer.is_held, hosted = True, site.host()
 
     for _ in range(2):
@@ -128,8 +123,7 @@ async def test_without_the_journal_an_append_during_a_sync_is_written_at_once():
 
 @in_virtual_time
 async def test_tail_of_a_synced_log_is_dropped_from_memory():
-    site = await started()
-    site.rounds.set_metadata_level(JOURNAL - 1)
+    site = await started(has_journal=False)
     hosted = await site.journaled()
 
     await let_pass(WRITE_BEHIND_INTERVAL_MS)

@@ -14,7 +14,6 @@ from ottla.cluster.replicas.rounds.outgoing import WAIT_MAX_S
 from ottla.cluster.replicas.rounds.rounds import JOURNAL_ENTRY_BYTES_MAX, Rounds
 from ottla.model.errors import DiskFullError, StorageError
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX, WRITE_BEHIND_INTERVAL_MS
-from ottla.model.metadata_levels import JOURNAL, JOURNAL_WITNESS
 from ottla.simulation.loop import let_pass
 from ottla.storage.journal.contents import read_journal
 from tests.storage.test_journal import DATA, grown, new_disk
@@ -138,14 +137,15 @@ class Hosted(World):
 class Site:
     """Running rounds; is also their counters."""
 
-    def __init__(self, sizes=(8_192, 8_192), step_s=0):
+    def __init__(self, sizes=(8_192, 8_192), step_s=0, *, has_journal=True):
         self.disk, self.finished, self.follower = new_disk(), [], Follower()
         self.journal, self._numbers, ticks = grown(self.disk, sizes), count(1), count(1)
         self.writer, self.syncer = Stepped(), Stepped()
         stopwatch = lambda: next(ticks) * step_s  # noqa: E731
         syncs = LogSyncs(instruments=self, worker=self.syncer, threads=1, stopwatch=stopwatch)
         self.rounds = Rounds(instruments=self, syncs=syncs, worker=self.writer, stopwatch=stopwatch)
-        self.rounds.use_journal(self.journal, [], metadata_level=JOURNAL, grower=Threads())
+        if has_journal:
+            self.rounds.use_journal(self.journal, [], grower=Threads())
         self.rounds.add_follower(self.follower)
         self.running = asyncio.create_task(self.rounds.run())
 
@@ -357,9 +357,8 @@ async def test_log_that_is_requested_and_led_is_in_its_round_once():
 async def test_led_log_that_the_journal_cannot_take_is_replicated_and_synced_if_it_needs_that(
     is_durable,
 ):
-    site = Site()
+    site = Site(has_journal=False)
     led = site.host()
-    site.rounds.set_metadata_level(JOURNAL - 1)
     led.lead()
     if is_durable:
         led.log.write_behind()
@@ -428,15 +427,6 @@ async def test_barrier_that_is_given_up_does_not_disturb_its_round():
     await let_pass(1)
 
     assert (hosted.told, site.running.done()) == ([2], False)
-
-
-@pytest.mark.parametrize("level", [JOURNAL_WITNESS - 1, JOURNAL_WITNESS])
-@in_virtual_time
-async def test_journal_gets_its_witness_at_its_level(level):
-    site = Site()
-    site.rounds.set_metadata_level(level)
-
-    assert site.journal.may_have_witness() == (level == JOURNAL_WITNESS)
 
 
 # --- Checkpoints ---

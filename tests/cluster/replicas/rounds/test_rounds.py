@@ -11,7 +11,6 @@ from ottla.model.errors import StorageError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX
 from ottla.model.log_condition import LogCondition
-from ottla.model.metadata_levels import JOURNAL
 from ottla.storage.directory.log_creation import NewLog
 from ottla.storage.log.salvage import total
 from ottla.storage.log_config import LogConfig
@@ -164,17 +163,6 @@ async def test_small_batch_behind_a_large_one_goes_to_the_journal_again():
         await small.wait()
 
         assert (world.disk.counts["overwrite"], world.disk.counts["sync"]) == (1, 1)
-
-
-async def test_no_journal_is_written_below_its_metadata_level():
-    async with running() as world:
-        await world.publish(metadata_level=JOURNAL - 1)
-        await with_topic(world)
-
-        await world.appended()
-
-        assert world.disk.counts["overwrite"] == 0
-        assert world.partition().log.recovery_point == 2
 
 
 async def test_segments_are_written_behind_without_further_appends():

@@ -31,12 +31,20 @@ from ottla.model.limits import (
     PRODUCE_TIMEOUT_MAX_MS,
     TAIL_APPEND_BYTES_MAX,
 )
-from ottla.model.metadata_levels import JOURNAL
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, split_batches, with_header
 from ottla.record.compression import Codec, compress
 from tests.batches import batch
-from tests.cluster.world import ME, OTHER, START_MS, World, error_of, partition, to_append, until
+from tests.cluster.world import (
+    ME,
+    OTHER,
+    START_MS,
+    World,
+    error_of,
+    partition,
+    to_append,
+    until,
+)
 
 ALL, LEADER, NONE = -1, 1, 0
 
@@ -517,8 +525,23 @@ async def test_appends_are_counted_by_topic(world: World) -> None:
 # --- Failing disks --------------------------------------------------------------------
 
 
-async def test_record_in_memory_is_committed_when_a_full_disk_has_room_again(world: World) -> None:
-    await world.publish(metadata_level=JOURNAL - 1)
+class WithoutJournal(World):
+    journal_file_bytes = ()
+
+
+@pytest.fixture
+async def unjournaled():
+    world = WithoutJournal()
+    await world.start()
+    await world.create_topic("web", partitions=2)
+    yield world
+    await world.stop()
+
+
+async def test_record_in_memory_is_committed_when_a_full_disk_has_room_again(
+    unjournaled: World,
+) -> None:
+    world = unjournaled
     world.disk.fail("append", errno.ENOSPC, name_suffix=".log")
     pending = world.begin(("web", 0, batch()))
     await world.flushed()
