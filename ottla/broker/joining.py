@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial
+from itertools import count
 from typing import Final
 
 from ottla.broker.wiring import (
@@ -15,10 +16,10 @@ from ottla.broker.wiring import (
 )
 from ottla.controller.requests import RegisterBroker
 from ottla.model.errors import (
-    OttlaError,
     RequestTimedOutError,
     RetriableError,
 )
+from ottla.model.metadata_levels import LEVEL_MIN
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.waiting import wait_for_event
 
@@ -26,6 +27,9 @@ WAITING_FOR_QUORUM = Event("broker.waiting_for_quorum", Severity.WARNING)
 
 QUORUM_REMINDER_MS: Final = 10_000
 """How often a starting broker logs that it is waiting for a majority of the voters."""
+
+UPGRADE_CHECK_MS: Final = 250
+"""How often a starting broker checks whether older brokers keep it waiting."""
 
 CONFIRMATION_WAIT_MS: Final = 1_000
 """Peers that run are heard within milliseconds."""
@@ -35,20 +39,26 @@ VOTERS_WAIT_MS: Final = 10_000
 
 
 async def join_cluster(parts: BrokerParts) -> None:
-    """Wait for the quorum's cluster id, and check that it is ours."""
-    if parts.control.is_sole_voter:
-        # Then everything that was ever committed is applied.
-        await parts.control.driver.wait_active()
-    while True:
+    """Wait until the cluster has an id and a level that we serve at, and check that it is ours.
+
+    Raises :exc:`UnsupportedVersionError` if brokers of an older version prevent its migration.
+    """
+    control = parts.control
+    for attempt in count(1):
         try:
-            image = await parts.control.applied.wait_for(
-                lambda image: bool(image.cluster_id),
-                timeout_ms=QUORUM_REMINDER_MS,
-                what="contact with a majority of the voters",
+            image = await control.applied.wait_for(
+                lambda image: image.metadata_level >= LEVEL_MIN,
+                timeout_ms=UPGRADE_CHECK_MS,
+                what="the metadata",
             )
             break
-        except RequestTimedOutError as error:
-            _log_what_is_awaited(parts, error)
+        except RequestTimedOutError:
+            control.driver.check_upgrade()
+            if attempt % (QUORUM_REMINDER_MS // UPGRADE_CHECK_MS) == 0:
+                _log_what_is_awaited(parts, "no contact with a majority of the voters")
+    if control.is_sole_voter:
+        # Then everything that was ever committed is applied.
+        await control.driver.wait_active()
     await asyncio.get_running_loop().run_in_executor(
         parts.log_thread, parts.logs.join_cluster, image.cluster_id
     )
@@ -83,15 +93,15 @@ async def _until_controlled(work: Callable[[], Awaitable[object]], parts: Broker
         try:
             await work()
         except RetriableError as error:
-            _log_what_is_awaited(parts, error)
+            _log_what_is_awaited(parts, str(error))
         else:
             return
 
 
-def _log_what_is_awaited(parts: BrokerParts, error: OttlaError) -> None:
+def _log_what_is_awaited(parts: BrokerParts, reason: str) -> None:
     emit(
         WAITING_FOR_QUORUM,
         voters=sorted(parts.control.voters.ids),
         linked=sorted(parts.control.links.present),
-        reason=str(error),
+        reason=reason,
     )

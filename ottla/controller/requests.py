@@ -487,7 +487,7 @@ class PartitionResult(Struct, frozen=True, kw_only=True):
 
 
 class EstablishCluster(TypedRequest[str], frozen=True, kw_only=True):
-    """Give the cluster its identity unless it has one. Answer: the cluster id it has then."""
+    """Give a new cluster its identity, or migrate an older one. Answer: the cluster id."""
 
     cluster_id: str
 

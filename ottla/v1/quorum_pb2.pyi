@@ -38,7 +38,7 @@ class QuorumAccepted(_message.Message):
     def __init__(self) -> None: ...
 
 class QuorumHello(_message.Message):
-    __slots__ = ("node_id", "peer_id", "cluster_id", "voters", "directory_id", "incarnation_id", "known_directory_id", "metadata_offset", "copied_from", "voters_index", "committed_voters")
+    __slots__ = ("node_id", "peer_id", "cluster_id", "voters", "directory_id", "incarnation_id", "known_directory_id", "metadata_offset", "copied_from", "voters_index", "committed_voters", "metadata_level")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     PEER_ID_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -50,6 +50,7 @@ class QuorumHello(_message.Message):
     COPIED_FROM_FIELD_NUMBER: _ClassVar[int]
     VOTERS_INDEX_FIELD_NUMBER: _ClassVar[int]
     COMMITTED_VOTERS_FIELD_NUMBER: _ClassVar[int]
+    METADATA_LEVEL_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     peer_id: int
     cluster_id: str
@@ -61,7 +62,8 @@ class QuorumHello(_message.Message):
     copied_from: bytes
     voters_index: int
     committed_voters: bytes
-    def __init__(self, node_id: _Optional[int] = ..., peer_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., voters: _Optional[_Iterable[int]] = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., known_directory_id: _Optional[bytes] = ..., metadata_offset: _Optional[int] = ..., copied_from: _Optional[bytes] = ..., voters_index: _Optional[int] = ..., committed_voters: _Optional[bytes] = ...) -> None: ...
+    metadata_level: int
+    def __init__(self, node_id: _Optional[int] = ..., peer_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., voters: _Optional[_Iterable[int]] = ..., directory_id: _Optional[bytes] = ..., incarnation_id: _Optional[bytes] = ..., known_directory_id: _Optional[bytes] = ..., metadata_offset: _Optional[int] = ..., copied_from: _Optional[bytes] = ..., voters_index: _Optional[int] = ..., committed_voters: _Optional[bytes] = ..., metadata_level: _Optional[int] = ...) -> None: ...
 
 class VoteRequest(_message.Message):
     __slots__ = ("campaign_term", "last_log_index", "last_log_term", "pre_vote")

@@ -9,12 +9,12 @@ import pytest
 from google.protobuf.descriptor import Descriptor
 
 from ottla.controller.controller import Controller
-from ottla.controller.requests import SetFeatureLevel
+from ottla.controller.requests import EstablishCluster, SetFeatureLevel
 from ottla.controller.topics import TopicDefaults
 from ottla.model.errors import InvalidRequestError, UnsupportedVersionError
-from ottla.model.metadata_levels import FIRST_LEVEL, LATEST_LEVEL, VERSIONS, WRITTEN_FROM
+from ottla.model.metadata_levels import FIRST_LEVEL, LATEST_LEVEL, LEVEL_MIN, VERSIONS, WRITTEN_FROM
 from ottla.v1.metadata_record_pb2 import MetadataRecord
-from tests.controller.metadata import Metadata
+from tests.controller.metadata import CLUSTER_ID, Metadata
 
 
 def level(level: int, name: str = "metadata.version") -> SetFeatureLevel:
@@ -32,6 +32,17 @@ def test_new_cluster_begins_at_the_latest_level() -> None:
 
 def test_cluster_of_the_first_version_is_at_the_first_level() -> None:
     assert upgraded().machine.image.metadata_level == FIRST_LEVEL
+
+
+def test_older_cluster_is_migrated_once_by_one_entry_and_keeps_its_id() -> None:
+    metadata = upgraded()
+    metadata.register(3, level=FIRST_LEVEL)
+    entries = len(metadata.log)
+
+    for _ in range(2):
+        assert metadata.submit(EstablishCluster(cluster_id="another")) == CLUSTER_ID
+
+    assert (metadata.machine.image.metadata_level, len(metadata.log)) == (LEVEL_MIN, entries + 1)
 
 
 def test_level_is_raised_once() -> None:

@@ -2,9 +2,8 @@
 
 from ottla.broker.move_parts import copying_rate
 from ottla.config.fill_settings import FILL_ENABLE
-from ottla.controller.requests import SetFeatureLevel
+from ottla.controller.requests import EstablishCluster
 from ottla.controller.topics import TopicDefaults
-from ottla.model.metadata_levels import METADATA_FEATURE, MOVE_GOALS
 from ottla.model.moves import MoveGoalKind
 from tests.controller.moving import GB, MovingMetadata, cluster
 
@@ -209,7 +208,7 @@ def test_broker_is_throttled_only_while_it_is_being_filled():
 def upgraded(**configured):
     defaults = TopicDefaults(broker_configs=configured)
     metadata = cluster(3, 4, 3, of_first_version=True, defaults=defaults)
-    metadata.submit(SetFeatureLevel(name=METADATA_FEATURE, level=MOVE_GOALS))
+    metadata.submit(EstablishCluster(cluster_id="ignored"))
     metadata.configure("auto.broker.fill.delay.ms", 0)
     metadata.start(NEW)
     metadata.run(seconds=5)

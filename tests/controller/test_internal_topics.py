@@ -4,9 +4,7 @@ import pytest
 
 from ottla.controller import records
 from ottla.controller.decisions import decided
-from ottla.controller.internal_topics import goals_after_upgrade
-from ottla.controller.requests import CancelMoves, NewTopic
-from ottla.controller.topic_rules import ElectionRules
+from ottla.controller.requests import CancelMoves, EstablishCluster, NewTopic
 from ottla.controller.topics import TopicDefaults
 from ottla.model.moves import MoveGoalKind
 from ottla.model.replacing import replace
@@ -164,14 +162,12 @@ def test_topic_whose_creator_saw_too_few_brokers_gets_the_other_replicas():
 
 
 def test_cluster_that_grew_without_storing_goals_catches_up_after_its_upgrade():
-    metadata = founded()
+    metadata = founded(of_first_version=True)
     metadata.start(2)
     metadata.start(3)
     metadata.submit(CancelMoves())
-    state = metadata.machine.state
 
-    goals = goals_after_upgrade(state.image, ElectionRules(state.image, {}))
-    metadata.carry_out(decided(state, None, goals))
+    metadata.submit(EstablishCluster(cluster_id="ignored"))
     metadata.run(seconds=25)
 
     assert factors(metadata) == {3}

@@ -107,6 +107,7 @@ def _hello_to_message(frame: Hello) -> quorum_pb2.QuorumHello:
         copied_from=frame.copied_from,
         voters_index=frame.voters_index,
         committed_voters=b"" if frame.committed_voters is None else frame.committed_voters.encode(),
+        metadata_level=frame.metadata_level,
     )
 
 
@@ -131,6 +132,7 @@ def _hello(message: quorum_pb2.QuorumHello) -> Hello:
         copied_from=message.copied_from,
         voters_index=_natural(message.voters_index),
         committed_voters=_voter_set(message.committed_voters) if message.committed_voters else None,
+        metadata_level=message.metadata_level,
     )
 
 

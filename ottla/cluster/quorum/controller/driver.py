@@ -5,7 +5,8 @@ committed, and an old one learns late that it was deposed. So:
 
 1. On becoming leader in a term, propose ``ControllerElected`` with that term. Once it is applied
    here in the same term, everything before it is applied too, and the controller is *active*. The
-   cluster's first controller gives the cluster its id before anything else.
+   controller of a new cluster gives it its id before anything else, and that of an older cluster
+   migrates it (:mod:`ottla.cluster.quorum.controller.migration`).
 2. Serve one request at a time, in order of arrival, with *urgent* ones first: decide on the current
    state, propose the decision's entries one by one, each after the previous one is applied, and
    respond.
@@ -42,6 +43,7 @@ from typing import Final, Generic, NamedTuple, Protocol, TypeVar, cast
 from msgspec import Struct
 
 from ottla.cluster.api.metadata_cache import MetadataCache
+from ottla.cluster.quorum.controller.migration import Greetings, check_upgrade, may_migrate
 from ottla.cluster.quorum.raft.driver import Proposed
 from ottla.controller.controller import Controller
 from ottla.controller.decisions import Decision
@@ -62,8 +64,12 @@ from ottla.model.ids import (
     ControllerEpoch,
     MetadataOffset,
 )
+from ottla.model.metadata_levels import LEVEL_MIN
 from ottla.runtime.clock import Clock
 from ottla.runtime.futures import may_go_unretrieved
+from ottla.runtime.logging import Event, emit
+
+MIGRATING: Final = Event("controller.migrating_metadata")
 
 CONTROLLER_REQUESTS_MAX: Final = 1_000
 """Metadata changes that may wait at the controller: a few seconds of work for a disk that syncs in
@@ -134,6 +140,7 @@ class ControllerDriver:
         clock: Clock,
         client_id: int,
         new_cluster_id: Callable[[], str],
+        greetings: Callable[[], Greetings] = dict,
     ) -> None:
         """Wire it; ``client_id`` is random and names this process in the metadata log.
 
@@ -148,6 +155,7 @@ class ControllerDriver:
         self._clock = clock
         self._client_id = client_id
         self._new_cluster_id = new_cluster_id
+        self._greetings = greetings
         self._listeners: list[ActiveListener] = []
         self._next_sequence = 1
         self._role = RoleChanged(Role.FOLLOWER, 0, None)
@@ -177,6 +185,11 @@ class ControllerDriver:
         while not self.is_active:
             self._became_active.clear()
             await self._became_active.wait()
+
+    def check_upgrade(self) -> None:
+        """Raise :exc:`UnsupportedVersionError` if older brokers prevent the migration."""
+        image, greetings = self._metadata.image, self._greetings()
+        check_upgrade(image, greetings, broker_id=self._broker_id, role=self._role)
 
     def role_changed(self, change: RoleChanged) -> None:
         """Take the node's role in the quorum."""
@@ -297,8 +310,15 @@ class ControllerDriver:
             await asyncio.sleep(_TAKE_OVER_RETRY_S)
 
     async def _establish_cluster(self) -> None:
-        """Give the cluster its identity if it has none; nothing else makes sense before."""
-        while self.is_active and not self._metadata.image.cluster_id:
+        """Give a new cluster its identity, or migrate an older one, before anything else."""
+        began_ms = self._clock.now_ms()
+        while self.is_active and (image := self._metadata.image).metadata_level < LEVEL_MIN:
+            if image.cluster_id:
+                waited_ms = self._clock.now_ms() - began_ms
+                if not may_migrate(image, self._greetings(), waited_ms=waited_ms):
+                    await asyncio.sleep(_TAKE_OVER_RETRY_S)
+                    continue
+                emit(MIGRATING, from_level=image.metadata_level, to_level=LEVEL_MIN)
             try:
                 await self._decide_and_apply(EstablishCluster(cluster_id=self._new_cluster_id()))
             except RetriableError:

@@ -60,7 +60,9 @@ class Hello(Struct, frozen=True, kw_only=True):
     voters_index: int = FOUNDING_INDEX
     """The index of its latest set."""
     committed_voters: VoterSet | None = None
-    """From metadata level 3 on."""
+    """``None`` before its cluster is established or migrated."""
+    metadata_level: int = 0
+    """The highest level that it reads; 0 if it does not say."""
 
     @property
     def committed_ids(self) -> frozenset[BrokerId]:
@@ -87,8 +89,8 @@ class QuorumIdentity(Struct, frozen=True, kw_only=True):
     """The data directory that each voter is known to have; others are not known yet."""
     metadata_offset: MetadataOffset = NO_METADATA
     """How far the image reflects the metadata log."""
-    allows_changes: bool = False
-    """Whether the metadata level allows changes of the voters."""
+    is_migrated: bool = False
+    """Whether it is at ``LEVEL_MIN``. Below that, a peer may not understand sets of voters."""
 
 
 class RejectedVoter(Struct, frozen=True):
@@ -195,7 +197,7 @@ def _check_may_join(new: Hello, *, through: Hello) -> None:
         raise BrokerNotAvailableError(f"broker {through.node_id} has not joined its cluster yet")
     raise InconsistentVoterSetError(
         f"broker {new.node_id} cannot join through broker {through.node_id} before the cluster's "
-        "upgrade is finished; finish it, or set controller.quorum.voters on the new broker"
+        "upgrade is finished; upgrade the other brokers first"
     )
 
 

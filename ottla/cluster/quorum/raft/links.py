@@ -68,6 +68,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerId
 from ottla.model.limits import BROKERS_MAX
+from ottla.model.metadata_levels import LATEST_LEVEL
 from ottla.runtime.backoff import backoff_delay_ms
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.waiting import wait_for_event
@@ -147,6 +148,7 @@ class QuorumLinks:
         self._loop = asyncio.get_running_loop()
         self._numbers = count(1)
         self._links: dict[BrokerId, QuorumLink] = {}
+        self._greetings: dict[BrokerId, Hello] = {}
         self._refused: dict[BrokerId, RejectedVoter] = {}
         self._copy_refused = asyncio.Event()
         self._listeners: list[Listener] = []
@@ -169,6 +171,11 @@ class QuorumLinks:
     def present(self) -> frozenset[BrokerId]:
         """The peers that there is a link with now."""
         return frozenset(self._links)
+
+    @property
+    def greetings(self) -> Mapping[BrokerId, Hello]:
+        """The greeting of each peer's last link, even if that has ended."""
+        return self._greetings
 
     @property
     def voters(self) -> frozenset[BrokerId]:
@@ -419,6 +426,9 @@ class QuorumLinks:
         peer = link.peer.node_id
         replaced = self._links.get(peer)
         self._links[peer] = link
+        if len(self._greetings) > BROKERS_MAX:
+            self._greetings = {each: present.peer for each, present in self._links.items()}
+        self._greetings[peer] = link.peer
         self._refused.pop(peer, None)
         self._logged.pop(peer, None)
         emit(LINK_MADE, broker_id=peer, link=link.number)
@@ -464,9 +474,7 @@ class QuorumLinks:
     def _hello(self, expected: BrokerId | None) -> Hello:
         identity, latest = self._identity(), self._voters.known.latest
         cluster_id = identity.cluster_id or latest.cluster_id
-        offers_voters = (
-            latest.voters and cluster_id and (identity.allows_changes or latest.cluster_id)
-        )
+        offers_voters = latest.voters and cluster_id and (identity.is_migrated or latest.cluster_id)
         return Hello(
             node_id=self._node_id,
             peer_id=expected,
@@ -479,6 +487,7 @@ class QuorumLinks:
             known_directory_id=identity.voters.get(self._node_id, b""),
             metadata_offset=identity.metadata_offset,
             copied_from=self._copied_from,
+            metadata_level=LATEST_LEVEL,
         )
 
     @property

@@ -81,7 +81,7 @@ def test_listeners_are_called_when_a_term_of_the_controller_begins_and_ends() ->
         heard: list[int | None] = []
         cluster[0].driver.subscribe(heard.append)
         cluster.elect(0, term=3)
-        await eventually(lambda: cluster[0].driver.is_active)
+        await eventually(lambda: bool(heard))
         cluster.elect(1, term=4)
         await eventually(lambda: cluster[1].driver.is_active)
         cluster.elect(0, term=5)

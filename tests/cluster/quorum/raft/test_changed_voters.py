@@ -178,7 +178,7 @@ class Restored:
 
     def identity(self):
         return QuorumIdentity(
-            cluster_id="c", voters={}, metadata_offset=self.offset, allows_changes=True
+            cluster_id="c", voters={}, metadata_offset=self.offset, is_migrated=True
         )
 
     def register(self, leader):
