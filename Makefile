@@ -236,9 +236,8 @@ task-results: $(COMPARISON) $(FRAMEWORKS) ## generated workflows of Celery and t
 	@PYTHONSAFEPATH=1 PYTHONPATH="$(abspath $(or $(BASE),.)):$(CURDIR)" $(PY) -m tests.task_results \
 	  $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--workflows $(COUNT)) $(if $(ONLY),--only $(ONLY)) $(if $(RUNS),--runs $(RUNS))
 
-upgrade: $(STREAMS)  ## every release beside this version: its data, its programs, rolling upgrades; QUICK=1 RELEASE=0.3.0
-	@$(PYTEST) -n 2 --dist loadscope --slowest 20 -m upgrade $(if $(QUICK),--quick) tests/upgrade \
-	  -k "$(or $(RELEASE),test_)$(if $(QUICK), and not three and not command_line and not its_own)"
+upgrade: $(STREAMS)  ## the stored data of every release; rolling upgrades and programs of the latest one; ONLY=0.3.0
+	@$(PYTEST) -n 2 --dist loadgroup --slowest 20 -m upgrade tests/upgrade -k "$(ONLY)"
 
 browser: $(READY)    ## work with the console in Chromium, which it installs on Debian; CHROMIUM=PATH
 	@scripts/setup-browser

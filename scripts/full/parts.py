@@ -62,7 +62,7 @@ GATE: Final = Part("gate", 6, ".ci/run")
 RELEASE: Final = (
     GATE,
     Part("faults", 40, "make faults"),
-    Part("upgrade", 25, "make upgrade"),
+    Part("upgrade", 8, "make upgrade"),
     Part("chaos", 8, "make chaos ROUNDS=8 ON=containers"),
     Part("linearizability", 8, "make linearizability SEED={seed}"),
     Part("servers-page", 15, f"make deploy ONLY='{_SERVERS_PAGE}'"),

@@ -1,6 +1,7 @@
-"""Servers that were installed with 0.6.0 are upgraded under load, as docs/servers.md says.
+"""Servers that were installed with the latest release are upgraded under load.
 
-The tests are steps in the life of one cluster, as in ``test_servers.py``.
+The tests follow docs/servers.md. They are steps in the life of one cluster, as in
+``test_servers.py``.
 """
 
 import re
@@ -13,7 +14,7 @@ from tests.deploy.administrator import BROKERS, PLAN, lines
 from tests.deploy.backup_unit import wait_for_a_backup
 from tests.deploy.bucket import KEYS
 from tests.deploy.site import build_image_of_release, upgrade
-from tests.upgrade.release import RELEASES
+from tests.upgrade.release import LATEST
 
 pytestmark = [
     pytest.mark.deploy,
@@ -23,7 +24,6 @@ pytestmark = [
 ]
 
 A, B, C = (f"{letter}.example" for letter in "abc")
-(RELEASE,) = (each for each in RELEASES if each.version == "0.6.0")
 
 # These are the commands in the manual of that release.
 INSTALL = f"""
@@ -50,7 +50,7 @@ sudo systemctl enable --now ottla-backup
 
 @pytest.fixture(scope="module")
 def image(image, tmp_path_factory):
-    return build_image_of_release(tmp_path_factory.mktemp("release"), image, RELEASE)
+    return build_image_of_release(tmp_path_factory.mktemp("release"), image, LATEST)
 
 
 def versions(admin):
@@ -67,7 +67,7 @@ def test_release_runs_with_applications_and_backups(admin, bucket):
 
     wait_for_a_backup(admin.site.servers[B])
     admin.applications.check_progress()
-    assert versions(admin) == {RELEASE.version}
+    assert versions(admin) == {LATEST.version}
 
 
 def test_upgrade_restarts_every_broker_cleanly(admin):

@@ -8,13 +8,14 @@ from pathlib import Path
 import pytest
 
 from ottla.client.blocking import Admin
-from ottla.model.metadata_levels import TRANSACTIONS
 from ottla.testing.broker_process import BrokerProcess, hold_free_port
 from tests.advice.user import eventually
 from tests.commands import run_ottla
 from tests.upgrade.versions import NEW, finish
 
 PAUSE_MAX_S = 2.0
+LOAD_LEVEL = 2
+"""The load has records and transactions; see ``tests/upgrade/states/levels.py``."""
 LOAD_PER_CORE_MAX = 2
 """Above this, a long pause proves nothing, and the test is reported as not run."""
 SETTINGS = (
@@ -104,13 +105,13 @@ class GrowingCluster(ExitStack):
         """Start clients of both protocols, with groups and transactions, on one replica."""
         addresses = [(each.grpc_address, each.kafka_address) for each in self.brokers]
         grpc, kafka = (",".join(column) for column in zip(*addresses, strict=True))
-        load = self.enter_context(NEW.start("load", grpc, kafka, "grow", TRANSACTIONS, 1))
+        load = self.enter_context(NEW.start("load", grpc, kafka, "grow", LOAD_LEVEL, 1))
         self.callback(load.kill)
         assert load.stdout.readline() == "loaded\n"
         return load
 
 
-def grow_and_replace(cluster, load, *, is_upgraded):
+def grow_and_replace(cluster, load):
     """Run the whole course on the running broker 0, and check the cluster and the clients."""
     cluster.join(1, 2, through=0)
     cluster.ottla("cluster", "grow", "--yes")
@@ -119,11 +120,6 @@ def grow_and_replace(cluster, load, *, is_upgraded):
 
     cluster.ottla("cluster", "config", "set", "auto.broker.fill.delay.ms=0")
     cluster.join(3, 4, through=1)
-    if is_upgraded:
-        off = "auto.broker.fill.enable is false"
-        eventually(lambda: {goal["problem"] for goal in cluster.goals()} == {off})
-        assert cluster.replica_sets() == {frozenset({0, 1, 2})}
-        cluster.ottla("cluster", "config", "set", "auto.broker.fill.enable=true")
     cluster.ottla("cluster", "moves", "--wait")
     assert frozenset().union(*cluster.replica_sets()) == {0, 1, 2, 3, 4}
 

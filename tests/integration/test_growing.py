@@ -19,7 +19,7 @@ def test_one_broker_becomes_three_five_and_three_others_under_load(tmp_path, rec
     with GrowingCluster(tmp_path) as cluster:
         cluster.brokers[0].start()
 
-        account = grow_and_replace(cluster, cluster.start_load(), is_upgraded=False)
+        account = grow_and_replace(cluster, cluster.start_load())
 
     record_property("account", account)
 

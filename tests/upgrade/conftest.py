@@ -1,4 +1,4 @@
-"""Runs a test once per release, which is installed when it is first needed."""
+"""Installs the latest release when a test first needs it."""
 
 from __future__ import annotations
 
@@ -7,17 +7,12 @@ import subprocess
 
 import pytest
 
-from tests.upgrade.release import RELEASES, Release, UnavailableError
-
-
-def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--quick", action="store_true", help="upgrade the brokers without a step back")
+from tests.upgrade.release import LATEST, UnavailableError
+from tests.upgrade.versions import Version
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line(
-        "markers", "from_level(level): only for releases of that metadata level"
-    )
+    config.addinivalue_line("markers", "not_for(release): not with the samples of that release")
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
@@ -25,8 +20,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     items[:] = [
         item
         for item in items
-        if (mark := item.get_closest_marker("from_level")) is None
-        or item.callspec.params["release"].metadata_level >= mark.args[0]
+        if (mark := item.get_closest_marker("not_for")) is None
+        or item.callspec.params["opened"][0] not in mark.args
     ]
 
 
@@ -40,16 +35,10 @@ def pytest_runtest_makereport():
 
 
 @pytest.fixture(scope="session")
-def is_quick(request: pytest.FixtureRequest) -> bool:
-    """Whether a part is enough; the option is there if this directory is named to pytest."""
-    return request.config.getoption("--quick", default=False)
-
-
-@pytest.fixture(scope="module", params=RELEASES, ids=str)
-def release(request: pytest.FixtureRequest) -> Release:
-    """Return a release that is ready to run, or skip with the reason why it is unavailable."""
+def old() -> Version:
+    """Return the latest release ready to run, or skip with the reason why it is unavailable."""
     try:
-        request.param.install()
+        LATEST.install()
     except UnavailableError as error:
         pytest.skip(str(error))
-    return request.param
+    return Version.of(LATEST)

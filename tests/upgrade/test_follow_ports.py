@@ -1,4 +1,4 @@
-"""Follow on the event loop and Follow in a release's grpcio replicate to each other, both ways."""
+"""This version and the latest release follow each other through their replication ports."""
 
 import asyncio
 
@@ -6,7 +6,6 @@ import pytest
 
 from ottla.cli.tools.certs_create import make_certificates
 from ottla.client import Admin, NewTopic, Producer
-from ottla.model.metadata_levels import ARCHIVE
 from ottla.testing.broker_process import free_port
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.integration.cluster_requests import have_lead
@@ -14,12 +13,7 @@ from tests.integration.test_replication_port import client_options, connections_
 from tests.polling import until
 from tests.upgrade.versions import NEW, START_TIMEOUT_S
 
-pytestmark = [
-    pytest.mark.integration,
-    pytest.mark.upgrade,
-    pytest.mark.timeout(600),
-    pytest.mark.from_level(ARCHIVE),  # earlier releases have no replication port
-]
+pytestmark = [pytest.mark.integration, pytest.mark.upgrade, pytest.mark.timeout(600)]
 
 BROKERS = range(3)
 TOPICS = [f"led-by-{broker_id}" for broker_id in BROKERS]
@@ -28,8 +22,8 @@ TOPICS = [f"led-by-{broker_id}" for broker_id in BROKERS]
 class Mixed:
     """Brokers of a release, each with a topic that it leads and that needs all three replicas."""
 
-    def __init__(self, release, directory, certificates=None):
-        self._release = release
+    def __init__(self, old, directory, certificates=None):
+        self._old = old
         self._ports = [free_port() for _ in BROKERS]
         self.cluster = ClusterProcesses(
             data_directory=directory,
@@ -39,7 +33,7 @@ class Mixed:
                 broker_id: {"grpc.replication.listen": f"127.0.0.1:{port}"}
                 for broker_id, port in enumerate(self._ports)
             },
-            launcher=release.launch,
+            launcher=old.launch,
             start_timeout_s=START_TIMEOUT_S,
         )
 
@@ -57,7 +51,7 @@ class Mixed:
     async def restart(self, broker_id, *, is_upgraded):
         broker = self.cluster.brokers[broker_id]
         await asyncio.to_thread(broker.stop)
-        broker.launcher = NEW.launch if is_upgraded else self._release.launch
+        broker.launcher = NEW.launch if is_upgraded else self._old.launch
         await asyncio.to_thread(broker.start)
 
     async def check(self, followers_on_ports):
@@ -75,22 +69,12 @@ class Mixed:
                 await producer.send_and_wait(topic, b"through the expected ports")
 
 
-async def test_without_tls_only_upgraded_brokers_use_the_port_between_them(release, tmp_path):
-    mixed = Mixed(release, tmp_path)
-    with mixed.cluster:
-        await mixed.create_topics()
-        for broker_id in (0, 1):
-            await mixed.restart(broker_id, is_upgraded=True)
-        await mixed.check([1, 1, 0])
-
-        await mixed.restart(0, is_upgraded=False)
-        await mixed.check([0, 0, 0])
-
-
-async def test_with_certificates_both_versions_use_the_ports_of_the_other(release, tmp_path):
-    certificates = tmp_path / "certificates"
-    make_certificates(certificates, brokers=3, hosts=(), clients=("client",), days=100)
-    mixed = Mixed(release, tmp_path / "data", certificates)
+@pytest.mark.parametrize("has_tls", [False, True], ids=["plaintext", "certificates"])
+async def test_both_versions_use_the_ports_of_the_other(old, tmp_path, has_tls):
+    certificates = tmp_path / "certificates" if has_tls else None
+    if has_tls:
+        make_certificates(certificates, brokers=3, hosts=(), clients=("client",), days=100)
+    mixed = Mixed(old, tmp_path / "data", certificates)
     with mixed.cluster:
         await mixed.create_topics()
         for broker_id in (0, 1):

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.upgrade.release import LATEST
-from tests.upgrade.versions import NEW, Version, with_streams
+from tests.upgrade.versions import NEW, with_streams
 
 SURFACES = Path(__file__).with_name("surfaces")
 REMEDY = "restore these, or record a deliberate break in tests/upgrade/surfaces/breaks.txt:"
@@ -77,10 +77,7 @@ def test_surface_of_streams_is_kept():
 
 
 @pytest.mark.upgrade
-@pytest.mark.parametrize("release", [LATEST], ids=str, indirect=True)
-def test_recorded_surface_is_that_of_the_release(release):
-    old = Version.of(release)
-
+def test_recorded_surface_is_that_of_the_release(old):
     assert surface_of(old) == recorded()
     assert surface_of(with_streams(old), "--streams") == recorded("-streams")
 

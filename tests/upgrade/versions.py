@@ -7,17 +7,18 @@ import json
 import os
 import subprocess
 import sys
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final
+from typing import IO, Any, Final
 
 import pytest
 
 from ottla import __version__
-from ottla.client import Admin, PartitionDescription
-from ottla.model.metadata_levels import JOURNAL
+from ottla.client import Admin, PartitionDescription, TopicPartition
+from ottla.client.blocking import Consumer
 from ottla.model.replacing import replace
-from ottla.testing.broker_process import Launcher, spawn
+from ottla.testing.broker_process import Child, Launcher
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.upgrade.release import REPOSITORY, Release
 
@@ -27,15 +28,14 @@ PROGRAM_TIMEOUT_S: Final = 300.0
 """A busy machine is not a broken cluster."""
 
 START_TIMEOUT_S = 120.0
-SETTINGS_FROM_LEVEL = {
-    1: {"group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "4"},
-    2: {
-        "authorizer.enable": "true",
-        "super.users": "User:ANONYMOUS",
-        "log.cleaner.backoff.ms": "200",
-        "transaction.max.timeout.ms": "86400000",
-        "transaction.state.log.num.partitions": "4",
-    },
+SETTINGS: Final = {
+    "authorizer.enable": "true",
+    "super.users": "User:ANONYMOUS",
+    "group.initial.rebalance.delay.ms": "0",
+    "log.cleaner.backoff.ms": "200",
+    "offsets.topic.num.partitions": "4",
+    "transaction.max.timeout.ms": "86400000",
+    "transaction.state.log.num.partitions": "4",
 }
 
 
@@ -46,12 +46,28 @@ class Version:
     name: str
     python: Path
     root: Path
-    launch: Launcher
 
     @classmethod
     def of(cls, release: Release) -> Version:
         """Return an installed release."""
-        return cls(release.version, release.python, release.directory, release.launch)
+        return cls(release.version, release.python, release.directory)
+
+    def launch(
+        self,
+        arguments: Sequence[str],
+        environment: Mapping[str, str],
+        stderr: IO[bytes],
+        start: Sequence[str] = ("-m", "ottla"),
+    ) -> Child:
+        """Start its command ``ottla``; see :class:`~ottla.testing.broker_process.Launcher`."""
+        return subprocess.Popen(
+            [self.python, *start, *arguments],
+            cwd=self.root,
+            env={**environment, "PYTHONPATH": str(self.root)},
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=stderr,
+        )
 
     def start(self, program: str, *arguments: object) -> subprocess.Popen[str]:
         """Start a program of :data:`STATES` that imports this version."""
@@ -100,26 +116,44 @@ def finish(program: subprocess.Popen[str]) -> Any:
     return json.loads(output.splitlines()[-1])
 
 
-NEW: Final = Version(__version__, Path(sys.executable), REPOSITORY, spawn)
+NEW: Final = Version(__version__, Path(sys.executable), REPOSITORY)
 """The working tree."""
 
 
-def cluster_of(version: Version, release: Release, size: int, directory: Path) -> ClusterProcesses:
-    """Return brokers of a version, with the settings for the state that a release can have."""
-    settings = {
-        key: value
-        for level, added in SETTINGS_FROM_LEVEL.items()
-        if level <= release.metadata_level
-        for key, value in added.items()
-    }
+def cluster_of(version: Version, size: int, directory: Path) -> ClusterProcesses:
+    """Return brokers of a version, with the settings that the programs in ``states`` need."""
     return ClusterProcesses(
         size=size,
         data_directory=directory,
-        settings=settings,
+        settings=dict(SETTINGS),
         launcher=version.launch,
-        makes_secret=release.metadata_level >= JOURNAL,  # earlier releases have no such setting
         start_timeout_s=START_TIMEOUT_S,
     )
+
+
+def write(version: Version, cluster: ClusterProcesses, level: int, *after: int) -> dict[str, Any]:
+    """Write a round of state with a version's client; return all state, and the writer's notes."""
+    servers = cluster.bootstrap, cluster.kafka_bootstrap
+    noted = version.run("write_state", *servers, level, len(cluster.brokers), *after)
+    return {"noted": noted, "state": read(version, cluster, level)}
+
+
+def read(version: Version, cluster: ClusterProcesses, level: int) -> dict[str, Any]:
+    """Read the state that a cluster of a metadata level can have, with the client of a version."""
+    return version.run("read_state", cluster.bootstrap, cluster.kafka_bootstrap, level)
+
+
+def differences(before: dict[str, Any], after: dict[str, Any]) -> dict[str, Any]:
+    """Return the parts that differ; of a mapping, only the keys of the entries that differ."""
+
+    def difference(was: Any, now: Any) -> Any:
+        if not isinstance(was, dict):
+            return was, now
+        return sorted(key for key in {*was, *now} if was.get(key, ...) != now.get(key, ...))
+
+    return {
+        part: difference(was, after[part]) for part, was in before.items() if after[part] != was
+    }
 
 
 def wait_in_sync(cluster: ClusterProcesses, *, is_throttled: bool = False) -> None:
@@ -147,6 +181,34 @@ def wait_in_sync(cluster: ClusterProcesses, *, is_throttled: bool = False) -> No
     asyncio.run(wait())
 
 
-def versions_in(cluster: ClusterProcesses) -> set[object]:
-    """Return the versions that the running brokers report."""
-    return {broker.ready_line["version"] for broker in cluster.running}
+def restart_with(launcher: Launcher, cluster: ClusterProcesses) -> None:
+    """Start the brokers that do not run with another launcher."""
+    for broker in cluster.brokers:
+        broker.launcher = launcher
+    cluster.start()
+
+
+def values_of(cluster: ClusterProcesses, topic: str) -> list[bytes]:
+    """Return the values in the first partition of a topic."""
+    partition, values = TopicPartition(topic, 0), []
+    with Consumer(bootstrap_servers=cluster.bootstrap, auto_offset_reset="earliest") as consumer:
+        consumer.assign([partition])
+        end = consumer.end_offsets([partition])[partition]
+        while consumer.position(partition) < end:
+            values += [each.value for each in consumer.getmany(timeout_ms=100).get(partition, ())]
+    return values
+
+
+def backed_up(state: dict[str, Any]) -> dict[str, Any]:
+    """Leave out the cluster's id and servers, internal topics, and open transactions."""
+    of_the_source = {"cluster", "removed servers", "transactions"}
+    return {
+        **{part: state[part] for part in state.keys() - of_the_source},
+        "settings": {name: each for name, each in state["settings"].items() if "__" not in name},
+        "topics": {name: each for name, each in state["topics"].items() if name[:2] != "__"},
+        "groups": {
+            name: each["offsets"] for name, each in state["groups"].items() if each["offsets"]
+        },
+        # Of these topics, the part "committed" has what counts.
+        "records": {name: each for name, each in state["records"].items() if "ledger" not in name},
+    }

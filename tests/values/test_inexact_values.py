@@ -26,7 +26,7 @@ from ottla.client.settings import ProducerSettings
 from ottla.schemas import checks
 from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
 from tests.values.classes import MOMENT, Size
-from tests.values.outcomes import DIFFERENT, IMPORTS, Doubled, Login, Payment, Tip, builders
+from tests.values.different_values import DIFFERENT, IMPORTS, Doubled, Login, Payment, Tip, builders
 from tests.values.topic import Topic
 
 MILLIS = {"type": "long", "logicalType": "timestamp-millis"}

@@ -214,13 +214,9 @@ async def write(servers: str, kafka: str, brokers: int) -> None:
 
 
 async def main(servers: str, kafka: str, level: int, brokers: int, sequence: int = 0) -> None:
-    if level < 3:  # These releases reject them, and 0.3.0 ignores them.
-        for key in [key for key in SETTINGS if key.startswith(("local.", "remote."))]:
-            del SETTINGS[key]
-    if "max.topic.bytes" not in TOPIC_SETTINGS:
-        del SETTINGS["max.topic.bytes"]
+    for key in SETTINGS.keys() - {row.key for row in TOPIC_SETTINGS.values()}:
+        del SETTINGS[key]  # It is newer than the version that runs this.
     if sequence and brokers > 1:
-        # After a restart, 0.2.0 also throttles followers that are in sync.
         await finish_move(servers)
     # These come first: a draining broker would leave too few for their topics.
     for addition in additions(level):
