@@ -8,13 +8,14 @@ from pathlib import Path
 import pytest
 
 from ottla import __version__
-from ottla.model.metadata_levels import VERSIONS
+from ottla.model.metadata_levels import LEVEL_MIN, VERSIONS
+from tests.upgrade.samples import releases_with
 
 ROOT = Path(__file__).resolve().parents[2]
 UPGRADING = ROOT / "docs" / "upgrading.md"
 
 OLD_RELEASES = "|".join(
-    re.escape(version) for version in VERSIONS.values() if not __version__.startswith(version)
+    re.escape(version) for version in releases_with("one-killed") if version != __version__
 )
 HISTORY = re.compile(
     rf"(?<![\d.])(?:{OLD_RELEASES})(?!\.?\d)"
@@ -43,10 +44,12 @@ def test_no_other_page_mentions_old_releases_or_metadata_levels() -> None:
     assert mentions == set(), "move these facts to docs/upgrading.md"
 
 
-def test_the_page_lists_every_metadata_level_with_its_release() -> None:
+def test_the_page_lists_every_level_that_brokers_serve_at_with_its_release() -> None:
     rows = re.findall(r"^\| (\d+) \| ([\d.]+) \|", UPGRADING.read_text(), re.MULTILINE)
 
-    assert {int(level): release for level, release in rows} == VERSIONS
+    assert {int(level): release for level, release in rows} == {
+        level: release for level, release in VERSIONS.items() if level >= LEVEL_MIN
+    }
 
 
 @pytest.mark.parametrize(
