@@ -92,14 +92,19 @@ class Coordinator(ABC):
             raise
 
     async def call(
-        self, method: Method[Request, Response], request: Request, *, timeout_ms: int | None = None
+        self,
+        method: Method[Request, Response],
+        request: Request,
+        *,
+        timeout_ms: int | None = None,
+        failed: Callable[[OttlaError], None] | None = None,
     ) -> Response:
         """Make a call, again and again if it fails in passing.
 
         It may take ``timeout_ms`` in all (``None``: ``request_timeout_ms``). One that hangs has a
         third of ``request_timeout_ms``, for another broker may coordinate by then. Time for which
         this process stood still, with its machine paused or busy, does not count: it could not
-        take an answer. Raises the last error.
+        take an answer. Raises the last error; ``failed`` gets that of each attempt.
         """
         backoff = self.connections.backoff()
         deadline_ms = loop_time_ms() + (
@@ -114,6 +119,8 @@ class Coordinator(ABC):
                 due_ms = loop_time_ms() + patience_ms
                 return await self._call_at(address, method, request, patience_ms)
             except OttlaError as error:
+                if failed is not None:
+                    failed(error)
                 deadline_ms += max(0, loop_time_ms() - due_ms)
                 if isinstance(error, CoordinatorLoadInProgressError):
                     backoff.succeeded()  # it is found and alive, and ready in a moment

@@ -53,8 +53,10 @@ async def call_any_broker(
     settings: ConnectionSettings,
     method: Callable[[BrokerConnection], grpc.aio.UnaryUnaryMultiCallable[Request, Response]],
     request: Request,
+    *,
+    failed: Callable[[OttlaError], None] | None = None,
 ) -> Response:
-    """Return a broker's answer.
+    """Return a broker's answer; ``failed`` gets the error of each attempt.
 
     What fails in a way that may pass is tried again, at the next broker, for
     ``request_timeout_ms`` in all, and a moment for the last answer. Then, or at once if it will
@@ -79,6 +81,8 @@ async def call_any_broker(
                 raise
             turn = 0  # that address is the last now
         except OttlaError as error:
+            if failed is not None:
+                failed(error)
             if isinstance(error, NoResponseError):
                 metadata.timed_out(connection.address)
             await retries.wait_or_raise(error)

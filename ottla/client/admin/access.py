@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from ottla.client.admin.doubt import Doubt
 from ottla.client.admin.session import SessionOwner
 from ottla.client.rpc import error_from_message
 from ottla.grpc_common.mapping import value_of
@@ -15,6 +16,7 @@ from ottla.model.acls import (
     Operation,
     ResourceType,
 )
+from ottla.model.errors import ResourceNotFoundError
 from ottla.model.image import QuotaEntity
 from ottla.model.users import ScramMechanism
 from ottla.security.passwords import credential_for
@@ -111,9 +113,10 @@ class AccessAdmin(SessionOwner):
         """
         titles = (await self.list_users()).get(user)
         kept = [each for each in ScramMechanism if titles is None or each.title in titles]
-        await self._alter_users(
-            [access_pb2.AlterUsersRequest.Change(user=user, mechanism=each) for each in kept]
-        )
+        changes = [access_pb2.AlterUsersRequest.Change(user=user, mechanism=each) for each in kept]
+        doubt = Doubt()
+        with doubt.deleting(ResourceNotFoundError):
+            await self._alter_users(changes, doubt)
 
     async def list_quotas(self) -> dict[QuotaEntity, dict[str, float]]:
         """Return all configured quotas."""
@@ -133,10 +136,13 @@ class AccessAdmin(SessionOwner):
             ),
         )
 
-    async def _alter_users(self, changes: list[access_pb2.AlterUsersRequest.Change]) -> None:
+    async def _alter_users(
+        self, changes: list[access_pb2.AlterUsersRequest.Change], doubt: Doubt | None = None
+    ) -> None:
         answer = await self._usable().call_any(
             lambda connection: connection.access.AlterUsers,
             access_pb2.AlterUsersRequest(changes=changes),
+            failed=None if doubt is None else doubt.failed,
         )
         _raise_first(answer.results)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from ottla.client.admin.doubt import Doubt
 from ottla.client.admin.lists import OnIncomplete, from_all_coordinators
 from ottla.client.admin.session import AdminSession, SessionOwner, results_of
 from ottla.client.coordinators import GroupCoordinator
@@ -18,7 +19,7 @@ from ottla.client.group_offsets import (
 )
 from ottla.client.rpc import error_from_message
 from ottla.grpc_common.mapping import value_of
-from ottla.model.errors import OttlaError
+from ottla.model.errors import GroupIdNotFoundError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.v1 import groups_pb2
@@ -119,10 +120,13 @@ class GroupAdmin(SessionOwner):
 
     async def delete_group(self, group_id: str) -> None:
         """Delete a group and its offsets. Errors: GroupIdNotFoundError, NonEmptyGroupError."""
-        await _coordinator(self._usable(), group_id).call(
-            lambda connection: connection.groups.DeleteGroup,
-            groups_pb2.DeleteGroupRequest(group_id=group_id),
-        )
+        doubt = Doubt()
+        with doubt.deleting(GroupIdNotFoundError):
+            await _coordinator(self._usable(), group_id).call(
+                lambda connection: connection.groups.DeleteGroup,
+                groups_pb2.DeleteGroupRequest(group_id=group_id),
+                failed=doubt.failed,
+            )
 
     async def group_offsets(
         self, group_id: str, partitions: Iterable[TopicPartition] | None = None

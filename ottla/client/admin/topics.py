@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from ottla.client.addresses import Address
 from ottla.client.admin import convert as admin_convert
+from ottla.client.admin.doubt import Doubt
 from ottla.client.admin.session import Answers, SessionOwner
 from ottla.client.admin.values import (
     CreatedTopic,
@@ -23,6 +24,11 @@ from ottla.model.administration import (
     ConfigEntry,
     ConfigResource,
     ConfigResourceType,
+)
+from ottla.model.errors import (
+    InvalidPartitionsError,
+    TopicAlreadyExistsError,
+    UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import TopicPartition
 from ottla.v1 import configs_pb2, log_pb2, topics_pb2
@@ -49,6 +55,7 @@ class TopicAdmin(SessionOwner):
         TopicAlreadyExistsError, InvalidTopicError, InvalidPartitionsError,
         InvalidReplicationFactorError, InvalidConfigError.
         """
+        doubt = Doubt()
 
         async def attempt(wanted: Sequence[NewTopic]) -> Answers[CreatedTopic]:
             response = await self._usable().call_any(
@@ -66,9 +73,12 @@ class TopicAdmin(SessionOwner):
                     validate_only=validate_only,
                     timeout_ms=timeout_ms,
                 ),
+                failed=None if validate_only else doubt.failed,
             )
             return {
-                answer.name: error_from_message(answer.error)
+                answer.name: doubt.explained(
+                    error_from_message(answer.error), TopicAlreadyExistsError
+                )
                 if answer.error.code
                 else admin_convert.created_topic(answer)
                 for answer in response.topics
@@ -82,14 +92,20 @@ class TopicAdmin(SessionOwner):
         Errors: UnknownTopicOrPartitionError, PolicyViolationError for a protected topic,
         TopicDeletionDisabledError.
         """
+        doubt = Doubt()
 
         async def attempt(wanted: Sequence[str]) -> Answers[None]:
             response = await self._usable().call_any(
                 lambda broker: broker.topics.DeleteTopics,
                 topics_pb2.DeleteTopicsRequest(names=wanted),
+                failed=doubt.failed,
             )
             return {
-                answer.name: error_from_message(answer.error) if answer.error.code else None
+                answer.name: doubt.unless_deleted(
+                    error_from_message(answer.error), UnknownTopicOrPartitionError
+                )
+                if answer.error.code
+                else None
                 for answer in response.topics
             }
 
@@ -103,6 +119,7 @@ class TopicAdmin(SessionOwner):
         Records stay where they are, so keys may map to other partitions from then on. Errors:
         UnknownTopicOrPartitionError, InvalidPartitionsError.
         """
+        doubt = Doubt()
 
         async def attempt(wanted: Sequence[str]) -> Answers[None]:
             response = await self._usable().call_any(
@@ -114,9 +131,14 @@ class TopicAdmin(SessionOwner):
                     ],
                     validate_only=validate_only,
                 ),
+                failed=None if validate_only else doubt.failed,
             )
             return {
-                answer.name: error_from_message(answer.error) if answer.error.code else None
+                answer.name: doubt.explained(
+                    error_from_message(answer.error), InvalidPartitionsError
+                )
+                if answer.error.code
+                else None
                 for answer in response.topics
             }
 
