@@ -72,8 +72,8 @@ class MemoryBudget(Struct, frozen=True):
 
     @property
     def session_partitions(self) -> int:
-        """The partitions of all Kafka fetch sessions, at about 300 bytes each."""
-        return self.limit_bytes // 16 // 300
+        """The partitions of all Kafka fetch sessions, at about 1 KiB each."""
+        return self.limit_bytes // 16 // KIB
 
     @property
     def forwarding_bytes(self) -> int:

@@ -28,7 +28,8 @@ MISSING: Final = frozenset({
 """What R, pandas, spreadsheets, databases and statistics programs write for a missing value."""
 
 LAYOUTS_MAX: Final = 5_000
-"""Different layouts that are remembered."""
+_LAYOUT_BYTES_MAX: Final = 256
+"""Bound the different layouts that are remembered."""
 
 SPELLINGS_MAX: Final = 100_000
 """Different values of a column among which two spellings of one number or time are looked for."""
@@ -178,7 +179,8 @@ def shape_of(text: str) -> str:
     """Return the shape of a text or of a layout."""
     if len(text) > _CHARACTERS_MAX:
         return TEXT
-    return _shape_of_layout(text.encode(errors="replace").translate(NINES))
+    layout = text.encode(errors="replace").translate(NINES)
+    return (_remembered_shape if len(layout) <= _LAYOUT_BYTES_MAX else _shape_of_layout)(layout)
 
 
 def format_of(text: str) -> str | None:
@@ -186,9 +188,11 @@ def format_of(text: str) -> str | None:
     return _first_match(FORMATS, text)
 
 
-@lru_cache(maxsize=LAYOUTS_MAX)
 def _shape_of_layout(layout: bytes) -> str:
     return _first_match(SHAPES, layout.decode()) or TEXT
+
+
+_remembered_shape: Final = lru_cache(maxsize=LAYOUTS_MAX)(_shape_of_layout)
 
 
 def _first_match(patterns: dict[str, str], text: str) -> str | None:

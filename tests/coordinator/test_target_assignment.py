@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import weakref
+
 from ottla.coordinator.consumer.assignment import count
 from ottla.coordinator.consumer.member import ConsumerMember, MemberProfile
 from ottla.coordinator.consumer.subscriptions import Subscriptions
@@ -27,3 +29,16 @@ def test_partitions_beyond_the_bound_are_not_assigned() -> None:
     world.topics(**dict.fromkeys(topics, 10_000))
 
     assert _divided(world, *topics) == CONSUMER_GROUP_PARTITIONS_MAX
+
+
+def test_subscription_that_no_member_has_any_more_is_forgotten() -> None:
+    subscriptions = Subscriptions(ConsumerWorld().image)
+    member = ConsumerMember(member_id="a", profile=MemberProfile(topic_names=frozenset({"old"})))
+    names = weakref.ref(member.profile.topic_names)
+    subscriptions.add(member.profile)
+    subscriptions.topic_ids(member)
+
+    subscriptions.remove(member.profile)
+    del member
+
+    assert names() is None

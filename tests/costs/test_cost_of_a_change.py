@@ -8,8 +8,9 @@ from functools import partial
 import pytest
 
 from ottla.client import Admin, NewTopic, Producer
+from ottla.client.errors import PartialFailureError
 from ottla.model.administration import ConfigChange, ConfigResource
-from ottla.model.errors import ElectionNotNeededError
+from ottla.model.errors import ElectionNotNeededError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.testing.broker_process import free_port
 from tests.costs.meter import Meter, growing_costs
@@ -31,6 +32,16 @@ async def applied_everywhere(brokers):
     await until(has_applied)
 
 
+async def created(creation):
+    """If a busy machine costs the brokers their controller, a retry may find the change made."""
+    try:
+        await creation
+    except OttlaError as error:
+        errors = error.errors.values() if isinstance(error, PartialFailureError) else [error]
+        if not all("an earlier attempt of this call" in str(each) for each in errors):
+            raise
+
+
 async def life_of_a_replicated_topic(brokers, admin):
     name = f"orders-{next(_NUMBERS)}"
     first = TopicPartition(name, 0)
@@ -48,10 +59,10 @@ async def life_of_a_replicated_topic(brokers, admin):
 
     setting = {ConfigResource.topic(name): [ConfigChange("retention.ms", "60000")]}
     for step in (
-        partial(admin.create_topics, [NewTopic(name, 1, 3)]),
+        lambda: created(admin.create_topics([NewTopic(name, 1, 3)])),
         write,
         change_leader,
-        partial(admin.create_partitions, {name: 2}),
+        lambda: created(admin.create_partitions({name: 2})),
         partial(admin.alter_configs, setting),
         partial(admin.delete_topics, [name]),
     ):
@@ -63,7 +74,7 @@ async def add_topics(brokers, admin, numbers):
     """Add a few at a time: brokers that share an event loop would lose their controller."""
     topics = [NewTopic(f"other-{number}", 1, 3) for number in numbers]
     for first in range(0, len(topics), 50):
-        await admin.create_topics(topics[first : first + 50])
+        await created(admin.create_topics(topics[first : first + 50]))
         await applied_everywhere(brokers)
 
 

@@ -42,7 +42,7 @@ from ottla.wire.malformed import MalformedError
 from ottla.wire.messages.fetch import FetchRequest, FetchResponse
 from ottla.wire.schema import Buffer
 
-_SESSION_WEIGHT: Final = 8
+_SESSION_WEIGHT: Final = 3
 """An empty session takes as much memory as this many partitions."""
 
 _News: TypeAlias = dict[int, list[Buffer]]

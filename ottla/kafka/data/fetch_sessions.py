@@ -18,7 +18,7 @@ costs only a round trip.
 
 A session outlives its connection, so the weight of all sessions is bounded. Implicit sessions may
 have half of it, so that they cannot keep other consumers from starting a session. No session has a
-name that is invalid for a topic: its consumer is served without one.
+name that is invalid for a topic, or an overlong rack: its consumer is served without one.
 
 This state machine does no I/O: the caller supplies the time and the session ids.
 """
@@ -49,13 +49,15 @@ FETCH_SESSIONS_MAX: Final = 1_000
 without a session lists all its partitions in every fetch, and is otherwise served the same way.
 """
 
-TOPIC_WEIGHT: Final = 6
+TOPIC_WEIGHT: Final = 2
 """A session's *weight* is its memory, counted in partitions. A topic takes this much, with the
 longest name and an error that repeats it.
 """
 
-_CHARACTERS_PER_WEIGHT: Final = 75
-"""Of other text, at up to four bytes each."""
+_CHARACTERS_PER_WEIGHT: Final = 256
+"""Of a principal, at up to four bytes each."""
+
+_RACK_CHARACTERS_MAX: Final = 256
 
 FETCH_SESSION_EVICTED_AFTER_MS: Final = 120_000
 """A fetch session that was used within this time is not evicted, as in Kafka; the new consumer
@@ -105,14 +107,14 @@ class Session:
         self.is_busy = False
         self.topics: dict[TopicKey, dict[int, _Cached]] = {}
         self.partition_count = 0
-        self._text_weight = 0
         self.reader: SessionReader | None = None
         """Set by the handler; closed when the session ends."""
 
     @property
     def weight(self) -> int:
         """As how many partitions the session counts."""
-        return self.partition_count + TOPIC_WEIGHT * len(self.topics) + self._text_weight
+        of_principal = len(self.principal) // _CHARACTERS_PER_WEIGHT
+        return self.partition_count + TOPIC_WEIGHT * len(self.topics) + of_principal
 
     @property
     def partitions(self) -> Named:
@@ -142,7 +144,6 @@ class Session:
 
     def update(self, request: SessionRequest) -> None:
         """Add, move and forget partitions, and advance the epoch."""
-        self._text_weight = (len(self.principal) + len(request.rack)) // _CHARACTERS_PER_WEIGHT
         for key, named in request.partitions:
             if not named:
                 continue
@@ -317,7 +318,7 @@ def _has_invalid_name(request: SessionRequest, checked: Container[TopicKey] = ()
                 check_topic_name(key)
     except InvalidTopicError:
         return True
-    return False
+    return len(request.rack) > _RACK_CHARACTERS_MAX
 
 
 def _not_found(session_id: int) -> OttlaError:

@@ -26,13 +26,15 @@ class Proxy(grpc.GenericRpcHandler):
     def service(self, details):
         async def forward(request, context):
             call = self.channel.unary_unary(details.method)
-            try:
-                response = await call(request, metadata=details.invocation_metadata)
-            except grpc.aio.AioRpcError as error:
-                await context.abort(error.code(), error.details(), tuple(error.trailing_metadata()))
+            sent = call(request, metadata=details.invocation_metadata)
+            code = await sent.code()
             if error := self.lost.pop(details.method.rpartition("/")[2], None):
                 await abort(context, error)
-            return response
+            if code is not grpc.StatusCode.OK:
+                await context.abort(
+                    code, await sent.details(), tuple(await sent.trailing_metadata())
+                )
+            return await sent
 
         return grpc.unary_unary_rpc_method_handler(forward)
 
@@ -98,6 +100,12 @@ async def test_deletion_of_a_user_succeeds(admin, proxy):
     await admin.delete_user("ann")
 
     assert not await admin.list_users()
+
+
+async def test_unregistering_succeeds_if_the_broker_is_gone_at_the_retry(admin, proxy):
+    proxy.lose("UnregisterBroker")
+
+    await admin.unregister_broker(7)
 
 
 async def test_error_for_an_existing_topic_names_the_earlier_attempt(admin, proxy):

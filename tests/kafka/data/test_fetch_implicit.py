@@ -55,7 +55,7 @@ async def test_array_whose_length_takes_two_bytes_is_served(kafka_server):
 
 
 async def test_plain_path_serves_while_the_sessions_are_full(kafka_server):
-    server = DataServer(kafka_server.world, weight_max=40)
+    server = DataServer(kafka_server.world, weight_max=20)
     first, second = (ListingConsumer(server).add("web", 0, 1) for _ in range(2))
     await first.fetch()
 
@@ -68,7 +68,7 @@ async def test_plain_path_serves_while_the_sessions_are_full(kafka_server):
 
 
 async def test_implicit_sessions_leave_space_for_others(kafka_server):
-    server = DataServer(kafka_server.world, weight_max=38)
+    server = DataServer(kafka_server.world, weight_max=24)
     for _ in range(3):
         await ListingConsumer(server).add("web", 0, 1).fetch()
     consumer = Consumer(server)

@@ -308,7 +308,7 @@ def test_session_ends_when_an_invalid_topic_name_is_added(broker) -> None:
 
 
 def test_long_principal_counts_towards_the_weight_of_a_session(broker) -> None:
-    assert broker.fetch(principal="User:" + "x" * 10_000)[0] == 0
+    assert broker.fetch(principal="User:" + "x" * 30_000)[0] == 0
 
 
 # --- Through the handler ------------------------------------------------------------------------

@@ -6,7 +6,6 @@ exists or not, and a request that has its id does not learn its name.
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import AsyncGenerator, Collection, Iterator, Mapping, Sequence
 from typing import Final, Protocol, TypeVar
 
@@ -55,16 +54,17 @@ from ottla.model.administration import (
 from ottla.model.errors import OttlaError, Result, TopicAuthorizationError, UnknownTopicIdError
 from ottla.model.ids import BrokerId, TopicId, TopicPartition
 from ottla.model.image import BrokerImage, ClusterImage, TopicImage
-from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
+from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, SMALL_CACHE_BYTES_MAX
 from ottla.model.queues import KEEP_UNFINISHED
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
+from ottla.runtime.cache import Cache, entry_bytes
 from ottla.security.access import AccessRules
 
 V = TypeVar("V")
 
-_VIEWS_MAX: Final = 1_000
-"""Callers whose view of the cluster is kept until the metadata changes."""
+_VIEW_BYTES: Final = 600
+"""A caller's view of the cluster, which shares its contents with the image."""
 
 
 class AuthorizedTopicsService:
@@ -286,6 +286,10 @@ class _FindTopics(Protocol[V]):
     ) -> list[tuple[str, Result[V]]]: ...
 
 
+def _new_views() -> Cache[Caller, ClusterImage]:
+    return Cache(SMALL_CACHE_BYTES_MAX, weigh=lambda caller, _: entry_bytes(caller) + _VIEW_BYTES)
+
+
 class AuthorizedClusterService:
     """A ``ClusterService`` that shows the topics that the caller may see, and creates others."""
 
@@ -296,7 +300,7 @@ class AuthorizedClusterService:
         self._auto_create_topics = auto_create_topics
         self._inner = inner
         self._authorizer = authorizer
-        self._views: OrderedDict[Caller, ClusterImage] = OrderedDict()
+        self._views: Cache[Caller, ClusterImage] = _new_views()
         self._of: tuple[ClusterImage, AccessRules] | None = None
 
     @property
@@ -413,14 +417,12 @@ class AuthorizedClusterService:
         rules = self._authorizer.rules
         if self._of is None or self._of[0] is not image or self._of[1] is not rules:
             self._of = image, rules
-            self._views.clear()
+            self._views = _new_views()
         caller = CALLER.get()
         view = self._views.get(caller)
         if view is None:
             view = replace(image, topics=_Visible(image.topics, caller, rules))
-            if len(self._views) >= _VIEWS_MAX:
-                self._views.popitem(last=False)
-            self._views[caller] = view
+            self._views.put(caller, view)
         return view
 
 

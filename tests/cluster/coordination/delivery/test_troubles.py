@@ -13,6 +13,7 @@ from ottla.model.errors import (
     CoordinatorNotAvailableError,
     InvalidRecordStateError,
     InvalidRequestError,
+    InvalidTopicError,
     NotLeaderOrFollowerError,
     PolicyViolationError,
     ThrottlingQuotaExceededError,
@@ -230,6 +231,15 @@ async def test_topic_of_another_id_is_an_error_until_it_is_added_again_or_remove
     assert await member.fetch(wait_ms=0) == []
     member.session.update(wrong, [JOBS])
     assert await member.fetch(wait_ms=0) == []
+
+
+async def test_session_keeps_no_error_for_an_overlong_topic_name(sharing):
+    session, overlong = sharing.member().session, TopicPartition("x" * 250, 0)
+
+    with pytest.raises(InvalidTopicError):
+        session.update([PartitionToShare(overlong)])
+    with pytest.raises(InvalidTopicError):
+        session.drop(overlong, REFUSAL)
 
 
 async def test_partitions_and_errors_of_a_session_are_bounded_together(sharing):

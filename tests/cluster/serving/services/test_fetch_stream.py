@@ -12,6 +12,7 @@ from ottla.cluster.serving.services.fetch_stream import BrokerFetchStream
 from ottla.model.errors import (
     BrokerNotAvailableError,
     InvalidRequestError,
+    InvalidTopicError,
     NotLeaderOrFollowerError,
     ThrottlingQuotaExceededError,
     UnknownTopicOrPartitionError,
@@ -275,6 +276,13 @@ async def test_partition_named_twice_is_refused_and_changes_nothing(
         reader.stream.add([PartitionToFetch(WEB_0, Offset(5)), PartitionToFetch(WEB_0, Offset(6))])
 
     assert await reader.offsets() == {"web-0": [0]}
+
+
+async def test_overlong_topic_name_is_refused_and_not_kept(world: World, reader: Reader) -> None:
+    with pytest.raises(InvalidTopicError, match="250 characters"):
+        reader.stream.add([PartitionToFetch(TopicPartition("x" * 250, 0), Offset(0))])
+
+    assert world.waiters.reads.stream_partitions == 0
 
 
 async def test_more_partitions_than_a_request_may_name_are_refused(reader: Reader) -> None:
