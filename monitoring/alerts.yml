@@ -330,14 +330,6 @@ groups:
         annotations:
           summary: "A certificate expires within thirty days; after that no client can connect."
           description: "Renew it (docs/networking.md#when-certificates-expire)."
-      - alert: OttlaBrokersNotAuthenticated
-        expr: 'ottla_accepts_unauthenticated_brokers{job=~"ottla.*"} > 0'
-        for: 1m
-        labels:
-          severity: warning
-        annotations:
-          summary: "Anyone who reaches a broker can act as a broker and bypass access control."
-          description: "Give the brokers a secret and require it (docs/upgrading.md#requiring-a-secret)."
       - alert: OttlaConnectWorkerDown
         expr: '1 - (ottla_connect_is_worker_up{job=~"connect-ottla.*"} or up{job=~"connect-ottla.*"}) > 0'
         for: 5m

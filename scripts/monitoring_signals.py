@@ -536,20 +536,6 @@ ROWS: Final = {
                 "[renew it](networking.md#when-certificates-expire)",
             ),
         ),
-        Signal(
-            "Accepts unauthenticated brokers",
-            "ottla_accepts_unauthenticated_brokers{$job}",
-            "{{instance}}",
-            "none",
-            alert=Alert(
-                "OttlaBrokersNotAuthenticated",
-                "> 0",
-                "1m",
-                WARNING,
-                "anyone who reaches a broker can act as a broker and bypass access control",
-                "[give the brokers a secret and require it](upgrading.md#requiring-a-secret)",
-            ),
-        ),
     ),
     "Change data capture": (
         Signal(

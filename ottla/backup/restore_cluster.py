@@ -215,7 +215,6 @@ def _new_directory(
     with ExitStack() as on_failure:
         on_failure.callback(logs.abandon)
         with using_files(directory):
-            logs.require_authentication()
             remember_voters(directory, layout.voters, file_system=file_system)
             _write_metadata_log(directory / METADATA_DIRECTORY, state, file_system)
         yield logs

@@ -14,12 +14,15 @@ from ottla.cluster.serving.services.throttled_records import (
     ThrottledProduceService,
 )
 from ottla.config.broker_config import BrokerConfig
+from ottla.config.inter_broker_settings import REQUIRED, SECRET_LOCATION
 from ottla.grpc_api.callers import Callers
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.connections import Connections
+from ottla.model.errors import InvalidConfigError
 from ottla.model.replacing import replace
 from ottla.security.passwords import Passwords
 from ottla.security.session import Sasl
+from ottla.storage.directory.checkpoints import MetaProperties
 
 if TYPE_CHECKING:
     from ottla.security.tokens import TokenVerifier
@@ -114,3 +117,26 @@ def tokens_of(config: BrokerConfig) -> TokenVerifier | None:
 
 def _passwords(metadata: MetadataCache) -> Passwords:
     return Passwords(lambda: metadata.image.user_credentials)
+
+
+def check_broker_credentials(
+    config: BrokerConfig, meta: MetaProperties, *, is_sole_voter: bool
+) -> None:
+    """Raise :exc:`InvalidConfigError` if the broker could not authenticate to the voters.
+
+    A sole voter needs no other broker. It starts, and rejects all calls between brokers.
+    """
+    if not config.lacks_broker_credentials or is_sole_voter:
+        return
+    message = (
+        "brokers must authenticate to each other, because clients are restricted or "
+        f"{REQUIRED} is set, but the inter-broker listener requires no certificate and no "
+        "secret is configured; write a secret to a file (openssl rand -hex 32), and set "
+        f"{SECRET_LOCATION} to a copy of that file on every broker"
+    )
+    if meta.cluster_id and not meta.requires_authentication:
+        message += (
+            ". If the other brokers run 0.7.0 without a secret, return this one to 0.7.0, restart "
+            "each broker with the secret, and then upgrade"
+        )
+    raise InvalidConfigError(message)

@@ -38,9 +38,7 @@ INTER_BROKER_ROWS: Final = (
         kind=Flag(),
         default="false",
         documentation="true: calls between brokers always need a broker's certificate or the "
-        "secret. false: they need one only if clients are restricted in any way. Even then they "
-        "need none in a cluster that [was upgraded without certificates or a "
-        "secret](upgrading.md#requiring-a-secret), until this setting has been true once.",
+        "secret. false: they need one only if clients are restricted in any way.",
     ),
 )
 

@@ -200,7 +200,7 @@ class RegisterBroker(TypedRequest[BrokerEpoch], frozen=True, kw_only=True):
     """The directory that its own is a copy of: it has what that one had, but perhaps not all."""
     replaces_epoch: BrokerEpoch | None = None
     """The latest epoch of this broker id that the process knows of; a later registration is not
-    replaced. ``None``, from brokers before 0.3.0, replaces any."""
+    replaced. ``None`` replaces any."""
 
 
 class FenceBroker(TypedRequest[None], frozen=True, kw_only=True):

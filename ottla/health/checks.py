@@ -82,7 +82,6 @@ CHECKS: Final[tuple[Check, ...]] = (
     settings_checks.check_default_replicas,
     settings_checks.check_differences,
     cluster_checks.check_certificates,
-    cluster_checks.check_broker_authentication,
     access_checks.check_unmatchable,
     access_checks.check_super_users,
     cluster_checks.check_versions,

@@ -428,29 +428,11 @@ def check_certificates(facts: Facts) -> Iterator[Finding]:
         )
 
 
-def check_broker_authentication(facts: Facts) -> Iterator[Finding]:
-    """Find brokers that restrict clients but serve calls between brokers to anyone."""
-    exposed = [
-        broker_id
-        for broker_id, answer in sorted(facts.answers.items())
-        if answer.broker.accepts_unauthenticated_brokers
-    ]
-    if exposed:
-        yield Finding(
-            severity=Severity.ERROR,
-            check="access control",
-            problem=f"Anyone who reaches broker {named(exposed)} can act as a broker and bypass "
-            "access control.",
-            remedy="Restart each broker with the same inter.broker.secret.location, then each "
-            "with inter.broker.authentication.required=true.",
-        )
-
-
 def check_versions(facts: Facts) -> Iterator[Finding]:
     """Find upgrades that were not finished."""
     versions: dict[str, list[int]] = defaultdict(list)
     for broker in facts.cluster.brokers:
-        versions[broker.version or "0.1.0"].append(broker.broker_id)
+        versions[broker.version or "unknown"].append(broker.broker_id)
     if len(versions) > 1:
         listed = "; ".join(f"{version} on broker {named(ids)}" for version, ids in versions.items())
         yield Finding(

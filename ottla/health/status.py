@@ -179,8 +179,6 @@ class ClusterStatus:
     """Above ``metadata_level`` while an upgrade is not finished."""
     disks: tuple[DiskStatus, ...] = ()
     """Those that take no records, on the brokers that responded."""
-    accepting_unauthenticated_brokers: tuple[int, ...] = ()
-    """The brokers on which any caller can act as a broker although clients are restricted."""
     demotions: tuple[DemotionStatus, ...] = ()
     servers: tuple[Server, ...] = ()
     unchecked_brokers: tuple[int, ...] = ()
@@ -291,9 +289,6 @@ def cluster_status(
         unwritable=unwritable,
         metadata_level=cluster.metadata_level,
         latest_metadata_level=cluster.latest_metadata_level,
-        accepting_unauthenticated_brokers=tuple(
-            broker.broker_id for broker in described if broker.accepts_unauthenticated_brokers
-        ),
         moving=sum(bool(p.adding_replicas or p.removing_replicas) for _, p in partitions),
         copies=tuple(
             CopyStatus(

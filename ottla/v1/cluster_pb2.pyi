@@ -134,7 +134,7 @@ class DescribeBrokerRequest(_message.Message):
     def __init__(self, without_partitions: _Optional[bool] = ..., with_history: _Optional[bool] = ...) -> None: ...
 
 class DescribeBrokerResponse(_message.Message):
-    __slots__ = ("id", "version", "started_at_ms", "log_directories", "produced_bytes", "fetched_bytes", "machine", "kafka_listeners", "accepts_unauthenticated_brokers", "history", "load", "archive_description_error", "confirmation", "delays", "producers", "coordinator_memory_ratio", "link_failures")
+    __slots__ = ("id", "version", "started_at_ms", "log_directories", "produced_bytes", "fetched_bytes", "machine", "kafka_listeners", "history", "load", "archive_description_error", "confirmation", "delays", "producers", "coordinator_memory_ratio", "link_failures")
     class History(_message.Message):
         __slots__ = ("age_ms", "produced_bytes", "fetched_bytes")
         AGE_MS_FIELD_NUMBER: _ClassVar[int]
@@ -152,7 +152,6 @@ class DescribeBrokerResponse(_message.Message):
     FETCHED_BYTES_FIELD_NUMBER: _ClassVar[int]
     MACHINE_FIELD_NUMBER: _ClassVar[int]
     KAFKA_LISTENERS_FIELD_NUMBER: _ClassVar[int]
-    ACCEPTS_UNAUTHENTICATED_BROKERS_FIELD_NUMBER: _ClassVar[int]
     HISTORY_FIELD_NUMBER: _ClassVar[int]
     LOAD_FIELD_NUMBER: _ClassVar[int]
     ARCHIVE_DESCRIPTION_ERROR_FIELD_NUMBER: _ClassVar[int]
@@ -169,7 +168,6 @@ class DescribeBrokerResponse(_message.Message):
     fetched_bytes: int
     machine: Machine
     kafka_listeners: _containers.RepeatedCompositeFieldContainer[KafkaListener]
-    accepts_unauthenticated_brokers: bool
     history: DescribeBrokerResponse.History
     load: BrokerLoad
     archive_description_error: str
@@ -178,7 +176,7 @@ class DescribeBrokerResponse(_message.Message):
     producers: ProducerMemory
     coordinator_memory_ratio: float
     link_failures: _containers.RepeatedCompositeFieldContainer[LinkFailure]
-    def __init__(self, id: _Optional[int] = ..., version: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., log_directories: _Optional[_Iterable[_Union[LogDirectory, _Mapping]]] = ..., produced_bytes: _Optional[int] = ..., fetched_bytes: _Optional[int] = ..., machine: _Optional[_Union[Machine, _Mapping]] = ..., kafka_listeners: _Optional[_Iterable[_Union[KafkaListener, _Mapping]]] = ..., accepts_unauthenticated_brokers: _Optional[bool] = ..., history: _Optional[_Union[DescribeBrokerResponse.History, _Mapping]] = ..., load: _Optional[_Union[BrokerLoad, _Mapping]] = ..., archive_description_error: _Optional[str] = ..., confirmation: _Optional[_Union[Confirmation, _Mapping]] = ..., delays: _Optional[_Union[Delays, _Mapping]] = ..., producers: _Optional[_Union[ProducerMemory, _Mapping]] = ..., coordinator_memory_ratio: _Optional[float] = ..., link_failures: _Optional[_Iterable[_Union[LinkFailure, _Mapping]]] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., version: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., log_directories: _Optional[_Iterable[_Union[LogDirectory, _Mapping]]] = ..., produced_bytes: _Optional[int] = ..., fetched_bytes: _Optional[int] = ..., machine: _Optional[_Union[Machine, _Mapping]] = ..., kafka_listeners: _Optional[_Iterable[_Union[KafkaListener, _Mapping]]] = ..., history: _Optional[_Union[DescribeBrokerResponse.History, _Mapping]] = ..., load: _Optional[_Union[BrokerLoad, _Mapping]] = ..., archive_description_error: _Optional[str] = ..., confirmation: _Optional[_Union[Confirmation, _Mapping]] = ..., delays: _Optional[_Union[Delays, _Mapping]] = ..., producers: _Optional[_Union[ProducerMemory, _Mapping]] = ..., coordinator_memory_ratio: _Optional[float] = ..., link_failures: _Optional[_Iterable[_Union[LinkFailure, _Mapping]]] = ...) -> None: ...
 
 class LinkFailure(_message.Message):
     __slots__ = ("leader_id", "reason", "stops_replication")

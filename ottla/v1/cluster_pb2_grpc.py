@@ -197,7 +197,7 @@ class ClusterServicer:
 
     def StartMoves(self, request, context):
         """Have the controller move replicas towards a goal, a few partitions at a time. It continues when
-        the caller or the controller dies. Needs metadata level 3.
+        the caller or the controller dies.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -239,7 +239,7 @@ class ClusterServicer:
         raise NotImplementedError('Method not implemented!')
 
     def SetDemoted(self, request, context):
-        """Demote a broker for maintenance, or end its demotion, whatever the cause. Needs metadata level 6.
+        """Demote a broker for maintenance, or end its demotion, whatever the cause.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -253,7 +253,7 @@ class ClusterServicer:
         raise NotImplementedError('Method not implemented!')
 
     def RecordServerPlan(self, request, context):
-        """Record the plan that `ottla server install` applies. Needs metadata level 7.
+        """Record the plan that `ottla server install` applies.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -55,7 +55,7 @@ class ClusterStub:
     """
     StartMoves: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.StartMovesRequest, _cluster_pb2.StartMovesResponse]
     """Have the controller move replicas towards a goal, a few partitions at a time. It continues when
-    the caller or the controller dies. Needs metadata level 3.
+    the caller or the controller dies.
     """
     DescribeMoves: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.DescribeMovesRequest, _cluster_pb2.DescribeMovesResponse]
     """The goals that are not reached yet, and all reassignments in progress."""
@@ -68,11 +68,11 @@ class ClusterStub:
     SetDraining: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.SetDrainingRequest, _cluster_pb2.SetDrainingResponse]
     """Set whether a broker is draining, which means that it gets no new replicas."""
     SetDemoted: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.SetDemotedRequest, _cluster_pb2.SetDemotedResponse]
-    """Demote a broker for maintenance, or end its demotion, whatever the cause. Needs metadata level 6."""
+    """Demote a broker for maintenance, or end its demotion, whatever the cause."""
     UnregisterBroker: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.UnregisterBrokerRequest, _cluster_pb2.UnregisterBrokerResponse]
     """Unregister a broker that is permanently gone. It must be fenced and have no replicas."""
     RecordServerPlan: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.RecordServerPlanRequest, _cluster_pb2.RecordServerPlanResponse]
-    """Record the plan that `ottla server install` applies. Needs metadata level 7."""
+    """Record the plan that `ottla server install` applies."""
     ReadmitVoter: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.ReadmitVoterRequest, _cluster_pb2.ReadmitVoterResponse]
     """Let a voter that has lost its data directory vote again, with the empty one it has now."""
     AddVoter: _grpc.UnaryUnaryMultiCallable[_cluster_pb2.AddVoterRequest, _cluster_pb2.AddVoterResponse]
@@ -113,7 +113,7 @@ class ClusterAsyncStub(ClusterStub):
     """
     StartMoves: _aio.UnaryUnaryMultiCallable[_cluster_pb2.StartMovesRequest, _cluster_pb2.StartMovesResponse]  # type: ignore[assignment]
     """Have the controller move replicas towards a goal, a few partitions at a time. It continues when
-    the caller or the controller dies. Needs metadata level 3.
+    the caller or the controller dies.
     """
     DescribeMoves: _aio.UnaryUnaryMultiCallable[_cluster_pb2.DescribeMovesRequest, _cluster_pb2.DescribeMovesResponse]  # type: ignore[assignment]
     """The goals that are not reached yet, and all reassignments in progress."""
@@ -126,11 +126,11 @@ class ClusterAsyncStub(ClusterStub):
     SetDraining: _aio.UnaryUnaryMultiCallable[_cluster_pb2.SetDrainingRequest, _cluster_pb2.SetDrainingResponse]  # type: ignore[assignment]
     """Set whether a broker is draining, which means that it gets no new replicas."""
     SetDemoted: _aio.UnaryUnaryMultiCallable[_cluster_pb2.SetDemotedRequest, _cluster_pb2.SetDemotedResponse]  # type: ignore[assignment]
-    """Demote a broker for maintenance, or end its demotion, whatever the cause. Needs metadata level 6."""
+    """Demote a broker for maintenance, or end its demotion, whatever the cause."""
     UnregisterBroker: _aio.UnaryUnaryMultiCallable[_cluster_pb2.UnregisterBrokerRequest, _cluster_pb2.UnregisterBrokerResponse]  # type: ignore[assignment]
     """Unregister a broker that is permanently gone. It must be fenced and have no replicas."""
     RecordServerPlan: _aio.UnaryUnaryMultiCallable[_cluster_pb2.RecordServerPlanRequest, _cluster_pb2.RecordServerPlanResponse]  # type: ignore[assignment]
-    """Record the plan that `ottla server install` applies. Needs metadata level 7."""
+    """Record the plan that `ottla server install` applies."""
     ReadmitVoter: _aio.UnaryUnaryMultiCallable[_cluster_pb2.ReadmitVoterRequest, _cluster_pb2.ReadmitVoterResponse]  # type: ignore[assignment]
     """Let a voter that has lost its data directory vote again, with the empty one it has now."""
     AddVoter: _aio.UnaryUnaryMultiCallable[_cluster_pb2.AddVoterRequest, _cluster_pb2.AddVoterResponse]  # type: ignore[assignment]
@@ -228,7 +228,7 @@ class ClusterServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_cluster_pb2.StartMovesResponse, _abc.Awaitable[_cluster_pb2.StartMovesResponse]]:
         """Have the controller move replicas towards a goal, a few partitions at a time. It continues when
-        the caller or the controller dies. Needs metadata level 3.
+        the caller or the controller dies.
         """
 
     @_abc_1.abstractmethod
@@ -277,7 +277,7 @@ class ClusterServicer(metaclass=_abc_1.ABCMeta):
         request: _cluster_pb2.SetDemotedRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_cluster_pb2.SetDemotedResponse, _abc.Awaitable[_cluster_pb2.SetDemotedResponse]]:
-        """Demote a broker for maintenance, or end its demotion, whatever the cause. Needs metadata level 6."""
+        """Demote a broker for maintenance, or end its demotion, whatever the cause."""
 
     @_abc_1.abstractmethod
     def UnregisterBroker(
@@ -293,7 +293,7 @@ class ClusterServicer(metaclass=_abc_1.ABCMeta):
         request: _cluster_pb2.RecordServerPlanRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_cluster_pb2.RecordServerPlanResponse, _abc.Awaitable[_cluster_pb2.RecordServerPlanResponse]]:
-        """Record the plan that `ottla server install` applies. Needs metadata level 7."""
+        """Record the plan that `ottla server install` applies."""
 
     @_abc_1.abstractmethod
     def ReadmitVoter(

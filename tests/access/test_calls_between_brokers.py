@@ -4,29 +4,21 @@ The methods come from the service descriptors: every one that has no row of righ
 """
 
 import asyncio
-import logging
 from contextlib import asynccontextmanager
-from types import SimpleNamespace
-from urllib.request import urlopen
-from uuid import UUID
 
 import grpc
 import pytest
 
-from ottla.broker.broker_authentication import MARK_RETRY_MS, REMINDER_MS, BrokerAuthentication
 from ottla.broker.lifecycle import Broker
 from ottla.cli.tools.certs_create import make_certificates
 from ottla.client import Admin, ConfigResource, NewTopic, Producer
 from ottla.config.broker_config import broker_config
 from ottla.model.errors import ClusterAuthorizationError, InvalidConfigError
+from ottla.model.replacing import replace
 from ottla.runtime.system_clock import SystemClock
 from ottla.security.broker_secret import PROOF_HEADER, BrokerSecret
 from ottla.security.tls import channel_credentials
-from ottla.simulation.loop import let_pass, run_in_virtual_time
-from ottla.simulation.machines.disk import SimulatedDisk
-from ottla.storage.directory.authentication_mark import AUTHENTICATION_FILE
-from ottla.storage.directory.checkpoints import MetaProperties
-from ottla.storage.directory.log_manager import LogManager
+from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE, MetaProperties
 from ottla.testing.broker_process import free_port
 from ottla.wire.messages.write_txn_markers import (
     WritableTxnMarker,
@@ -36,8 +28,6 @@ from ottla.wire.messages.write_txn_markers import (
 from tests.access.grpc_rows import GRPC_ROWS, METHODS
 from tests.access.key_rows import KEY_ROWS
 from tests.access.secured_broker import exchange
-from tests.cluster.replicas.partitions.test_verifier import AtOnce
-from tests.earlier_directories import as_of_0_2_0, as_of_0_6_0
 from tests.kafka.network.servers import Client
 
 PATHS = [
@@ -95,12 +85,14 @@ class Cluster:
         if broker_id in self.brokers:
             await self.brokers.pop(broker_id).stop(hand_over=False)
 
-    async def leave_data_of_an_earlier_version(self, size, as_of=as_of_0_2_0):
+    async def leave_data_with_a_waiver(self, size):
         for broker_id in range(size):
             await self.start({}, broker_id)
         for broker_id in reversed(range(size)):
             await self.stop(broker_id)
-            as_of(self.directory / str(broker_id))
+            path = self.directory / str(broker_id) / META_PROPERTIES_FILE
+            meta = MetaProperties.decode(path.read_bytes())
+            path.write_bytes(replace(meta, requires_authentication=False).encode())
 
     def _channel(self, address, tls, certificate):
         if not tls:
@@ -124,20 +116,6 @@ class Cluster:
             await admin.create_topics([NewTopic(topic, 2, 2, {"min.insync.replicas": "2"})])
             for partition in range(2):
                 await producer.send_and_wait(topic, b"x", partition=partition)
-
-    async def warnings(self):
-        """Return what broker 0's description and its metric say."""
-        async with Admin(self.address()) as admin:
-            described = await admin.describe_broker(0)
-        url = f"http://{self.brokers[0].http_address}/metrics"
-        page = await asyncio.to_thread(read_page, url)
-        is_set = "\nottla_accepts_unauthenticated_brokers 1" in page
-        return described.accepts_unauthenticated_brokers, is_set
-
-
-def read_page(url):
-    with urlopen(url) as response:
-        return response.read().decode()
 
 
 async def outcome(channel, path, broker_id, secret):
@@ -297,139 +275,28 @@ async def test_secret_is_not_described(cluster):
     assert OLD not in repr(described)
 
 
-# --- Clusters of an earlier version ---
+# --- Clusters in which 0.7.0 waived authentication ---
 
 
-async def test_earlier_cluster_works_in_every_step_and_ends_closed(cluster):
-    await cluster.leave_data_of_an_earlier_version(2)
-    await cluster.start(RULES, 0)
-    await cluster.start({**RULES, **SECRET}, 1)
-    await cluster.assert_replicates("one-has-the-secret")
-    await cluster.start({**RULES, **SECRET, **REQUIRED}, 0)
-    await cluster.assert_replicates("one-requires-it")
+async def test_broker_of_a_waived_cluster_does_not_start_and_names_the_steps(cluster):
+    await cluster.leave_data_with_a_waiver(2)
 
-    assert (await cluster.outcomes(0), await cluster.outcomes(1)) == (REJECTED, SERVED)
+    with pytest.raises(InvalidConfigError, match=r"return this one to 0\.7\.0, restart each"):
+        await cluster.start(RULES, 1)
 
 
-@pytest.mark.parametrize("secret", [{}, SECRET])
-async def test_earlier_cluster_warns_while_it_needs_no_proof(cluster, caplog, secret):
-    await cluster.leave_data_of_an_earlier_version(2)
+async def test_waived_cluster_replicates_with_a_secret_and_rejects_other_callers(cluster):
+    await cluster.leave_data_with_a_waiver(2)
 
-    await cluster.start({**RULES, **secret})
-
-    assert await cluster.outcomes() == SERVED
-    assert await cluster.warnings() == (True, True)
-    assert ("ottla", logging.ERROR, "access.brokers_not_authenticated") in caplog.record_tuples
-
-
-def test_warning_is_repeated(caplog):
-    config = broker_config({**RULES, "log.dir": "/data"})
-    control = SimpleNamespace(is_sole_voter=False, guard=SimpleNamespace(is_waived=True))
-    authentication = BrokerAuthentication(
-        config, SimpleNamespace(broker_id=0, control=control), None
-    )
-
-    async def run():
-        task = asyncio.create_task(authentication.run())
-        await let_pass(3 * REMINDER_MS + 1)
-        task.cancel()
-        await asyncio.wait([task])
-
-    run_in_virtual_time(run())
-
-    assert caplog.messages == 3 * ["access.brokers_not_authenticated"]
-
-
-def start_on_a_full_disk(*, full_for_ms):
-    """Require authentication in an earlier version's directory; return if it gets marked."""
-    config = broker_config({**RULES, **SECRET, **REQUIRED, "log.dir": "/data"})
-    disk = SimulatedDisk(seed=0)
-    disk.make_directory(config.storage.log_dir)
-    disk.capacity_bytes = 0
-    meta = MetaProperties(cluster_id="earlier", node_id=0, directory_id=UUID(int=1))
-    parts = SimpleNamespace(
-        broker_id=0,
-        log_thread=AtOnce(),
-        logs=LogManager(config.storage.log_dir, file_system=disk, lock=None, meta=meta),
-        control=SimpleNamespace(
-            is_sole_voter=True,
-            guard=SimpleNamespace(is_waived=False),
-            surroundings=SimpleNamespace(file_system=disk),
-        ),
-    )
-
-    async def run():
-        authentication = BrokerAuthentication(config, parts, None)
-        await authentication.prepare()
-        task = asyncio.create_task(authentication.run())
-        await let_pass(full_for_ms)
-        disk.capacity_bytes = 10_000
-        await let_pass(2 * MARK_RETRY_MS)
-        task.cancel()
-        await asyncio.wait([task])
-
-    run_in_virtual_time(run())
-    return disk.exists(config.storage.log_dir / AUTHENTICATION_FILE)
-
-
-def test_mark_is_written_as_soon_as_a_full_disk_has_space():
-    assert start_on_a_full_disk(full_for_ms=5 * MARK_RETRY_MS)
-
-
-def test_missing_mark_is_reported_until_it_is_written(caplog):
-    caplog.set_level(logging.INFO)
-
-    start_on_a_full_disk(full_for_ms=REMINDER_MS + 2 * MARK_RETRY_MS)
-
-    missing, written = "access.authentication_not_recorded", "access.authentication_recorded"
-    assert caplog.messages == [missing, missing, written]
-
-
-@pytest.mark.parametrize("once", [{**RULES, **SECRET, **REQUIRED}, MUTUAL_TLS, {}])
-async def test_waiver_does_not_return_after_one_start_without_it(cluster, once):
-    await cluster.leave_data_of_an_earlier_version(2)
-    await cluster.start(once)
-
-    await cluster.start(RULES)
-
-    assert await cluster.outcomes() == REJECTED
-    assert await cluster.warnings() == (False, False)
-
-
-async def test_start_that_fails_for_lack_of_a_secret_keeps_the_waiver(cluster):
-    await cluster.leave_data_of_an_earlier_version(2)
-    await cluster.start(RULES)
-    with pytest.raises(InvalidConfigError):
-        await cluster.start({**RULES, **REQUIRED}, 1)
-
-    await cluster.start(RULES, 1)
-
-    assert await cluster.outcomes(1) == SERVED
-
-
-async def test_single_broker_of_an_earlier_version_is_closed_at_once(cluster):
-    await cluster.leave_data_of_an_earlier_version(1)
-
-    await cluster.start(RULES)
-
-    assert await cluster.outcomes() == REJECTED
-    assert (cluster.directory / "0" / AUTHENTICATION_FILE).exists()
-
-
-@pytest.mark.parametrize("as_of", [lambda _: None, as_of_0_6_0], ids=["new", "upgraded"])
-async def test_directory_that_loses_the_file_of_its_mark_gets_no_waiver(cluster, as_of):
-    await cluster.leave_data_of_an_earlier_version(2, as_of)
-    await cluster.start(RULES)
-    await cluster.stop(0)
-    (cluster.directory / "0" / AUTHENTICATION_FILE).unlink()
-
-    await cluster.start(RULES)
-
-    assert await cluster.outcomes() == REJECTED
-
-
-async def test_new_cluster_gets_no_waiver_by_restarting(cluster):
-    for broker_id in (0, 1, 1):
+    for broker_id in range(2):
         await cluster.start({**RULES, **SECRET}, broker_id)
 
-    assert await cluster.outcomes(1) == REJECTED
+    await cluster.assert_replicates("with-the-secret")
+    assert (await cluster.outcomes(0), await cluster.outcomes(1)) == (REJECTED, REJECTED)
+
+
+async def test_new_directory_has_the_line_that_rules_out_a_waiver_after_a_downgrade(cluster):
+    await cluster.start({})
+
+    meta = cluster.directory / "0" / META_PROPERTIES_FILE
+    assert "broker.authentication=required" in meta.read_text().splitlines()

@@ -19,7 +19,6 @@ from ottla.controller.raft.snapshots import Snapshot, SnapshotId
 from ottla.record.batch import RecordBatch
 from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.simulation.machines.store import SimulatedStore
-from ottla.storage.directory.authentication_mark import AUTHENTICATION_FILE
 from ottla.storage.directory.checkpoints import read_meta_properties
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY, read_voters
 from ottla.storage.directory.restore_mark import RESTORE_MARK
@@ -47,14 +46,13 @@ def restore_into(cluster, disk, directories, brokers=None, **options):
     return restore_cluster(cluster.select(), brokers, directories, **options)
 
 
-async def test_restored_directory_requires_authentication_in_this_and_earlier_releases():
+async def test_restored_directory_requires_authentication_after_a_downgrade():
     cluster, disk = await backups_at(with_records(1), 100), SimulatedDisk(seed=0)
 
     restore_onto(cluster, disk)
     disk.crash()
 
     assert read_meta_properties(disk, DATA).requires_authentication
-    assert disk.exists(DATA / AUTHENTICATION_FILE)
 
 
 # --- Failures of the disk ---

@@ -334,12 +334,11 @@ def test_summary_has_a_line_for_each_broker(cluster: Cluster) -> None:
     assert f"ottla topic create web --bootstrap {plan.bootstrap}" in lines[8]
 
 
-def test_restricted_brokers_get_one_secret_and_require_it(cluster: Cluster) -> None:
+def test_restricted_brokers_get_one_secret(cluster: Cluster) -> None:
     plan = cluster.plan(3, ["authorizer.enable=true"])
 
     (file,) = value_in(plan, "inter.broker.secret.location")
     assert len(Path(file).read_text()) > 32
-    assert value_in(plan, "inter.broker.authentication.required") == {"true"}
 
 
 @pytest.mark.parametrize(

@@ -337,17 +337,6 @@ def test_person_is_spared_the_rest_of_a_long_list() -> None:
     assert "and 5 more" in text
 
 
-def test_broker_that_accepts_unauthenticated_brokers_is_reported(capsys: CaptureFixture) -> None:
-    described = [
-        BrokerDescription(each, "0.3.0", 0, (), accepts_unauthenticated_brokers=each == 2)
-        for each in range(3)
-    ]
-
-    print_status(status(described=described))
-
-    assert "reaches broker 2 can act as a broker" in capsys.readouterr().err
-
-
 def on_servers(dead: Sequence[int]) -> ClusterStatus:
     brokers = [
         BrokerAddress(at, Address("ab"[at % 2], 7092 + at // 2), f"r{at % 2}", at in dead)

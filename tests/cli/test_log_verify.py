@@ -83,7 +83,6 @@ def with_journal(directory):
     journal = Journal(
         directory, file_system=PosixFileSystem(sync=False), settings=JournalSettings()
     )
-    journal.may_have_witness = lambda: True
     journal.grow()
     for _ in range(3):
         journal.write(bytes(8))

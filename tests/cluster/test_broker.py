@@ -25,7 +25,6 @@ from tests.grpc_api.running_broker import DIRECTORY, RunningBroker, bases, produ
 IN_THE_BACKGROUND = {
     "archive": "old records are uploaded",
     "archive downloads": "archived records can be read",
-    "broker authentication": "a broker that accepts unauthenticated brokers keeps warning",
     "broker sessions": "brokers that are not heard from are fenced",
     "compaction": "a compacted topic does not grow for ever",
     "controller": "it decides when this broker is elected",

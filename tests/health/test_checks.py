@@ -488,16 +488,6 @@ def test_broker_that_is_fenced_for_a_stalled_disk_is_reported_with_that_reason()
     assert found.problem == "Broker 0 takes no records: the disk that holds /data is stalled."
 
 
-def test_broker_that_accepts_unauthenticated_brokers() -> None:
-    exposed = replace(answered(1).broker, accepts_unauthenticated_brokers=True)
-    answers = {**SOUND.answers, 1: replace(answered(1), broker=exposed)}
-
-    finding = only(replace(SOUND, answers=answers))
-
-    assert finding.severity is Severity.ERROR
-    assert "reaches broker 1 can act as a broker" in finding.problem
-
-
 def test_broker_that_the_user_may_not_describe_is_not_reported_as_down() -> None:
     assert examine(replace(SOUND, answers={}, hidden_brokers=frozenset(range(3)))) == []
 

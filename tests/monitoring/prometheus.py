@@ -40,7 +40,6 @@ SIZES = {
     "groups": 1,
     "broken": 1,
     "closed": 1,
-    "upgraded": 2,
     "clocks": 3,
     "demoted": 3,
 }

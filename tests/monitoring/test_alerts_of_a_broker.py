@@ -10,10 +10,9 @@ import pytest
 from ottla.client import NewTopic, TopicPartition
 from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.model.errors import OttlaError
-from tests.earlier_directories import as_of_0_2_0
 from tests.integration.closed_broker import closed_broker
 from tests.integration.small_disk import SmallDisk
-from tests.monitoring.brokers import broker_of, cluster_of, fall_behind
+from tests.monitoring.brokers import broker_of, fall_behind
 
 pytestmark = [pytest.mark.monitoring, pytest.mark.timeout(120)]
 
@@ -140,19 +139,6 @@ def test_disk_that_is_filled_raises_all_three_alerts(jobs, tmp_path):
             job.causing("OttlaDiskFull"),
         ):
             disk.fill()
-
-
-def test_upgraded_broker_accepts_unauthenticated_brokers(jobs, tmp_path):
-    job = jobs["upgraded"]
-    with (
-        cluster_of(job, data_directory=tmp_path) as cluster,
-        job.causing("OttlaBrokersNotAuthenticated"),
-    ):
-        broker = cluster.brokers[1]
-        broker.stop()
-        as_of_0_2_0(cluster.directory_of(1))
-        broker.arguments = [*broker.arguments, "--set", "authorizer.enable=true"]
-        broker.start()
 
 
 class TestAccessControl:

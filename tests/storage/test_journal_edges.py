@@ -7,7 +7,7 @@ import pytest
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, with_header
 from ottla.simulation.machines.disk import SimulatedDisk
-from ottla.storage.journal.contents import read_journal
+from ottla.storage.journal.contents import WITNESS_FILE, read_journal
 from ottla.storage.journal.entries import (
     ENTRY_HEADER_BYTES,
     NO_EPOCH,
@@ -32,14 +32,6 @@ from tests.storage.test_journal import (
 
 SIZE = 2_048
 LARGEST = SIZE - 5 * ENTRY_HEADER_BYTES
-
-
-def witnessed(disk, sizes=(SIZE, SIZE)):
-    journal = journal_on(disk, sizes)
-    journal.may_have_witness = lambda: True
-    for _ in sizes:
-        assert journal.grow()
-    return journal
 
 
 def test_largest_entry_leaves_space_for_three_releases():
@@ -114,7 +106,7 @@ def test_pinned_journal_is_neither_written_nor_released_nor_removed():
 
 def test_witness_notices_a_spare_file_that_is_missing():
     disk = new_disk()
-    write(journal := witnessed(disk), 0)
+    write(journal := grown(disk, (SIZE, SIZE)), 0)
     journal.record_end()
 
     disk.remove(DATA / "journal" / disk.list(DATA / "journal")[-1])
@@ -127,7 +119,7 @@ def test_witness_notices_a_spare_file_that_is_missing():
 
 def test_resumed_journal_drops_its_spare_files_and_keeps_its_witness_current():
     disk = new_disk()
-    write(first := witnessed(disk), 0)
+    write(first := grown(disk, (SIZE, SIZE)), 0)
     first.close()
     journal = journal_on(disk)
 
@@ -140,18 +132,18 @@ def test_resumed_journal_drops_its_spare_files_and_keeps_its_witness_current():
 
 def test_witness_may_lack_space_but_not_fail():
     disk = new_disk()
-    journal = grown(disk)
-    disk.fail("create", errno.ENOSPC)
-    journal.sync_witness(create=True)
+    journal = journal_on(disk)
+    disk.fail("create", errno.ENOSPC, name_suffix=WITNESS_FILE)
+    assert journal.grow()
     disk.fail("create", errno.EIO)
 
     with pytest.raises(OSError, match="Input/output"):
-        journal.sync_witness(create=True)
+        journal.sync_witness()
 
 
 def test_removed_journal_leaves_nothing_also_after_an_interrupted_removal():
     disk = new_disk()
-    write(journal := witnessed(disk), 0)
+    write(journal := grown(disk, (SIZE, SIZE)), 0)
     disk.make_directory(DATA / "journal.removed" / "left")
 
     journal.remove()
@@ -208,7 +200,7 @@ def test_journal_leaves_no_file_open(end):
         disk.fail("sync", errno.EIO)
         assert not journal_on(disk).grow()
     else:
-        write(journal := witnessed(disk), 0)
+        write(journal := grown(disk, (SIZE, SIZE)), 0)
         getattr(journal, end)()
 
     assert disk.opened
@@ -219,7 +211,7 @@ def test_journal_leaves_no_file_open(end):
 
 def test_witness_notices_that_the_last_entry_is_lost():
     disk = new_disk()
-    write(journal := witnessed(disk), 0)
+    write(journal := grown(disk, (SIZE, SIZE)), 0)
     journal.record_end()
 
     disk.open(first_file(disk)).overwrite(0, [bytes(SIZE)])
@@ -248,7 +240,7 @@ def test_entries_that_were_released_stay_void_after_resuming():
 def test_removed_journal_stays_removed_after_a_power_failure():
     for seed in range(5):
         disk = new_disk(seed)
-        write(journal := witnessed(disk), 0)
+        write(journal := grown(disk, (SIZE, SIZE)), 0)
         journal.remove()
 
         disk.crash()

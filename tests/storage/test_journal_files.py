@@ -20,7 +20,7 @@ from tests.storage.test_journal import (
     part,
     write,
 )
-from tests.storage.test_journal_edges import LARGEST, SIZE, two_records_at, witnessed
+from tests.storage.test_journal_edges import LARGEST, SIZE, two_records_at
 
 JOURNAL = DATA / "journal"
 
@@ -52,7 +52,7 @@ def with_files(count, *, sizes):
 @pytest.mark.parametrize("token", [b"\x01" * 8, b"\xff" * 8])
 def test_file_of_another_journal_than_the_witness_names_is_damage_but_is_replayed(token):
     disk = new_disk()
-    write(witnessed(disk), 0)
+    write(grown(disk, (SIZE, SIZE)), 0)
     foreign = JOURNAL / file_name(token, 0)
     entry = encode_entry(token, number=0, first_needed=0, body=part(5).encode())
     disk.replace(foreign, b"".join(entry))
@@ -65,7 +65,7 @@ def test_file_of_another_journal_than_the_witness_names_is_damage_but_is_replaye
 
 def test_witness_without_a_journal_is_damage():
     disk = new_disk()
-    witnessed(disk)
+    grown(disk, (SIZE, SIZE))
 
     disk.remove(JOURNAL)
 
@@ -93,7 +93,7 @@ def test_file_that_a_crash_left_unfilled_is_unused_and_is_not_damage():
 
 def test_statement_of_another_size_is_ignored():
     disk = new_disk()
-    write(witnessed(disk), 0)
+    write(grown(disk, (SIZE, SIZE)), 0)
 
     Witness(DATA / WITNESS_FILE, file_system=disk).record(b"short")
 
@@ -133,13 +133,14 @@ def test_resumed_journal_syncs_its_files_and_counts_them_towards_its_limit():
 
     journal = resumed(disk)
 
-    assert (disk.counts["sync"], journal.is_half_full, journal.wants_file) == (2, True, False)
+    # One sync is for the witness.
+    assert (disk.counts["sync"], journal.is_half_full, journal.wants_file) == (3, True, False)
     assert (journal.grow(), len(disk.list(JOURNAL))) == (True, 2)
 
 
 def test_witness_of_a_resumed_journal_has_the_size_of_all_its_files():
     disk = new_disk()
-    write(witnessed(disk), 0, 1, 2)
+    write(grown(disk, (SIZE, SIZE)), 0, 1, 2)
     resumed(disk)
 
     disk.remove(path_of(0))
@@ -149,7 +150,7 @@ def test_witness_of_a_resumed_journal_has_the_size_of_all_its_files():
 
 def test_interrupted_removal_of_spare_files_is_not_damage():
     disk = new_disk()
-    write(witnessed(disk, (SIZE,) * 3), 0)
+    write(grown(disk, (SIZE,) * 3), 0)
     disk.fail("remove", errno.EIO, name_suffix=path_of(2).name)
 
     with pytest.raises(OSError, match="Input/output"):
@@ -231,7 +232,7 @@ def test_new_file_has_exactly_its_size():
 
 def test_removed_journal_gets_no_new_witness():
     disk = new_disk()
-    (journal := witnessed(disk)).remove()
+    (journal := grown(disk, (SIZE, SIZE))).remove()
 
     journal.sync_witness()
 

@@ -32,7 +32,7 @@ MARKER = DATA / ".kafka_cleanshutdown"
 class Broker:
     """One start, with a journal of two small files."""
 
-    def __init__(self, disk, *, has_witness=True):
+    def __init__(self, disk):
         self.manager = LogManager.claim(
             DATA,
             file_system=disk,
@@ -43,7 +43,6 @@ class Broker:
         )
         self.report = self.manager.open_all(lambda _: CONFIG, wall_ms=WALL_MS)
         self.journal = self.manager.journal
-        self.journal.may_have_witness = lambda: has_witness
 
     def write(self, count):
         """Make records durable in the journal alone."""
@@ -116,9 +115,9 @@ def assert_reported(disk):
     return broker
 
 
-def damaged(kind, *, has_witness=True, end=kill):
+def damaged(kind, *, end=kill):
     disk = new_disk()
-    broker = Broker(disk, has_witness=has_witness).write(4)
+    broker = Broker(disk).write(4)
     older = files(disk)
     broker.write(2)
     end(disk)
@@ -139,7 +138,10 @@ def test_missing_or_truncated_file_is_reported_after_a_power_failure(kind):
 
 
 def test_truncated_file_is_reported_without_a_witness():
-    assert_reported(damaged("truncated", has_witness=False))
+    disk = damaged("truncated")
+    disk.remove(DATA / "last-journal-entry")
+
+    assert_reported(disk)
 
 
 def test_copy_from_before_the_last_checkpoint_is_reported_after_a_power_failure():
@@ -222,14 +224,6 @@ def test_emptied_checkpoint_is_reported():
     disk.replace(DATA / "recovery-point-offset-checkpoint", b"")
 
     assert Broker(disk).manager.condition(WEB) is LogCondition.SUSPECT
-
-
-def test_cluster_that_an_older_version_may_open_gets_no_witness():
-    disk = new_disk()
-
-    Broker(disk, has_witness=False).write(2).checkpoint()
-
-    assert "last-journal-entry" not in disk.list(DATA)
 
 
 def test_witness_costs_an_entry_no_sync():

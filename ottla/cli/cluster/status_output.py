@@ -92,11 +92,6 @@ def print_status_json(status: ClusterStatus) -> None:
 
 
 def _warn(status: ClusterStatus) -> None:
-    if exposed := status.accepting_unauthenticated_brokers:
-        say(
-            f"Warning: anyone who reaches broker {', '.join(map(str, exposed))} can act as a "
-            "broker and bypass access control; 'ottla doctor' shows the remedy."
-        )
     if unchecked := status.unchecked_brokers:
         say(
             f"Warning: this status omits the disks and kept records of broker {named(unchecked)}, "

@@ -25,7 +25,7 @@ from ottla.cli.server.ports import Endpoint, check_port, free_ports
 from ottla.config.addresses import Address
 from ottla.config.archive_settings import ARCHIVE_EMBEDDED, ARCHIVE_LOCATION
 from ottla.config.broker_config import BrokerConfig
-from ottla.config.inter_broker_settings import REQUIRED, SECRET_LOCATION
+from ottla.config.inter_broker_settings import SECRET_LOCATION
 from ottla.config.listeners import REPLICATION_LISTEN, GrpcListener, KafkaListener, write_listeners
 from ottla.config.registry_settings import REGISTRY_ADVERTISED, REGISTRY_LISTEN
 from ottla.config.sources import Found
@@ -328,19 +328,17 @@ def _shared(common: BrokerConfig) -> dict[str, str]:
 
 def _authentication(common: BrokerConfig) -> dict[str, str]:
     """Return the settings by which the brokers authenticate to each other; may create a secret."""
-    # All brokers start together, so none of an earlier version has to be tolerated.
-    settings = {REQUIRED: common.values.get(REQUIRED, "true")} if common.restricts_clients else {}
-    if common.lacks_broker_credentials:
-        file = common.storage.log_dir.parent.absolute() / SECRET_FILE
-        try:
-            create_secret_file(file)
-        except OSError as error:
-            raise CommandError(
-                f"cannot write the brokers' secret to {file}: {error.strerror}; choose another "
-                "directory with --data"
-            ) from error
-        settings[SECRET_LOCATION] = str(file)
-    return settings
+    if not common.lacks_broker_credentials:
+        return {}
+    file = common.storage.log_dir.parent.absolute() / SECRET_FILE
+    try:
+        create_secret_file(file)
+    except OSError as error:
+        raise CommandError(
+            f"cannot write the brokers' secret to {file}: {error.strerror}; choose another "
+            "directory with --data"
+        ) from error
+    return {SECRET_LOCATION: str(file)}
 
 
 def _reached(listen: Address) -> Address:

@@ -290,8 +290,9 @@ class MetaProperties(Struct, frozen=True, kw_only=True):
     broker_epoch: BrokerEpoch = NO_BROKER_EPOCH
     """The last broker epoch that used it."""
     requires_authentication: bool = False
-    """Whether the directory's broker always requires inter-broker authentication; see
-    :mod:`ottla.storage.directory.authentication_mark`.
+    """Whether it has the line without which 0.7.0 may waive authentication between brokers.
+
+    Every new directory gets it, so that a downgrade cannot open the cluster.
     """
 
     @property

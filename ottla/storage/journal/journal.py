@@ -23,7 +23,7 @@ from __future__ import annotations
 import errno
 import secrets
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -93,11 +93,6 @@ class Journal:
         self._files = 0
         self._size_bytes = 0
         self._witness: Witness | None = None
-        self.may_have_witness: Callable[[], bool] | None = None
-        """Whether no older version will open the directory, and leave the witness outdated.
-
-        It is unknown until the broker has its metadata.
-        """
         self.is_pinned = False
         self.next_number = 0
         self.wants_file = True
@@ -125,21 +120,20 @@ class Journal:
         self._files = len(self._used)
         self.next_number = self._used[-1].end_number
         self._measure()
-        self.sync_witness(create=contents.has_witness)
+        self.sync_witness()
 
     def record_end(self) -> None:
         """Record in the witness that the entries so far are durable. Does not sync, or raise."""
         if self._witness is not None:
             self._witness.record(STATEMENT.pack(self._token, self.next_number, 0))
 
-    def sync_witness(self, *, create: bool = False) -> None:
+    def sync_witness(self) -> None:
         """Durably record the journal's end and size, if the disk has space for that.
 
         Raises :exc:`OSError`.
         """
-        create = create or (self.may_have_witness is not None and self.may_have_witness())
         try:
-            if self._witness is None and self._size_bytes and create:
+            if self._witness is None and self._size_bytes:
                 path = self.directory.with_name(WITNESS_FILE)
                 self._witness = Witness(path, file_system=self._file_system)
             if self._witness is not None:

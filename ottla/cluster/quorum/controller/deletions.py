@@ -5,11 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.client import ControllerClient
 from ottla.controller.requests import Deletion, RecordDeletions
 from ottla.model.errors import OttlaError
-from ottla.model.metadata_levels import RECORDED_DELETIONS
 from ottla.runtime.logging import Event, Severity, emit
 
 RECORD_TIMEOUT_MS: Final = 2_000
@@ -19,19 +17,14 @@ NOT_RECORDED: Final = Event("controller.deletion_not_recorded", Severity.WARNING
 
 
 async def record_deletions(
-    controller: ControllerClient,
-    metadata: MetadataCache,
-    deletions: Sequence[Deletion],
-    *,
-    timeout_ms: int,
+    controller: ControllerClient, deletions: Sequence[Deletion], *, timeout_ms: int
 ) -> None:
     """Have the controller record deletions that are durable on all in-sync replicas.
 
     They succeed even if that fails: deleting records frees the full disk that stops a controller.
     """
-    if metadata.image.metadata_level >= RECORDED_DELETIONS:
-        request = RecordDeletions(deletions=tuple(deletions))
-        try:
-            await controller.serve(request, timeout_ms=min(timeout_ms, RECORD_TIMEOUT_MS))
-        except OttlaError as error:
-            emit(NOT_RECORDED, partitions=len(deletions), reason=str(error))
+    request = RecordDeletions(deletions=tuple(deletions))
+    try:
+        await controller.serve(request, timeout_ms=min(timeout_ms, RECORD_TIMEOUT_MS))
+    except OttlaError as error:
+        emit(NOT_RECORDED, partitions=len(deletions), reason=str(error))

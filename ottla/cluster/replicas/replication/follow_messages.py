@@ -44,7 +44,7 @@ Response: TypeAlias = list[Sent | FollowedPartition]
 """The protobuf messages are errors and divergences. They come first."""
 
 Acknowledgement: TypeAlias = tuple[int, int, Offset, Offset | None]
-"""The fields of ``ACKNOWLEDGEMENT`` as a tuple; older followers report no log start offset."""
+"""The fields of ``ACKNOWLEDGEMENT`` as a tuple."""
 
 
 def encode(response: Response) -> bytes:
@@ -78,20 +78,17 @@ def probe_of(message: Buffer) -> int:
         raise CorruptMessageError(f"the leader's probe cannot be parsed: {error}") from None
 
 
-def is_packed(message: Buffer) -> bool:
-    """Whether a response is from a leader that reads packed acknowledgements."""
-    return bool(message) and message[0] == _PACKED_TAG
-
-
 def decode(message: Buffer) -> Response:
     """Parse a ``FollowResponse``; raises :exc:`CorruptMessageError` if it is invalid."""
+    if not message or message[0] != _PACKED_TAG:
+        raise CorruptMessageError("the leader's message does not begin with its packed partitions")
     try:
-        if not is_packed(message):
-            return _from_message(message)
         view = memoryview(message)
         size_bytes, position = read_uvarint(view, 1)
         end = position + size_bytes
-        response = _from_message(message[end:]) if end < len(message) else []
+        response: Response = []
+        if end < len(message):
+            response += FollowResponse.FromString(bytes(message[end:])).partitions
         (count,) = _COUNT.unpack_from(view, position)
         position += _COUNT.size
         table = view[position : position + count * _SENT.size]
@@ -144,12 +141,3 @@ def _single_acknowledgements(request: FollowRequest) -> Iterator[Acknowledgement
     for each in request.acknowledgements:
         start = Offset(each.log_start_offset) if each.HasField("log_start_offset") else None
         yield each.handle, each.generation, Offset(each.end_offset), start
-
-
-def _from_message(message: Buffer) -> Response:
-    return [
-        each
-        if each.HasField("error") or each.HasField("diverging")
-        else Sent(*(getattr(each, name) for name in Sent.__struct_fields__))
-        for each in FollowResponse.FromString(bytes(message)).partitions
-    ]

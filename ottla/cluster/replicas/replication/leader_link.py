@@ -26,15 +26,12 @@ from itertools import chain, count, filterfalse, islice
 from operator import attrgetter
 from typing import Any, Final
 
-from msgspec.structs import asdict
-
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory
 from ottla.cluster.replicas.partitions.follower import Following
 from ottla.cluster.replicas.partitions.sent import Sent
 from ottla.cluster.replicas.replication.follow_call import FollowCall
 from ottla.cluster.replicas.replication.follow_messages import (
     decode,
-    is_packed,
     pack_acknowledgements,
     probe_of,
     records_bytes,
@@ -142,8 +139,6 @@ class FollowLink:
         self._identity: FollowerIdentity | None = None
         self._alive = False
         self._served = False
-        self._packs = False
-        """Whether the leader of this call reads packed acknowledgements."""
         self.broken_at_s: float | None = None
         """When a working call broke, unless it was replaced; by the event loop's clock."""
         self._wake = asyncio.Event()
@@ -253,7 +248,6 @@ class FollowLink:
 
     def _opened(self, call: FollowCall) -> None:
         self._call = call
-        self._packs = False
         self.broken_at_s = None
         self._begins.clear()
         self.acknowledgements.members.clear()
@@ -333,11 +327,8 @@ class FollowLink:
         for following in due:
             del pending[following]
         handles, effects = map(_HANDLE_OF, due), map(_ACKNOWLEDGEMENT_OF, due)
-        if self._packs:
+        if due:
             request.packed_acknowledgements = pack_acknowledgements(handles, effects)
-            return
-        for handle, effect in zip(handles, effects, strict=True):
-            request.acknowledgements.add(handle=handle, **asdict(effect))
 
     # --- Responses ---
 
@@ -353,7 +344,6 @@ class FollowLink:
         return True
 
     def _take_partitions(self, response: memoryview) -> None:
-        self._packs = self._packs or is_packed(response)
         followings, now_ms, wall_ms = self._followings, self._clock.now_ms(), self._clock.wall_ms()
         entries = decode(response)
         for sent in entries:

@@ -38,7 +38,6 @@ from ottla.model.administration import LinkFailure
 from ottla.model.ids import BrokerEpoch, BrokerId
 from ottla.model.image import BrokerImage, ClusterImage
 from ottla.model.limits import FOLLOW_CREDIT_BYTES, FOLLOWER_CACHED_BYTES
-from ottla.model.metadata_levels import INDEXING_REPLICAS
 from ottla.runtime.clock import Clock
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.storage.directory.log_manager import LogManager
@@ -153,8 +152,7 @@ class ReplicaFetcher:
         link.add(following)
 
     def _is_indexing(self, following: Following) -> bool:
-        is_recorded = self._metadata.image.metadata_level >= INDEXING_REPLICAS
-        return is_recorded and self.is_index_behind(following)
+        return self.is_index_behind(following)
 
     def _share_of_rate(self) -> int | None:
         """Return one link's bytes per second for replicas that are not in sync."""

@@ -144,7 +144,6 @@ class Rounds:
         ``journaled`` are the logs that have entries in it; ``None`` for one that is not open.
         """
         self._entry_bytes_max = JOURNAL_ENTRY_BYTES_MAX
-        journal.may_have_witness = lambda: True
         worker = self._worker
         self._writer = JournalWriter(journal, worker=worker, grower=grower, guard=self._guard)
         self._writing = self._writer.start()

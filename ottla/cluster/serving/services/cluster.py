@@ -69,7 +69,6 @@ class BrokerClusterService:
         load: Callable[[], Awaitable[BrokerLoad]] | None = None,
         lost_leaders: Callable[[], Mapping[BrokerId, float]] = dict,
         link_failures: Callable[[], tuple[LinkFailure, ...]] = tuple,
-        accepts_unauthenticated_brokers: Callable[[], bool] = bool,
         archive_description_error: Callable[[], str] = str,
         confirmation: Callable[[], Confirmation | None] = lambda: None,
         delays: Callable[[], Delays | None] = lambda: None,
@@ -92,7 +91,6 @@ class BrokerClusterService:
         self._link_failures = link_failures
         self._coordinator_memory_ratio = coordinator_memory_ratio
         self._archive_description_error = archive_description_error
-        self._accepts_unauthenticated_brokers = accepts_unauthenticated_brokers
         self._failover = Failover(
             metadata, broker_id=broker_id, lost_leaders=lost_leaders, wall_ms=wall_ms
         )
@@ -167,7 +165,6 @@ class BrokerClusterService:
             delays=self._delays(),
             link_failures=self._link_failures(),
             archive_description_error=self._archive_description_error(),
-            accepts_unauthenticated_brokers=self._accepts_unauthenticated_brokers(),
             kafka_listeners=tuple(
                 KafkaListener(
                     name=each.name,

@@ -6,7 +6,6 @@ import asyncio
 
 import pytest
 
-from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.deletions import record_deletions
 from ottla.cluster.quorum.raft.driver import Proposed
 from ottla.controller.raft.consensus import Outcome
@@ -17,8 +16,6 @@ from ottla.model.errors import (
     RequestTimedOutError,
 )
 from ottla.model.ids import BrokerId
-from ottla.model.image import ClusterImage
-from ottla.model.metadata_levels import LATEST_LEVEL
 from ottla.model.replacing import replace
 from ottla.simulation.loop import let_pass, now_ms
 from tests.cluster.quorum.controller.controllers import LONG_MS, Cluster, eventually, with_cluster
@@ -308,9 +305,8 @@ def test_dead_controller_with_no_successor_is_named() -> None:
 def test_deletion_that_no_controller_records_is_logged(caplog) -> None:
     async def scenario(cluster: Cluster) -> None:
         cluster.lose_leader(term=1)
-        metadata = MetadataCache(ClusterImage(cluster_id="c" * 22, metadata_level=LATEST_LEVEL))
 
-        await record_deletions(cluster[1].client, metadata, [], timeout_ms=1_000)
+        await record_deletions(cluster[1].client, [], timeout_ms=1_000)
 
     with_cluster(scenario)
 

@@ -8,7 +8,7 @@ import pytest
 
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory
-from ottla.cluster.replicas.replication.follow_messages import Sent, encode
+from ottla.cluster.replicas.replication.follow_messages import Sent, acknowledgements_of, encode
 from ottla.cluster.replicas.replication.leader_link import (
     FOLLOW_REDIAL_MAX_MS,
     FOLLOW_REDIAL_MIN_MS,
@@ -203,7 +203,7 @@ async def test_released_partition_is_ended_once_and_its_pending_messages_are_dro
     await let_pass(400)
 
     assert call.all_of("end") == [begin.handle for begin in call.all_of("begin")]
-    assert (call.all_of("acknowledgements"), replica.call) == ([], None)
+    assert (call.all_of("packed_acknowledgements"), replica.call) == ([], None)
 
 
 @with_follower
@@ -221,7 +221,7 @@ async def test_new_begin_voids_an_unsent_acknowledgement(follower):
     replica.call.begin(replica, BEGIN)
     await let_pass(1)
 
-    assert follower.calls[0].all_of("acknowledgements") == []
+    assert follower.calls[0].all_of("packed_acknowledgements") == []
 
 
 @with_follower
@@ -387,7 +387,10 @@ async def test_acknowledgement_never_precedes_a_begin_that_needs_a_second_messag
     last.call.acknowledgements.add(last)
     await let_pass(1)
 
-    sizes = [(len(each.begin), len(each.acknowledgements)) for each in follower.calls[0].requests]
+    sizes = [
+        (len(each.begin), len(list(acknowledgements_of(each))))
+        for each in follower.calls[0].requests
+    ]
     assert sizes[1:] == [(PARTITIONS_PER_REQUEST_MAX, 0), (1, 1)]
 
 

@@ -3,7 +3,6 @@
 import pytest
 
 from ottla.cluster.serving.keys.sizes import KeyIndexSizes
-from ottla.model.metadata_levels import INDEXING_REPLICAS
 from tests.cluster.serving.keys.leading import LAG_OFFSETS, KeyPair, request
 from tests.cluster.world import ME, OTHER, until
 
@@ -66,8 +65,3 @@ async def test_asking_whether_an_index_is_behind_does_not_make_a_transaction_sta
     node.indexes.of(partition).check_is_behind(is_in_sync=True)
 
     assert partition.log.last_stable_offset(partition.high_watermark) == 0
-
-
-async def test_nothing_is_reported_while_older_brokers_may_run(pair):
-    await pair.put(metadata_level=INDEXING_REPLICAS - 1)
-    assert await rejoin(pair) == ((ME, OTHER), set())
