@@ -18,7 +18,7 @@ from ottla.controller.records import encode_batch, level_needed
 from ottla.controller.state import MetadataState
 from ottla.model.ids import ControllerEpoch
 from ottla.model.limits import METADATA_ENTRY_BYTES_MAX
-from ottla.model.metadata_levels import LATEST_LEVEL
+from ottla.model.metadata_levels import LATEST_LEVEL, WRITTEN_FROM
 from ottla.v1.metadata_record_pb2 import MetadataRecord
 
 Step = tuple[MetadataRecord, ...]
@@ -79,7 +79,7 @@ def decided(state: MetadataState, response: Response, *steps: Step) -> Decision[
     assert all(step_bytes(step) <= STEP_BYTES_MAX for step in steps), "a step must fit in an entry"
     level = state.image.metadata_level
     if level < LATEST_LEVEL:
-        too_new = [r for step in steps for r in step if level_needed(r) > level]
+        too_new = [r for step in steps for r in step if level_needed(r, WRITTEN_FROM) > level]
         assert not too_new, f"brokers at metadata level {level} do not know {too_new[0]}"
     return Decision(
         controller_epoch=state.image.controller_epoch,

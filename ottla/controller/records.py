@@ -40,7 +40,7 @@ from ottla.model.image import (
     QuotaEntity,
     RegistryUrl,
 )
-from ottla.model.metadata_levels import FIRST_LEVEL, METADATA_FEATURE, VERSIONS, WRITTEN_FROM
+from ottla.model.metadata_levels import FIRST_LEVEL, METADATA_FEATURE, VERSIONS
 from ottla.model.moves import MoveGoal, MoveGoalKind
 from ottla.model.server_plan import ServerPlan
 from ottla.model.users import ScramCredential, ScramMechanism, UserMechanism
@@ -324,11 +324,11 @@ def feature_level(name: str, level: int) -> pb.MetadataRecord:
 # --- Levels -----------------------------------------------------------------------
 
 
-def level_needed(record: pb.MetadataRecord) -> int:
-    """Return the level of the metadata log from which the record may be written."""
-    if record.WhichOneof("kind") not in _KINDS_WITH_LEVELS:
+def level_needed(record: pb.MetadataRecord, written_from: Mapping[str, int]) -> int:
+    """Return the level from which the record may be written, by a table like ``WRITTEN_FROM``."""
+    if record.WhichOneof("kind") not in {path.partition(".")[0] for path in written_from}:
         return FIRST_LEVEL
-    return max(WRITTEN_FROM.get(path, FIRST_LEVEL) for path in _paths(record))
+    return max(written_from.get(path, FIRST_LEVEL) for path in _paths(record))
 
 
 def _paths(message: Message, prefix: str = "") -> Iterator[str]:
@@ -339,11 +339,6 @@ def _paths(message: Message, prefix: str = "") -> Iterator[str]:
         if field.message_type is not None:
             for each in [value] if isinstance(value, Message) else value:
                 yield from _paths(each, f"{path}.")
-
-
-_KINDS_WITH_LEVELS: Final = frozenset(
-    path.partition(".")[0] for path, level in WRITTEN_FROM.items() if level > FIRST_LEVEL
-)
 
 
 # --- And back ---------------------------------------------------------------------

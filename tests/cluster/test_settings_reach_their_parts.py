@@ -24,8 +24,6 @@ from ottla.config.settings import SETTINGS
 from ottla.config.sources import environment_variable
 from ottla.controller.agreement import Electorate
 from ottla.model.ids import BrokerEpoch
-from ottla.model.metadata_levels import ARCHIVE
-from ottla.model.replacing import replace
 from tests.cluster.object_graph import NOTHING, leaves
 from tests.cluster.world import SlowDisk
 from tests.grpc_api.running_broker import RunningBroker
@@ -162,7 +160,7 @@ async def put_together(**settings: str) -> dict[str, object]:
         demoter = DegradationParts(
             config, parts.control, broker._directory, parts.waiters.commits, parts.fetcher
         ).demoter
-        archiving = replace(parts.control.metadata.image, metadata_level=ARCHIVE)
+        archiving = parts.control.metadata.image
         asked_later = (
             parts.settings_of({}, archiving),
             parts.settings_of({"remote.storage.enable": "true"}, archiving),

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from google.protobuf.descriptor import Descriptor
 
+from ottla.controller import records
 from ottla.controller.controller import Controller
 from ottla.controller.requests import EstablishCluster, SetFeatureLevel
 from ottla.controller.topics import TopicDefaults
@@ -137,10 +138,26 @@ def paths(message: Descriptor, prefix: str = "") -> Iterator[str]:
 
 def test_everything_new_in_a_record_has_a_level() -> None:
     """If this fails, ottla/model/metadata_levels.py says what to do about a new record."""
-    first = set(Path(__file__).with_name("records_of_0_1_0.txt").read_text().split())
+    released = set(Path(__file__).with_name("records_of_0_7_0.txt").read_text().split())
 
-    assert set(paths(MetadataRecord.DESCRIPTOR)) == first | WRITTEN_FROM.keys()
+    assert set(paths(MetadataRecord.DESCRIPTOR)) == released | WRITTEN_FROM.keys()
 
 
 def test_every_level_that_something_needs_names_its_version() -> None:
     assert set(WRITTEN_FROM.values()) <= VERSIONS.keys()
+
+
+@pytest.mark.parametrize(
+    ("written_from", "needed"),
+    [
+        ({}, FIRST_LEVEL),
+        ({"topic_created": 8}, FIRST_LEVEL),
+        ({"broker_config_changed": 8}, 8),
+        ({"broker_config_changed": 8, "broker_config_changed.value": 9}, 9),
+        ({"broker_config_changed.broker_id": 8}, FIRST_LEVEL),
+    ],
+)
+def test_record_needs_the_highest_level_of_its_kind_and_of_the_fields_it_sets(written_from, needed):
+    record = records.broker_config_changed(None, "log.retention.ms", "1")
+
+    assert records.level_needed(record, written_from) == needed

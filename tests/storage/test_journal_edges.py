@@ -133,7 +133,7 @@ def test_resumed_journal_drops_its_spare_files_and_keeps_its_witness_current():
 def test_witness_may_lack_space_but_not_fail():
     disk = new_disk()
     journal = journal_on(disk)
-    disk.fail("create", errno.ENOSPC, name_suffix=WITNESS_FILE)
+    disk.fail("create", errno.ENOSPC, name_suffix=f"{WITNESS_FILE}.tmp")
     assert journal.grow()
     disk.fail("create", errno.EIO)
 

@@ -10,7 +10,7 @@ from ottla.v1 import cluster_pb2
 
 
 class MovesAdmin(SessionOwner):
-    """The methods of :class:`ottla.client.Admin` for move goals. They need metadata level 3."""
+    """The methods of :class:`ottla.client.Admin` for move goals."""
 
     async def start_moves(self, goal: MoveGoal) -> None:
         """Have the controller move replicas towards a goal, a few partitions at a time.

@@ -11,7 +11,7 @@ AppendRequest  leader, any       AppendResponse
 SnapshotChunk  leader, any       SnapshotResponse, or AppendResponse once installed
 =============  ================  ==================================================
 
-``VotersCommitted`` and ``Resigned`` have no response, and are sent only from metadata level 3 on.
+``VotersCommitted`` and ``Resigned`` have no response.
 
 Messages are values, which the transport encodes field by field. Constructing an inconsistent
 message raises :exc:`ValueError`, so a decoder needs no checks of its own.

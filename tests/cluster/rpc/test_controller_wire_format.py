@@ -91,7 +91,6 @@ from ottla.model.ids import (
 )
 from ottla.model.image import BrokerListener, GrpcEndpoint, QuotaEntity
 from ottla.model.log_condition import LogCondition
-from ottla.model.metadata_levels import FIRST_LEVEL
 from ottla.model.moves import MoveGoal, MoveGoalKind
 from ottla.model.registry import SchemaContent, StoredReference
 from ottla.model.server_plan import ServerPlan
@@ -457,13 +456,3 @@ def test_answer_is_sent_as_ever(request_value: Any, answer: Any, sent: str) -> N
     message = encode_answer(request_value, answer, metadata_offset=9)
 
     assert message.SerializeToString().hex() == sent
-
-
-def test_broker_that_names_no_level_reads_the_first() -> None:
-    message = ControllerRequest()
-    message.register_broker.SetInParent()
-
-    request = decode_request(message)
-
-    assert isinstance(request, RegisterBroker)
-    assert request.metadata_level == FIRST_LEVEL
