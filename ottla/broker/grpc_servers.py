@@ -23,6 +23,8 @@ def grpc_servers(
     files, clock = parts.control.surroundings.certificates, parts.control.surroundings.clock
     relayed = files.with_optional_client("h2") if files.tls.login_suffices else None
 
+    parts.control.guard.admitted = calls.logins.note
+
     def server(listener: GrpcListener) -> Server:
         if listener.name in REPLICATION_NAMES:
             context = files.of_port(protocols=["h2"]) if listener.is_encrypted else None
@@ -37,10 +39,12 @@ def grpc_servers(
             calls,
             credentials=files.of_grpc_server() if is_native else None,
             certified=None if vouched is None else CertifiedCalls(vouched),
-            relay=TlsRelay(tls) if tls else None,
+            relay=TlsRelay(tls, calls.logins) if tls else None,
             between_brokers=between_brokers(parts) if serves_brokers else (),
             listener=listener.name,
             cluster_id=lambda: parts.control.applied.image.cluster_id,
         )
 
-    return GrpcListeners(config.served_grpc_listeners, server, machine=socket.gethostname())
+    return GrpcListeners(
+        config.served_grpc_listeners, server, machine=socket.gethostname(), watch=calls.logins.run
+    )

@@ -17,9 +17,10 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 import grpc
 from google.protobuf.message import DecodeError
 
-from ottla.grpc_api.admission import Admission, Reception
+from ottla.grpc_api.admission import Reception
 from ottla.grpc_api.call_work import WORK_BY_METHOD
 from ottla.grpc_api.callers import client_id_in, host_of
+from ottla.grpc_api.calls import Calls
 from ottla.grpc_common.errors import Context, abort
 from ottla.grpc_common.streams import next_request
 from ottla.model.errors import InvalidRequestError, OttlaError
@@ -42,6 +43,10 @@ _BRING_RECORDS: Final = (
     "/ottla.v1.PubSub/Publish",
     "/ottla.v1.PubSub/PublishStream",
 )
+
+
+_WITHOUT_LOGIN: Final = "/grpc."
+"""The services for health checks and reflection."""
 
 
 class _Parser(NamedTuple):
@@ -81,9 +86,10 @@ class AdmittedContext:
 class AdmittedCalls(ServerInterceptor):
     """Stands before the interceptors that serve a call."""
 
-    def __init__(self, admission: Admission, services: Collection[str]) -> None:
+    def __init__(self, calls: Calls, services: Collection[str]) -> None:
         """Intercept the methods of ``services``, which are full names."""
-        self._admission = admission
+        self._calls = calls
+        self._admission = calls.admission
         self._prefixes = tuple(f"/{service}/" for service in services)
         self._wrapped: dict[str, tuple[Handler, Handler]] = {}
         """The latest handler of each method that exists, and the one that admits its calls."""
@@ -121,9 +127,12 @@ class AdmittedCalls(ServerInterceptor):
             reception = self._admission.reception(brings_records=brings_records)
             try:
                 try:
-                    return await scheduled(
-                        serve(handler, context, AdmittedContext(context, reception, parser)), work
+                    serving = partial(
+                        serve, handler, context, AdmittedContext(context, reception, parser)
                     )
+                    if context.peer() not in self._calls.logins.known:
+                        serving = partial(self._serve_stranger, method, handler, context, serving)
+                    return await scheduled(serving(), work)
                 except OttlaError as error:
                     await abort(context, error)
             except grpc.aio.AbortError as ended:
@@ -131,9 +140,26 @@ class AdmittedCalls(ServerInterceptor):
                 raise
             finally:
                 reception.release()
-                del requests, context
+                del requests, context, serving
 
         return make(admitted, response_serializer=partial(_serialized, handler))
+
+    async def _serve_stranger(
+        self,
+        method: str,
+        handler: Handler,
+        context: Context,
+        serve: Callable[[], Awaitable[object]],
+    ) -> object:
+        """Serve a call on a connection that has not logged in."""
+        calls = self._calls
+        async with calls.logins.pending_call(context):
+            if method.startswith(_WITHOUT_LOGIN):
+                return await serve()
+            is_stream = handler.request_streaming or handler.response_streaming
+            begin = calls.stream if is_stream else calls.call
+            await begin(method.rpartition("/")[2], context).log_in()
+        return await serve()
 
 
 async def _serve_one(handler: Any, context: Context, admitted: Any) -> object:  # noqa: ANN401

@@ -20,6 +20,7 @@ from ottla.controller.staleness import Staleness
 from ottla.grpc_api.admission import Admission
 from ottla.grpc_api.callers import Callers, host_of
 from ottla.grpc_api.connections import Connections
+from ottla.grpc_api.logins import Logins
 from ottla.grpc_common.errors import Context, abort, abort_incident
 from ottla.metrics.instruments import Instruments
 from ottla.metrics.registry import OK
@@ -135,6 +136,7 @@ class Calls:
         self.memory: Final = memory or BrokerMemory()
         """The memory for requests and responses, which Kafka's protocol shares."""
         self.admission: Final = Admission(self.memory)
+        self.logins: Final = Logins(self.memory)
         self.gate = gate
         self.calls_max = GRPC_CALLS_MAX
         """Requests being served at a time; more are refused."""
@@ -259,6 +261,16 @@ class Call:
                 self._calls.closed()
         self._work.begin(is_stream=isinstance(self, StreamCall))
         return self
+
+    async def log_in(self) -> None:
+        """Before the request is read, end the call if its credentials are wrong."""
+        if self._calls.refusal(self._method) is not None:
+            return  # The broker may not know its users.
+        self._started = time.perf_counter()
+        if (error := await self._unidentified()) is not None:
+            self._opened()
+            await self._fail(error)
+        self._calls.logins.note(self._context.peer())
 
     async def _unidentified(self) -> OttlaError | None:
         """Note who calls; return why it is unknown."""

@@ -8,7 +8,7 @@ only the inter-broker listener has the services that brokers call.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from typing import Final, Protocol
 
 from ottla.config.addresses import Address
@@ -41,8 +41,14 @@ class GrpcListeners:
         make: Callable[[GrpcListener], Server],
         *,
         machine: str,
+        watch: Callable[[], Coroutine[object, object, None]] | None = None,
     ) -> None:
-        """``make`` returns the server of a listener; ``machine`` is this one's name for others."""
+        """``make`` returns the server of a listener; ``machine`` is this one's name for others.
+
+        ``watch`` runs for as long as the servers do.
+        """
+        self._watch = watch
+        self._watching: asyncio.Task[None] | None = None
         self._servers = {listener: make(listener) for listener in listeners}
         self._machine = machine
         self.addresses: Final[dict[GrpcListener, Address]] = {}
@@ -87,6 +93,8 @@ class GrpcListeners:
                     await self._servers[started].stop(grace_s=0)
                 raise
             self.addresses[listener] = listener.listen._replace(port=port)
+        if self._watch is not None:
+            self._watching = asyncio.create_task(self._watch())
 
     async def announce(self, *, serving: bool) -> None:
         """Tell the health service of each listener whether requests are accepted."""
@@ -95,6 +103,8 @@ class GrpcListeners:
 
     async def stop(self, *, grace_s: float) -> None:
         """Refuse new calls, wait up to ``grace_s`` for those under way, and close the ports."""
+        if self._watching is not None and self._watching.cancel():
+            await asyncio.wait([self._watching])
         await asyncio.gather(*(server.stop(grace_s=grace_s) for server in self._servers.values()))
 
     def _advertised(self, listener: GrpcListener) -> Address:

@@ -29,11 +29,14 @@ from typing import TYPE_CHECKING, Any, Final, cast
 import grpc
 from msgspec import Struct
 
+from ottla.grpc_api.callers import host_of
+from ottla.grpc_api.logins import Logins
 from ottla.grpc_common.errors import Context, abort
 from ottla.grpc_common.handlers import wrapped
 from ottla.model.errors import AuthenticationError, ClusterAuthorizationError, OttlaError
 from ottla.model.limits import KAFKA_TLS_HANDSHAKE_TIME_MAX_S, KAFKA_TLS_SHUTDOWN_TIME_MAX_S
 from ottla.runtime.accepting import Acceptor, first_byte
+from ottla.runtime.pending_logins import PendingLogins, task_closer
 from ottla.runtime.posix import open_files_limit
 from ottla.security.handshake import accept_tls
 from ottla.security.peer import authentication_on
@@ -71,9 +74,11 @@ class RelayedClient(Struct, frozen=True):
 class TlsRelay:
     """The port of one listener."""
 
-    def __init__(self, tls: Callable[[], ssl.SSLContext]) -> None:
+    def __init__(self, tls: Callable[[], ssl.SSLContext], logins: Logins) -> None:
         """``tls`` returns the newest context."""
         self._tls = tls
+        self._logins = logins
+        self._pending = PendingLogins("gRPC")
         self._clients: dict[str, RelayedClient] = {}
         self._acceptor = Acceptor(
             self._serve, connections_max=open_files_limit() // DESCRIPTORS_SHARE
@@ -111,13 +116,27 @@ class TlsRelay:
     async def _serve(self, accepted: socket.socket) -> None:
         if not await first_byte(accepted, timeout_s=KAFKA_TLS_HANDSHAKE_TIME_MAX_S):
             return  # a check of the port
-        peer, name = peer_name(*accepted.getpeername()[:2]), secrets.token_hex(_NAME_BYTES)
+        peer, close = peer_name(*accepted.getpeername()[:2]), task_closer()
+        self._logins.known.discard(peer)
+        self._logins.awaited[peer] = partial(self._pending.release, close)
+        try:
+            await self._pending.wait(host_of(peer), close)
+            await self._relay(accepted, peer)
+        finally:
+            self._logins.awaited.pop(peer, None)
+            self._logins.known.discard(peer)
+            self._pending.release(close)
+
+    async def _relay(self, accepted: socket.socket, peer: str) -> None:
+        name = secrets.token_hex(_NAME_BYTES)
         # The name is forgotten before its socket is closed, and another could take it.
         outer, inner = _End(), _End(lost=lambda: self._clients.pop(name, None))
         local = socket.socket(socket.AF_UNIX)
         try:
             transport = await accept_tls(accepted, outer, self._tls(), port="gRPC")
             client = RelayedClient(peer, authentication_on(transport))
+            if client.authentication:
+                self._pending.release(task_closer())
             self._connect(local, name)
             self._clients[name] = client
             await asyncio.get_running_loop().create_unix_connection(lambda: inner, sock=local)

@@ -139,6 +139,7 @@ class Api:
             client_id=request.headers.get(CLIENT_ID_HEADER.lower(), ""),
             stays_open=route.stays_open,
         ) as session:
+            request.logged_in()
             await scheduled(route.handler(request, session, *parameters), route.work)
 
     def _match(self, path: bytes) -> tuple[dict[str, Route], list[str | bytes]]:

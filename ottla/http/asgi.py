@@ -28,7 +28,7 @@ Application = Callable[[Message, Receive, Send], Awaitable[None]]
 PAGE_FAILED = Event("http.page_failed", Severity.ERROR)
 
 CONNECTION: Final = "ottla.connection"
-"""The extension of the scope that has the ``client``, and a function to ``abort``."""
+"""The extension of the scope that has the ``client``, ``abort`` and ``logged_in``."""
 
 
 def created_in_thread(create: Callable[[], Application]) -> Application:
@@ -80,7 +80,13 @@ class Exchange:
     def _scope(self) -> Message:
         path, _, query = self._request.target.partition(b"?")
         client = self._connection.client
-        extensions: Message = {CONNECTION: {"client": client, "abort": self._connection.abort}}
+        extensions: Message = {
+            CONNECTION: {
+                "client": client,
+                "abort": self._connection.abort,
+                "logged_in": self._connection.logged_in,
+            }
+        }
         if client.is_encrypted:
             chain = [] if client.certificate is None else [client.certificate]
             extensions["tls"] = {"client_cert_chain": chain}

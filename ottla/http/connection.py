@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import re
+from collections.abc import Callable
 from typing import Final
 
 import h11
@@ -48,6 +49,8 @@ class Connection:
         self._reader = reader
         self._writer = writer
         self._http = h11.Connection(h11.SERVER, max_incomplete_event_size=HTTP_REQUEST_BYTES_MAX)
+        self.has_logged_in = False
+        """Whether an API has admitted one of its requests."""
         self._omits_body = False
         self._is_ambiguous = False
         """Whether a proxy may disagree about where the request ends (RFC 9112, section 6.1)."""
@@ -73,13 +76,24 @@ class Connection:
         self._omits_body = False
         return True
 
-    async def read_request(self, idle_s: float) -> h11.Request | None:
-        """Read the head of a request; ``None`` at the end. Raises :exc:`TimeoutError`."""
+    def logged_in(self) -> None:
+        """Note that an API has admitted the request."""
+        self.has_logged_in = True
+
+    async def read_request(
+        self, idle_s: float, may_keep: Callable[[], bool] = lambda: True
+    ) -> h11.Request | None:
+        """Read the head of a request; ``None`` at the end. Raises :exc:`TimeoutError`.
+
+        A head that arrives in parts is awaited only while ``may_keep``.
+        """
         if not self.has_begun_request:
             async with asyncio.timeout(idle_s):
                 await self._read(HTTP_REQUEST_BYTES_MAX)
         async with asyncio.timeout(HTTP_REQUEST_TIMEOUT_S):
             while (event := self._http.next_event()) is h11.NEED_DATA:
+                if not may_keep():
+                    raise h11.RemoteProtocolError("too many requests are incomplete; retry", 503)
                 await self._read(HTTP_REQUEST_BYTES_MAX)
         if not isinstance(event, h11.Request):
             return None

@@ -46,6 +46,8 @@ class Request:
         self.client: Final[Client] = scope["extensions"][CONNECTION]["client"]
         self.abort: Final[Callable[[], None]] = scope["extensions"][CONNECTION]["abort"]
         """Disconnects the client."""
+        self.logged_in: Final[Callable[[], None]] = scope["extensions"][CONNECTION]["logged_in"]
+        """To be called when the client is admitted."""
         self.headers: Final[dict[str, str]] = {}
         for raw_name, raw_value in scope["headers"]:
             name, value = raw_name.decode("ascii"), raw_value.decode("latin-1")

@@ -16,7 +16,8 @@ If the broker has a certificate, the port speaks both TLS and plaintext; the fir
 connection tells which. So probes never need TLS or a login, whatever the rest requires.
 
 :mod:`ottla.http.connection` limits the size and time of requests, and :mod:`ottla.http.capacity`
-their number. A misbehaving connection affects only itself.
+their number. Until a connection has logged in, TLS and a large or incomplete request need a place
+in :mod:`ottla.runtime.pending_logins`. A misbehaving connection affects only itself.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ import json
 import socket
 import ssl
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack
 from functools import cache, partial
 from typing import Final, NamedTuple
 
@@ -41,6 +43,7 @@ from ottla.metrics.registry import BrokerMetrics
 from ottla.model.errors import AuthenticationError, BrokerNotAvailableError, OttlaError
 from ottla.model.limits import KIB
 from ottla.runtime.accepting import Acceptor, first_byte
+from ottla.runtime.pending_logins import Close, PendingLogins, task_closer
 from ottla.runtime.scheduler import Work, scheduled, turn, work_for
 from ottla.security.handshake import accept_tls
 from ottla.security.identity import ANONYMOUS
@@ -144,6 +147,7 @@ class HttpServer:
         self._api_requests = Pool(api_requests_max)
         connections_max = 2 * HTTP_REQUESTS_MAX + api_requests_max + HTTP_IDLE_CONNECTIONS_MIN
         self._connections = Connections(connections_max)
+        self._logins = PendingLogins("HTTP")
         self._acceptor = Acceptor(self._serve, connections_max=connections_max + _CLOSING_MAX)
 
     async def start(self, host: str, port: int) -> int:
@@ -158,14 +162,19 @@ class HttpServer:
         await self._acceptor.stop()
 
     async def _serve(self, accepted: socket.socket) -> None:
-        with self._connections.opened(_closer()):
+        close = task_closer()
+        with self._connections.opened(close), ExitStack() as stack:
+            stack.callback(self._logins.release, close)
             local, remote = accepted.getsockname(), accepted.getpeername()
             loop = asyncio.get_running_loop()
             reader = asyncio.StreamReader(_BUFFERED_BYTES)
             protocol = asyncio.StreamReaderProtocol(reader)
-            timeout_s = HTTP_REQUEST_TIMEOUT_S
-            if self._tls and await first_byte(accepted, timeout_s=timeout_s) == _TLS_HANDSHAKE:
-                transport = await accept_tls(accepted, protocol, self._tls(), port="HTTP")
+            start = await first_byte(accepted, timeout_s=HTTP_REQUEST_TIMEOUT_S)
+            tls = self._tls if start == _TLS_HANDSHAKE else None
+            if tls or (start and _has_sent_much(accepted)):
+                await self._logins.wait(remote[0].removeprefix("::ffff:"), close)
+            if tls:
+                transport = await accept_tls(accepted, protocol, tls(), port="HTTP")
             else:
                 transport, _ = await loop.connect_accepted_socket(lambda: protocol, accepted)
             writer = asyncio.StreamWriter(transport, protocol, reader, loop)
@@ -173,15 +182,20 @@ class HttpServer:
                 client = Client.of(local, remote, transport.get_extra_info("ssl_object"))
                 connection = Connection(reader, writer, client)
                 await self._serve_all(connection)
-                await connection.close()
+                if self._may_keep(connection, close):
+                    await connection.close()
             finally:
                 transport.abort()
 
     async def _serve_all(self, connection: Connection) -> None:
         idle_s = HTTP_REQUEST_TIMEOUT_S
         work_for(ANONYMOUS, "", connection.client.remote[0])
+        close = task_closer()
+        may_keep = partial(self._may_keep, connection, close)
         try:
-            while request := await scheduled(connection.read_request(idle_s), Work.REQUEST):
+            while request := await scheduled(
+                connection.read_request(idle_s, may_keep), Work.REQUEST
+            ):
                 path = request.target.partition(b"?")[0]
                 api = next((api for at, api in self._apis.items() if path.startswith(at)), None)
                 if api is None:
@@ -189,6 +203,10 @@ class HttpServer:
                 else:
                     await self._serve_api(connection, request, api)
                 if not connection.start_next_request():
+                    return
+                if not (connection.client.is_encrypted or connection.has_begun_request):
+                    self._logins.release(close)
+                elif not may_keep():
                     return
                 idle_s = HTTP_REQUEST_TIMEOUT_S if api is None else HTTP_API_IDLE_S
                 await turn(Work.REQUEST)  # pipelined requests must not hold the event loop
@@ -199,6 +217,15 @@ class HttpServer:
             if connection.has_begun_request:
                 late = f"No complete request arrived within {HTTP_REQUEST_TIMEOUT_S:g} seconds."
                 await _send(connection, _sentence(408, late))
+
+    def _may_keep(self, connection: Connection, close: Close) -> bool:
+        """Return whether a connection may wait for its client while it has buffers."""
+        return connection.has_logged_in or self._logins.take(connection.client.remote[0], close)
+
+    def _busy(self, pool: Pool) -> AbstractContextManager[None]:
+        """Count a request in its pool, which then bounds its memory."""
+        self._logins.release(close := task_closer())
+        return self._connections.busy(close, pool)
 
     async def _serve_api(
         self, connection: Connection, request: h11.Request, api: Callable[[], Application]
@@ -214,7 +241,7 @@ class HttpServer:
                 "HTTP requests; retry here or on another broker"
             )
         else:
-            with self._connections.busy(_closer(), self._api_requests):
+            with self._busy(self._api_requests):
                 if await Exchange(connection, request, None).run(api):
                     return
             error = OttlaError("internal error in the broker; search its log for http.page_failed")
@@ -241,7 +268,7 @@ class HttpServer:
             )
         elif is_scrape:
             await _read_body(connection, body_max=0)
-            with self._connections.busy(_closer(), pool):
+            with self._busy(pool):
                 await _send(connection, await self._scrape_in_turns(request, connection.client))
             return
         elif self._pages is None:
@@ -249,7 +276,7 @@ class HttpServer:
                 404, "Not found. This port serves /metrics, /healthz, /readyz and /syncedz."
             )
         else:
-            with self._connections.busy(_closer(), pool):
+            with self._busy(pool):
                 body = await _read_body(connection, body_max=HTTP_BODY_BYTES_MAX)
                 if await Exchange(connection, request, body).run(self._pages):
                     return
@@ -291,11 +318,9 @@ def _rejected_login(error: OttlaError) -> Response:
     return _sentence(401, str(error), LOGIN) if is_unknown else _sentence(403, str(error))
 
 
-def _closer() -> Callable[[], object]:
-    """Return the function that closes the connection which is being served."""
-    task = asyncio.current_task()
-    assert task is not None
-    return task.cancel
+def _has_sent_much(accepted: socket.socket) -> bool:
+    """Whether its first read would be large; that stays in memory until the client's turn."""
+    return len(accepted.recv(_BUFFERED_BYTES + 1, socket.MSG_PEEK)) > _BUFFERED_BYTES
 
 
 def _header(request: h11.Request, name: bytes) -> str:

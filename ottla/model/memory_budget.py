@@ -30,6 +30,12 @@ GRPC_STREAM_WINDOW_BYTES_PROBED: Final = 4 * MIB
 GRPC_ITEM_BYTES: Final = 128
 """What a record, a header or another item of a list takes once protobuf has parsed it."""
 
+GRPC_CONNECTION_BYTES: Final = 128 * KIB
+"""What gRPC may hold for a connection without a call: TLS, and the largest incomplete headers."""
+
+_LOGIN_BYTES_MAX: Final = 48 * MIB
+"""Over a hundred logins at a time, which keep the event loop busy even if their clients are far."""
+
 _KEPT_BYTES_MAX: Final = 64 * MIB
 """This many bytes are enough for the messages of a few busy streams."""
 
@@ -99,6 +105,16 @@ class MemoryBudget(Struct, frozen=True):
     def ledger_runs(self) -> int:
         """The runs of unacknowledged records of all subscriptions, at about 185 bytes each."""
         return self.limit_bytes // 16 // 185
+
+    @property
+    def login_bytes(self) -> int:
+        """The memory of each port for callers that have not logged in."""
+        return min(_LOGIN_BYTES_MAX, self.limit_bytes // 32)
+
+    @property
+    def grpc_connections(self) -> int:
+        """The connections of a gRPC listener. One that has logged in takes a fraction as much."""
+        return min(2**31 - 1, self.limit_bytes // GRPC_CONNECTION_BYTES)
 
     @property
     def grpc_message_bytes(self) -> int:

@@ -42,6 +42,11 @@ def drop_connections(ports: Collection[int]) -> None:
         drop_where(lambda ends: ends.local_port in ports)
 
 
+def descriptor_count() -> int:
+    """Return how many descriptors are open. Raises :exc:`OSError` if they cannot be listed."""
+    return len(os.listdir(_DESCRIPTORS))  # noqa: PTH208 -- numbers, not paths
+
+
 def drop_where(is_dropped: Callable[[Ends], bool]) -> None:
     """Ask once about each TCP socket. Raises :exc:`OSError` if they cannot be listed."""
     for descriptor in map(int, os.listdir(_DESCRIPTORS)):  # noqa: PTH208 -- numbers, not paths

@@ -62,12 +62,15 @@ class SaslSession:
         "exchange",
         "expects_bare_token",
         "has_failed",
+        "logged_in",
         "mechanisms",
         "principal",
         "session_max_ms",
     )
 
-    def __init__(self, sasl: Sasl) -> None:
+    def __init__(self, sasl: Sasl, logged_in: Callable[[], None] = lambda: None) -> None:
+        self.logged_in = logged_in
+        """To be called when the client has proved who it is."""
         self.mechanisms, self.session_max_ms = sasl
         self.principal: str | None = None
         """Who the client is; ``None`` until it has proved it."""

@@ -28,6 +28,7 @@ PERIODIC = {
     "BrokerDeliveryService.run",
     "BrokerSampler.keep_history",
     "FollowerStream._fetched_all",
+    "Logins.run",
     "Prober.run",
     "Prober._measure",
     "Prober._measure_disk",

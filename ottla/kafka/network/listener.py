@@ -25,6 +25,7 @@ from ottla.model.limits import KAFKA_TLS_HANDSHAKE_TIME_MAX_S, KAFKA_TLS_SHUTDOW
 from ottla.runtime.accepting import first_byte
 from ottla.runtime.listening import bind, places_of
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.pending_logins import Close, PendingLogins, task_closer
 from ottla.security.handshake import wait_to_shake_hands, why_no_handshake
 from ottla.security.identity import ANONYMOUS
 from ottla.security.tls import report_handshake
@@ -48,8 +49,8 @@ it exceeds a limit."""
 Released = Callable[[int], None]
 """Called with the number of a connection that has closed."""
 
-Connect = Callable[[Connection], KafkaConnection]
-"""Creates the protocol of a connection."""
+Connect = Callable[[Connection, Callable[[], None]], KafkaConnection]
+"""Creates the protocol of a connection, which calls the function after a login by SASL."""
 
 
 class Listener:
@@ -70,6 +71,7 @@ class Listener:
         self._admit = admit
         self._released = released
         self._connect = connect
+        self._logins = PendingLogins(config.name)
         self._sockets: list[socket.socket] = []
         self._connecting: set[asyncio.Task[None]] = set()
         self._retries: dict[socket.socket, asyncio.TimerHandle] = {}
@@ -149,13 +151,22 @@ class Listener:
     async def _serve(self, accepted: socket.socket, client: Address, number: int) -> None:
         """Hand an accepted connection to its protocol, after a handshake if there is one."""
         made: KafkaConnection | None = None
+        cancel = task_closer()
+
+        def close() -> None:
+            if made is None:
+                cancel()
+            else:
+                made.abort()
+
+        def release(_: object = None) -> None:
+            self._logins.release(close)
+
         try:
             accepted.settimeout(0)
             accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            if self._tls is not None:
-                if not await first_byte(accepted, timeout_s=KAFKA_TLS_HANDSHAKE_TIME_MAX_S):
-                    return  # a check of the port, as by ottla doctor or a load balancer
-                await wait_to_shake_hands(client.host)
+            if not await self._wait_for_turn(accepted, client.host, close):
+                return
             connection = Connection(
                 listener=self.config.name,
                 client=client,
@@ -163,7 +174,7 @@ class Listener:
                 principal=ANONYMOUS,
                 number=number,
             )
-            protocol = self._connect(connection)
+            protocol = self._connect(connection, release)
             timeouts = (
                 {}
                 if self._tls is None
@@ -189,10 +200,25 @@ class Listener:
                     reason=reason,
                 )
         finally:
+            if made is not None and self.config.has_sasl:
+                made.lost.add_done_callback(release)
+            else:
+                release()
             if made is None:
                 with contextlib.suppress(OSError):
                     accepted.close()
                 self._released(number)
+
+    async def _wait_for_turn(self, accepted: socket.socket, host: str, close: Close) -> bool:
+        """Wait until a client may log in; return ``False`` if it has only checked the port."""
+        if self._tls is not None:
+            if not await first_byte(accepted, timeout_s=KAFKA_TLS_HANDSHAKE_TIME_MAX_S):
+                return False
+            await self._logins.wait(host, close)
+            await wait_to_shake_hands(host)
+        elif self.config.has_sasl:
+            await self._logins.wait(host, close)
+        return True
 
 
 def _address(place: tuple[str | int, ...]) -> Address:

@@ -252,10 +252,10 @@ class KafkaServer:
         self._by_listener[listener] += change
         self._instruments.connections_changed(listener, self._by_listener[listener])
 
-    def _connect(self, connection: Connection) -> KafkaConnection:
+    def _connect(self, connection: Connection, logged_in: Callable[[], None]) -> KafkaConnection:
         assert self._shared is not None
         if connection.listener in self._with_sasl:
-            connection = replace(connection, sasl=SaslSession(self._sasl))
+            connection = replace(connection, sasl=SaslSession(self._sasl, logged_in))
         return KafkaConnection(self._shared, connection, made=self._made, gone=self._release)
 
     def _made(self, number: int, connection: KafkaConnection) -> None:

@@ -138,6 +138,7 @@ class SaslAuthenticateHandler:
         if session.principal not in (None, principal):
             raise AuthenticationError("a connection cannot re-authenticate as a different user")
         session.principal = principal
+        session.logged_in()
         session.ends_s = None if session.exchange is None else session.exchange.ends_s
         left_s = session_end_s(
             0,

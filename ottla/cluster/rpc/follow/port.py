@@ -25,6 +25,7 @@ from ottla.cluster.rpc.guard import Authentication, BrokerGuard
 from ottla.grpc_common.errors import Status, incident, status_of
 from ottla.grpc_common.streams import WRITE_ENDS_MS
 from ottla.model.errors import OttlaError
+from ottla.model.ids import BrokerId
 from ottla.model.limits import (
     BROKERS_MAX,
     GRPC_KEEPALIVE_INTERVAL_MS,
@@ -34,6 +35,7 @@ from ottla.model.limits import (
 )
 from ottla.runtime.accepting import Acceptor, first_byte
 from ottla.runtime.logging import Event, Severity, emit
+from ottla.runtime.pending_logins import Close, PendingLogins, task_closer
 from ottla.runtime.scheduler import BROKER, CLIENT
 from ottla.security.certificate_files import Current
 from ottla.security.handshake import accept_tls
@@ -76,11 +78,13 @@ class ReplicationPort:
         tls: Current[ssl.SSLContext] | None = None,
         *,
         headers_timeout_ms: int = HEADERS_TIMEOUT_MS,
+        logins: PendingLogins | None = None,
     ) -> None:
         self._streams = streams
         self._guard = guard
         self._tls = tls
         self._headers_timeout_ms = headers_timeout_ms
+        self._logins = logins or PendingLogins("replication")
         self._acceptor = Acceptor(self._accept, connections_max=CONNECTIONS_MAX)
 
     async def start(self, host: str, port: int) -> int:
@@ -95,7 +99,15 @@ class ReplicationPort:
         await self._acceptor.stop(grace_s=grace_s)
 
     async def _accept(self, accepted: socket.socket) -> None:
-        host, connection = accepted.getpeername()[0], follower_connection()
+        host, close = accepted.getpeername()[0], task_closer()
+        try:
+            await self._logins.wait(host, close)
+            await self._serve_socket(accepted, host)
+        finally:
+            self._logins.release(close)
+
+    async def _serve_socket(self, accepted: socket.socket, host: str) -> None:
+        connection = follower_connection()
         if self._tls is None:
             loop = asyncio.get_running_loop()
             transport, _ = await loop.connect_accepted_socket(lambda: connection, accepted)
@@ -139,13 +151,17 @@ class ReplicationPort:
             return Status(grpc.StatusCode.UNIMPLEMENTED, reason)
         try:
             self._guard.check(METHOD, host=host, authentication=authentication, metadata=headers)
-            check_caller = partial(check_broker, authentication)
+            check_caller = partial(self._log_in, task_closer(), authentication)
             await self._streams.serve(connection, check_caller=check_caller)
         except OttlaError as error:
             return status_of(error)
         except Exception as error:  # noqa: BLE001 -- a bug ends one call, as on the gRPC port
             return status_of(self.incident(METHOD, error))
         return Status(grpc.StatusCode.OK, "")
+
+    def _log_in(self, close: Close, authentication: Authentication, follower: BrokerId) -> None:
+        check_broker(authentication, follower)
+        self._logins.release(close)
 
 
 def _trailers(status: Status) -> Headers:
