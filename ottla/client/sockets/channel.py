@@ -1,10 +1,11 @@
 """The part of ``grpc.aio``'s channels and calls that the clients use, on an ordinary socket.
 
 As with grpcio, a channel connects at its first call, and again at the first call after a failure.
-It tries all addresses of a host, and keeps the first at which a server speaks HTTP/2. A call waits
-for its turn if the peer limits streams, and moves to the next connection if it was not processed.
-Each new connection gets the current TLS files, and needs a :class:`~ottla.client.identity.Proof`.
-A call that fails raises :exc:`~ottla.client.rpc.StatusError`.
+It tries all addresses of a host, and keeps the first at which a server speaks HTTP/2. If only a
+proxy responds there, the next connection tries that address last. A call waits for its turn if the
+peer limits streams, and moves to the next connection if it was not processed. Each new connection
+gets the current TLS files, and needs a :class:`~ottla.client.identity.Proof`. A call that fails
+raises :exc:`~ottla.client.rpc.StatusError`.
 """
 
 from __future__ import annotations
@@ -75,6 +76,8 @@ class SocketChannel:
         """All but the last only finish their calls."""
         self._connecting: asyncio.Task[Connection | str] | None = None
         self._ping_interval_ms = PING_INTERVAL_MS
+        self._last_route = ""
+        """Of the last connection."""
         self._is_closed = False
         self._headers = [
             (":method", "POST"),
@@ -211,7 +214,7 @@ class SocketChannel:
             draining = [each for each in (*losers, *self._connections) if not each.task.done()]
             self._connections = [*draining, winner] if winner else draining
         if winner is not None:
-            self._proof = self._new_proof()
+            self._proof, self._last_route = self._new_proof(), attempts[winner]
             return winner
         self._on_unreachable(self._address)
         if len(attempts) == 1:
@@ -223,12 +226,17 @@ class SocketChannel:
         for each in self._connections:
             self._ping_interval_ms = max(self._ping_interval_ms, each.ping_interval_ms)
         untried = await routes_to(self._address, self._proxy_url)
+        names, has_other_routes = [*map(str, untried)], len(untried) > 1
+        if self._last_route in names and self._connections and self._connections[-1].is_dead_end:
+            first = names.index(self._last_route) + 1
+            untried = untried[first:] + untried[:first]
         tls = None if self._tls is None else self._tls.current()
         pending: set[asyncio.Future[None]] = set()
         while untried or pending:
             if untried:
                 route = untried.pop(0)
                 attempt = Connection(route.dial, tls, self._address.host, self._ping_interval_ms)
+                attempt.has_other_routes = has_other_routes
                 attempts[attempt] = str(route)
                 pending.add(attempt.attempted)
             _, pending = await asyncio.wait(

@@ -43,6 +43,12 @@ def is_grpc(headers: Mapping[bytes, bytes]) -> bool:
     return headers.get(b":status") == b"200" and kind.lower().startswith(_GRPC)
 
 
+def is_of_broker(headers: Mapping[bytes, bytes]) -> bool:
+    """Return whether a response is not one with which proxies report a missing server."""
+    is_unavailable = headers.get(b"grpc-status") == b"%d" % Status.UNAVAILABLE
+    return is_grpc(headers) and (not is_unavailable or DETAILS_KEY.encode() in headers)
+
+
 def of_response(headers: Mapping[bytes, bytes]) -> StatusError:
     """Return the outcome of a call with these headers and trailers."""
     if (number := headers.get(b"grpc-status")) is None:

@@ -5,6 +5,9 @@ import socket
 from contextlib import AsyncExitStack
 
 import pytest
+from h2.config import H2Configuration
+from h2.connection import H2Connection
+from h2.events import RequestReceived
 
 from tests.client.transports.links import ConnectProxy, Link, Listener
 
@@ -108,3 +111,28 @@ async def test_silent_connect_proxy_fails_a_call_after_the_connect_timeout(trans
         monkeypatch.setenv("no_grpc_proxy", "other.test")
         async with transport.client(7092, "broker.test", connect_timeout_ms=100) as client:
             assert await client.status() == "UNAVAILABLE"
+
+
+class ProxyWithoutServer(Listener):
+    async def serve(self, reader, writer):
+        http = H2Connection(H2Configuration(client_side=False))
+        http.initiate_connection()
+        while data := await reader.read(65_536):
+            for event in http.receive_data(data):
+                if isinstance(event, RequestReceived):
+                    http.send_headers(event.stream_id, [(":status", "503")], end_stream=True)
+            writer.write(http.data_to_send())
+
+
+@pytest.mark.parametrize("transport", ["sockets"], indirect=True)
+def test_retry_leaves_an_address_at_which_only_a_proxy_responds(transport, run):
+    async def scenario():
+        async with (
+            transport.grpc_server() as port,
+            Link(port, host=HOSTS[1]) as link,
+            ProxyWithoutServer(HOSTS[0], link.port),
+            transport.client(link.port, "localhost") as client,
+        ):
+            return [await client.status() for _ in range(3)]
+
+    assert run(scenario()) == ["UNAVAILABLE", "OK", "OK"]
