@@ -25,8 +25,8 @@ class Failure:
     @property
     def is_lasting(self) -> bool:
         """Whether it is worth a report."""
-        lasted_ms = 1000 * (asyncio.get_running_loop().time() - self._since_s)
-        return bool(self.reason) and lasted_ms >= LASTING_MS
+        lasted_s = asyncio.get_running_loop().time() - self._since_s
+        return bool(self.reason) and lasted_s >= LASTING_MS / 1000
 
     def note(self, reason: str) -> None:
         """Count a failed attempt."""
