@@ -15,13 +15,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable, Iterable
+from math import inf
 from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 
 from msgspec import Struct, field
 
 from ottla.config.addresses import Address
 from ottla.model.errors import OttlaError, ThrottlingQuotaExceededError
-from ottla.model.ids import TopicPartition
+from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, ADMIN_TIMEOUT_MAX_MS
 from ottla.runtime.response_memory import Reservation
 from ottla.security.session import SaslSession
@@ -56,6 +57,13 @@ class QuotaUse(Struct):
     """Whether a request has counted, so that the connection is throttled like the others."""
 
 
+class KnownBrokers(Struct):
+    """The brokers that a producer may be connected to; see :mod:`ottla.kafka.data.lost_brokers`."""
+
+    broker_ids: set[BrokerId] = field(default_factory=set)
+    next_check_ms: float = -inf
+
+
 class Connection(Struct, frozen=True, kw_only=True):
     """The client, and its listener."""
 
@@ -72,6 +80,7 @@ class Connection(Struct, frozen=True, kw_only=True):
     """The state of authentication, on a SASL listener."""
     awaited: Awaited = field(default_factory=Awaited)
     quota: QuotaUse = field(default_factory=QuotaUse)
+    known_brokers: KnownBrokers = field(default_factory=KnownBrokers)
     on_close: dict[Hashable, Callable[[], None]] = field(default_factory=dict)
     """What handlers must release when the connection is gone."""
 

@@ -27,7 +27,7 @@ from ottla.kafka.data.produce import ProduceHandler
 from ottla.kafka.handling import Begun, Connection, RequestContext, Throttled
 from ottla.model.errors import NotControllerError
 from ottla.model.ids import BrokerEpoch, BrokerId, ProducerId
-from ottla.model.image import BrokerImage
+from ottla.model.image import BrokerImage, ClusterImage
 from ottla.model.replacing import replace
 from ottla.wire.codec import read_message, read_request, write_message
 from ottla.wire.frames import EncodedResponse
@@ -55,7 +55,7 @@ from ottla.wire.messages.produce import (
 from ottla.wire.schema import Message
 from tests.batches import batch
 from tests.cluster.replicas.replication.following import Leading
-from tests.cluster.world import ME, OTHER, World, broker
+from tests.cluster.world import ME, OTHER, ManualClock, World, broker
 from tests.kafka.transactions.scripted import ScriptedTransactions
 
 M = TypeVar("M", bound=Message)
@@ -112,7 +112,15 @@ class DataServer:
         self.quotas = BrokerQuotasService(
             world.metadata, windows=QuotaWindows(samples=2, size_ms=1_000), clock=world.clock
         )
-        self.produce_handler = producing(world.produce, world.metadata, leaders, self.quotas)
+        self.brokers = Brokers()
+        self.produce_handler = producing(
+            world.produce,
+            world.metadata,
+            leaders,
+            self.quotas,
+            brokers=self.brokers,
+            clock=world.clock,
+        )
         self.fetch_handler = FetchHandler(
             world.fetch,
             world.metadata,
@@ -332,9 +340,20 @@ def produce_response(response, version=12):
     return response and read_message(ProduceResponse, version, encoded(response, version))
 
 
-def producing(*parts):
+class Brokers:
+    """The brokers that a client's metadata would list."""
+
+    def __init__(self):
+        self.image = ClusterImage(cluster_id="c", brokers={n: broker(n) for n in (ME, OTHER)})
+        self.still_listed = []
+
+    def just_fenced(self):
+        return self.still_listed
+
+
+def producing(*parts, brokers=None, clock=None):
     """Return a Produce handler that is called with messages, which it gets as bytes."""
-    handler = ProduceHandler(*parts)
+    handler = ProduceHandler(*parts, brokers=brokers or Brokers(), clock=clock or ManualClock())
     return lambda on, request: handler(on, memoryview(write_message(request, on.api_version)))
 
 
