@@ -61,6 +61,14 @@ async def test_kafka_client_displaces_a_stranger_and_not_a_client_that_has_logge
         assert (await secured.log_in(idle)).error_code == 0
 
 
+async def test_more_kafka_clients_than_places_all_log_in_at_once(secured):
+    clients = [await secured.connect() for _ in range(2 * PLACES)]
+
+    responses = await asyncio.gather(*map(secured.log_in, clients))
+
+    assert {each.error_code for each in responses} == {0}
+
+
 async def test_follower_displaces_a_stranger(tmp_path):
     async with Site(tmp_path, has_tls=False) as site:
         address = await site.our_leader()
