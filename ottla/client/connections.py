@@ -162,9 +162,9 @@ class Connections:
         if self._uses_sockets:
             yield self.to(address)
             return
-        from ottla.client.grpcio_channel import UnprovenChannel  # noqa: PLC0415 -- loads grpcio
+        from ottla.client.grpcio_channel import GrpcioChannel  # noqa: PLC0415 -- loads grpcio
 
-        channel = UnprovenChannel(
+        channel = GrpcioChannel(
             address,
             partial(self._channel, address, own_options=_PATIENT),
             tls=self.tls,

@@ -1,8 +1,7 @@
 """Keeps a client in the cluster that it means (:mod:`ottla.model.cluster_identity`).
 
 Only the setting ``cluster_id`` or a bootstrap address says which cluster that is. Each call names
-it, so that brokers of others reject the call. Brokers up to 0.5.0 ignore that, so a connection also
-needs a :class:`Proof` before its first call.
+it, so that brokers of others reject the call.
 
 An address that leads to another cluster is *foreign*. That may be transient: the cluster was
 recreated, or the address of a dead broker is in use again. It counts as permanent if the address
@@ -11,34 +10,22 @@ has never led to the right cluster, although that still responds; or if all addr
 
 from __future__ import annotations
 
-import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Mapping
-from typing import Final
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
 
 from ottla.client.addresses import Address, parse_addresses
 from ottla.client.errors import TransientWrongClusterError, WrongClusterError
 from ottla.client.rpc import (
-    NotSentError,
-    call_errors,
+    MisdirectedError,
+    StatusError,
     cluster_reached,
-    error_from_status,
-    invalid_response,
 )
 from ottla.client.settings import ConnectionSettings
 from ottla.model.cluster_identity import CLUSTER_ID_HEADER, is_misdirected, misdirection
-from ottla.model.errors import BrokerNotAvailableError
-from ottla.v1.cluster_pb2 import DescribeClusterRequest, DescribeClusterResponse
 
-PROOF_PATH: Final = "/ottla.v1.Cluster/DescribeCluster"
-
-_PROOF_REQUEST: Final = DescribeClusterRequest(only_cluster_id=True)
-
-_DIAGNOSIS_PATH: Final = "/ottla.v1.Cluster/DescribeBroker"
-"""The only call that a suspended broker serves. It has no effect."""
-
-Ask = Callable[[DescribeClusterRequest, float], Awaitable[DescribeClusterResponse | None]]
-"""Calls ``PROOF_PATH`` with a timeout in seconds, without waiting for a proof."""
+if TYPE_CHECKING:
+    import grpc
 
 _log = logging.getLogger(__name__)
 
@@ -51,9 +38,6 @@ class ClusterIdentity:
         """Empty until the first response, unless it is pinned."""
         self.headers: tuple[tuple[str, str], ...] = ()
         """What each call carries."""
-        self.named_by: Address | None = None
-        """The bootstrap address of the first response, while its cluster is meant."""
-        self.proof_timeout_s = settings.request_timeout_ms / 1000
         self._is_pinned = settings.cluster_id is not None
         self._bootstrap = parse_addresses(settings.bootstrap_servers)
         self._once_right: set[Address] = set()
@@ -74,10 +58,25 @@ class ClusterIdentity:
             raise self._error(address)
         if reached and not self.cluster_id and address in self._bootstrap:
             self._mean(reached)
-            self.named_by = address
         self._once_right.add(address)
         self._foreign.pop(address, None)
         self._permanent.discard(address)
+
+    def responded(self, address: Address, meant: str) -> None:
+        """Note that ``address`` has served a call that named the cluster ``meant``."""
+        if meant and meant == self.cluster_id:
+            self.check(address, meant)
+
+    def rejection(
+        self, address: Address, error: StatusError | grpc.aio.AioRpcError
+    ) -> MisdirectedError | None:
+        """Return the error for a call that ``address`` has rejected as meant for others, if so."""
+        if reached := cluster_reached(error):
+            try:
+                self.check(address, reached)
+            except WrongClusterError as wrong:
+                return MisdirectedError(wrong)
+        return None
 
     def confirm(self) -> None:
         """Note that the cluster has just sent its metadata, so it was not recreated."""
@@ -106,7 +105,7 @@ class ClusterIdentity:
         return self._error(self._bootstrap[0])
 
     def _mean(self, cluster_id: str) -> None:
-        self.cluster_id, self.named_by = cluster_id, None
+        self.cluster_id = cluster_id
         self.headers = ((CLUSTER_ID_HEADER, cluster_id),)
         self._once_right, self._foreign, self._permanent = set(), {}, set()
 
@@ -120,56 +119,3 @@ class ClusterIdentity:
         if self._is_pinned:
             remedy = "correct it, or cluster_id in the profile or the client's settings"
         return kind(f"at the bootstrap address {address}, {failure}; {remedy}", reached)
-
-
-class Proof:
-    """Whether one connection leads to the right cluster."""
-
-    def __init__(self, identity: ClusterIdentity, address: Address, ask: Ask) -> None:
-        self._identity = identity
-        self._address = address
-        self._ask = ask
-        self._cluster_id: str | None = None
-        """Empty if the connection was used before the cluster was known."""
-        self._asking = asyncio.Lock()
-
-    @property
-    def is_valid(self) -> bool:
-        """Whether calls may be sent."""
-        identity = self._identity
-        if self._cluster_id == "" and identity.named_by == self._address:
-            self._cluster_id = identity.cluster_id
-        return self._cluster_id == identity.cluster_id and not identity.is_foreign(self._address)
-
-    def revoke(self) -> None:
-        """Note that the next call will use a new connection."""
-        self._cluster_id = None
-
-    async def obtain(self, path: str) -> None:
-        """Return when a call of ``path`` may be sent, or raise what that call fails with."""
-        if not self._identity.cluster_id:
-            self._cluster_id = ""
-            return
-        async with self._asking:
-            if self.is_valid:
-                return
-            try:
-                response = await self._ask(_PROOF_REQUEST, self._identity.proof_timeout_s)
-            except call_errors() as error:
-                if reached := cluster_reached(error):
-                    self._check(reached)
-                elif path != _DIAGNOSIS_PATH or not isinstance(
-                    error_from_status(error, self._address), BrokerNotAvailableError
-                ):
-                    raise
-            else:
-                if response is None:
-                    raise NotSentError(invalid_response(self._address))
-                self._check(response.cluster_id)
-
-    def _check(self, reached: str) -> None:
-        try:
-            self._identity.check(self._address, reached)
-        except WrongClusterError as error:
-            raise NotSentError(error) from None
-        self._cluster_id = self._identity.cluster_id

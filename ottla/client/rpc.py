@@ -97,8 +97,8 @@ class StatusError(Exception):
         return self._trailers
 
 
-class NotSentError(StatusError):
-    """A call was held back, because its connection has no proof; ``error`` says why."""
+class MisdirectedError(StatusError):
+    """A broker of another cluster has rejected a call; ``error`` says whether that may end."""
 
     def __init__(self, error: OttlaError) -> None:
         super().__init__(Status.FAILED_PRECONDITION, str(error))
@@ -159,7 +159,7 @@ def invalid_response(address: Address) -> OttlaError:
 
 def error_from_status(error: StatusError | grpc.aio.AioRpcError, address: Address) -> OttlaError:
     """Return the error that a call to ``address`` ended with."""
-    if isinstance(error, NotSentError):
+    if isinstance(error, MisdirectedError):
         return error.error
     if reached := cluster_reached(error):
         return TransientWrongClusterError.at_advertised(address, error.details() or "", reached)

@@ -145,15 +145,6 @@ class StreamTasks:
             self._cancel()
 
 
-async def is_connected(call: StreamCall[Request, Response]) -> bool:
-    """Wait until a request can leave the process, or the stream is over; return which.
-
-    Only calls on sockets know that. grpcio's take requests at once.
-    """
-    wait = getattr(call, "is_connected", None)
-    return wait is None or await wait()
-
-
 async def write(call: StreamCall[Request, Response], request: Request) -> bool:
     """Write to a stream; return whether it still takes anything.
 

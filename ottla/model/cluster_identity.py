@@ -7,6 +7,7 @@ another cluster rejects the call before it reads the request, and names its own 
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 CLUSTER_ID_HEADER: Final = "ottla-cluster-id"
@@ -20,3 +21,9 @@ def is_misdirected(*, meant: str, reached: str) -> bool:
 def misdirection(*, meant: str, reached: str) -> str:
     """Return the failure of such a call, for an error."""
     return f"a call for cluster {meant} has reached cluster {reached}, and had no effect"
+
+
+def reached_in(text: str) -> str:
+    """Return the cluster that was reached, if a text contains a :func:`misdirection`."""
+    match = re.search(r"has reached cluster ([!-~]{1,100}), and had no effect", text)
+    return match[1] if match else ""

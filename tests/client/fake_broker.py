@@ -137,8 +137,6 @@ class FakeCluster:
 
     def __init__(self, *, brokers: int = 1, auto_create: bool = False) -> None:
         self.cluster_id = "fake"
-        self.checks_cluster_id = False
-        """Whether brokers reject calls for another cluster; those up to 0.5.0 do not."""
         self.schema_registry_url = ""
         self.topics: dict[str, list[FakePartition]] = {}
         self.brokers = [FakeBroker(self, number) for number in range(1, brokers + 1)]
@@ -319,7 +317,7 @@ class FakeBroker:
     async def start(self) -> None:
         guard = MisdirectedCalls(lambda: self.cluster.cluster_id, ["ottla.v1.Cluster"])
         server = grpc.aio.server(
-            interceptors=[guard] if self.cluster.checks_cluster_id else [],
+            interceptors=[guard],
             options=[
                 ("grpc.max_receive_message_length", 8 << 20),
                 ("grpc.max_send_message_length", 8 << 20),
@@ -420,6 +418,8 @@ class FakeLogService(log_pb2_grpc.LogServicer):
         answers: asyncio.Queue[Answered | AnyFault],
     ) -> None:
         async for request in requests:
+            if request.next_request_bytes:
+                continue
             await self.broker.intake.wait()
             self.cluster.calls["ProduceRequest"] += 1
             self.cluster.acks_asked.add(request.acks)

@@ -37,11 +37,11 @@ def admin_of(request):
     return started
 
 
-@pytest.fixture(params=["0.5.0", "current"])
-async def other(request):
+@pytest.fixture
+async def other():
     """Another cluster, which also has the topic ``web``."""
     fake = FakeCluster()
-    fake.cluster_id, fake.checks_cluster_id = "other", request.param == "current"
+    fake.cluster_id = "other"
     fake.create("web")
     await fake.start()
     yield fake
@@ -90,7 +90,7 @@ async def test_error_names_both_clusters_and_the_advertised_address(admin_of, tu
         with pytest.raises(WrongClusterError, match=text):
             await admin.describe_broker(1)
 
-    assert other.calls.keys() <= {"DescribeCluster", "DescribeCluster of 1"}
+    assert not other.calls
 
 
 async def test_stream_to_another_cluster_never_starts(admin_of, tunnelled, other):
@@ -143,18 +143,7 @@ async def test_address_that_leads_to_its_cluster_again_is_used(admin_of, trio, o
         assert (await call_at(admin, broker)).cluster_id == "fake"
 
 
-async def test_connection_is_proved_once_and_the_first_needs_no_proof(admin_of, trio):
-    first, second, _ = trio.brokers
-    async with admin_of(str(address_of(first))) as admin:
-        await asyncio.gather(*(call_at(admin, each) for each in [first, second] * 3))
-        await call_at(admin, second)
-
-    assert [trio.calls[f"DescribeCluster of {each}"] for each in (1, 2)] == [1, 1]
-
-
 async def test_each_call_names_its_cluster_for_proxies_that_keep_the_connection(admin_of, trio):
-    trio.checks_cluster_id = True
-    await trio.brokers[1].restart()
     async with admin_of(str(address_of(trio.brokers[1])), cluster_id="fake") as admin:
         trio.cluster_id = "other"
         with pytest.raises(WrongClusterError):

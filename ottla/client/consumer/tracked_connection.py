@@ -18,7 +18,7 @@ from ottla.client.backoff import Backoff
 from ottla.client.coordinators import GroupCoordinator
 from ottla.client.rpc import call
 from ottla.client.tasks import ClientTasks
-from ottla.model.errors import OttlaError, UnknownMemberIdError, UnsupportedVersionError
+from ottla.model.errors import OttlaError, UnknownMemberIdError
 from ottla.model.limits import RECONNECT_TIMEOUT_MS, TRACKED_CALL_MS
 from ottla.runtime.waiting import wait_for_event
 from ottla.v1.groups_pb2 import TrackConnectionRequest
@@ -78,8 +78,8 @@ class TrackedConnection:
                     connected.set()
                     method = connection.groups.TrackConnection
                     await call(method, request, address=address, timeout_ms=2 * TRACKED_CALL_MS)
-            except (UnsupportedVersionError, UnknownMemberIdError):
-                return  # the broker is of an earlier version, or the member will rejoin
+            except UnknownMemberIdError:
+                return  # the member will rejoin
             except OttlaError:  # heartbeats report what is wrong
                 await asyncio.sleep(backoff.next_delay_ms() / 1000)
             else:

@@ -5,6 +5,9 @@ pending request. A stream ends at its first stream-level error; pending requests
 unknown outcome, and the sender opens another stream. A partition whose leader has changed can be
 withdrawn earlier, and this broker's later responses for it are ignored.
 
+Nothing is written before the broker has responded to a small call. So batches for a broker that is
+down, or behind a proxy without a route, count as never sent, so a caller can safely repeat them.
+
 The stream works in *rounds*. A request is put together from what is ready at the moment when it can
 be written, and an idle stream writes at once. While a request is unanswered, batches that are not
 full keep filling, and go together when the response arrives, or after ``ROUND_WAIT_MAX_MS``: a
@@ -18,22 +21,21 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from ottla.client import slow_links
+from ottla.client import rpc, slow_links
 from ottla.client.connections import BrokerConnection
 from ottla.client.errors import BrokerUnavailableError
 from ottla.client.producer.delivery import Appended, ProducerBatch
 from ottla.client.producer.partition_queue import PartitionQueue
 from ottla.client.producer.shared_round import SharedRound
-from ottla.client.rpc import error_from_message
 from ottla.client.settings import ProducerSettings
-from ottla.client.tasks import StreamTasks, is_connected, write
+from ottla.client.tasks import StreamTasks
 from ottla.model.errors import OttlaError, RefusedBatchError, RequestTimedOutError
 from ottla.model.limits import ANNOUNCED_REQUEST_BYTES_MIN, KIB, PARTITIONS_PER_REQUEST_MAX
-from ottla.v1 import log_pb2
+from ottla.v1 import cluster_pb2, log_pb2
 
 if TYPE_CHECKING:
     import grpc
@@ -168,9 +170,10 @@ class ProduceStream:
         call = self._connection.log.ProduceStream(request_iterator=None)
 
         async def write_requests() -> None:
-            if await is_connected(call):  # until then, batches count as never sent
+            if await self._is_served():
                 self.was_connected = True
-                await self._write(call)
+                with suppress(*rpc.call_errors(), asyncio.InvalidStateError):  # see the reader
+                    await self._write(call)
 
         try:
             return await self._tasks.run(call, self._receive, (write_requests, self._watch))
@@ -180,18 +183,31 @@ class ProduceStream:
 
     # --- Out ------------------------------------------------------------------------
 
+    async def _is_served(self) -> bool:
+        """Return whether a broker of the cluster responds; otherwise end the stream."""
+        try:
+            await rpc.call(
+                self._connection.cluster.DescribeCluster,
+                cluster_pb2.DescribeClusterRequest(only_cluster_id=True),
+                address=self.address,
+                timeout_ms=self._settings.request_timeout_ms,
+            )
+        except OttlaError as error:
+            self._tasks.end(error)
+            return False
+        return True
+
     async def _write(self, call: ProduceCall) -> None:
         while True:
-            request = self._next_request()
+            request = self._next_request() if self.offered else None
             if request is None:
                 self._idle_writer = self._loop.create_future()
                 await self._idle_writer
                 continue
             size_bytes = request.ByteSize()
             if size_bytes >= ANNOUNCED_REQUEST_BYTES_MIN:
-                await write(call, log_pb2.ProduceRequest(next_request_bytes=size_bytes))
-            if not await write(call, request):
-                return
+                await call.write(log_pb2.ProduceRequest(next_request_bytes=size_bytes))
+            await call.write(request)
 
     def wake_writer(self) -> None:
         """Resume the writer if it is idle and a request may be written."""
@@ -271,8 +287,6 @@ class ProduceStream:
 
     def _receive(self, response: log_pb2.ProduceResponse) -> None:
         correlation_id, results = response.correlation_id, response.partitions[:]
-        if not correlation_id and not results:
-            return  # an old broker answers the announcement of a large request
         if not self.unanswered or not _answers(correlation_id, results, self.unanswered[0]):
             self._tasks.end(self._unavailable("responded out of order"))
             return
@@ -284,7 +298,7 @@ class ProduceStream:
                 if queue in sent.taken_back:
                     continue
                 if result.HasField("error") and result.error.code:
-                    error = error_from_message(result.error)
+                    error = rpc.error_from_message(result.error)
                     if isinstance(error, RefusedBatchError):
                         error.records = {each.index: each.reason for each in result.refused_records}
                     will_repeat = queue.refused(batch, error)

@@ -8,8 +8,7 @@ After a failure, the next attempt goes to the next URL. A ``DELETE`` that may ha
 repeated: ``latest`` would then be another version.
 
 URLs that a cluster has advertised must lead to that cluster (:mod:`ottla.model.cluster_identity`).
-Each request names it. For brokers up to 0.5.0, a URL is also asked for its cluster before its first
-request, and again after a failure.
+Each request names it.
 """
 
 from __future__ import annotations
@@ -40,7 +39,7 @@ from ottla.client.schemas.errors import (
 from ottla.client.schemas.urls import Endpoint
 from ottla.client.settings import ConnectionSettings
 from ottla.client.tls_files import TlsFiles
-from ottla.model.cluster_identity import CLUSTER_ID_HEADER, is_misdirected, misdirection
+from ottla.model.cluster_identity import CLUSTER_ID_HEADER, misdirection, reached_in
 from ottla.model.errors import OttlaError
 from ottla.model.limits import KIB, MIB
 from ottla.security.tls import client_context
@@ -55,7 +54,6 @@ CONNECT_TIMEOUT_S: Final = 3.0
 """A host that drops packets must leave time for the next URL."""
 
 _CONTENT_TYPE: Final = "application/vnd.schemaregistry.v1+json"
-_IDENTITY: Final = "/v1/metadata/id"
 _TRANSIENT: Final = frozenset({408, 429, 500, 502, 503, 504})
 _UNKNOWN_ROUTE: Final = frozenset({404, 405, 501})
 _NOT_FOUND_CODES: Final = range(40401, 40410)
@@ -82,7 +80,6 @@ class Transport:
         self._settings = settings
         self._endpoints: Sequence[Endpoint] = ()
         self._cluster_id = ""
-        self._proven: Endpoint | None = None
         self._tls: TlsFiles[ssl.SSLContext] | None = None
         self._authorization = authorization_of(settings)
         self._renewal_ms = 0.0
@@ -91,7 +88,6 @@ class Transport:
         """Return the URLs that have not failed, starting with the one in use."""
         if not self._endpoints:
             self._endpoints, self._cluster_id = await self._locate()
-            self._proven = None
         return self._endpoints
 
     async def request(self, method: str, target: str, document: object = None) -> Any:  # noqa: ANN401
@@ -108,14 +104,13 @@ class Transport:
             if others and method == "GET":
                 timeout_ms /= 2  # for another broker if this one hangs; a check may need it all
             try:
-                await self._prove(endpoint, timeout_ms / 1000)
                 return await self._attempt(endpoint, method, target, body, timeout_ms / 1000)
             except WrongClusterError:
                 self._endpoints, delay_ms = others, 0.0
                 if is_located and not others:  # otherwise the cluster may have been recreated
                     raise
             except SchemaRegistryUnavailableError as error:
-                self._endpoints, self._proven = others, None
+                self._endpoints = others
                 delay_ms = 0 if others else backoff.next_delay_ms()
                 limit_ms = settings.request_timeout_ms
                 if not isinstance(error, _NotSentError):
@@ -129,35 +124,8 @@ class Transport:
                     ) from None
             await asyncio.sleep(delay_ms / 1000)
 
-    async def _prove(self, endpoint: Endpoint, timeout_s: float) -> None:
-        """Raise :exc:`WrongClusterError` if an advertised URL leads to another cluster."""
-        if not (meant := self._cluster_id) or self._proven == endpoint:
-            return
-        try:
-            document = await self._attempt(
-                endpoint, "GET", _IDENTITY, b"", timeout_s, is_proof=True
-            )
-        except SchemaRegistryUnavailableError as error:
-            raise _NotSentError(str(error), error.error_code) from None
-        except (UnknownRouteError, SchemaNotFoundError):
-            document = None  # a proxy hides the route, or the registry is not Ottla's
-        match document:
-            case {"scope": {"clusters": {"kafka-cluster": str(reached)}}} if is_misdirected(
-                meant=meant, reached=reached
-            ):
-                failure = misdirection(meant=meant, reached=reached)
-                raise WrongClusterError.at_advertised(endpoint, failure, reached)
-        self._proven = endpoint
-
     async def _attempt(
-        self,
-        endpoint: Endpoint,
-        method: str,
-        target: str,
-        body: bytes,
-        timeout_s: float,
-        *,
-        is_proof: bool = False,
+        self, endpoint: Endpoint, method: str, target: str, body: bytes, timeout_s: float
     ) -> object:
         headers = [
             ("Host", endpoint.authority),
@@ -165,7 +133,7 @@ class Transport:
             ("Accept", f"{_CONTENT_TYPE}, application/json"),
             ("Connection", "close"),
         ]
-        if self._cluster_id and not is_proof:
+        if self._cluster_id:
             headers.append((CLUSTER_ID_HEADER, self._cluster_id))
         if body:
             headers += [("Content-Type", _CONTENT_TYPE), ("Content-Length", str(len(body)))]
@@ -183,7 +151,10 @@ class Transport:
         if status == HTTPStatus.UNAUTHORIZED:
             self._renewal_ms = 0.0
         if status == HTTPStatus.MISDIRECTED_REQUEST and self._cluster_id:
-            raise _NotSentError("it belongs to another cluster")  # the next proof names that
+            if not (reached := reached_in(content.decode(errors="replace"))):
+                raise _NotSentError("a proxy has no route for it (HTTP status 421)")
+            failure = misdirection(meant=self._cluster_id, reached=reached)
+            raise WrongClusterError.at_advertised(endpoint, failure, reached)
         return _result(endpoint, status, content)
 
     def _explained(self, error: Exception) -> str:

@@ -4,8 +4,8 @@ As with grpcio, a channel connects at its first call, and again at the first cal
 It tries all addresses of a host, and keeps the first at which a server speaks HTTP/2. If only a
 proxy responds there, the next connection tries that address last. A call waits for its turn if the
 peer limits streams, and moves to the next connection if it was not processed. Each new connection
-gets the current TLS files, and needs a :class:`~ottla.client.identity.Proof`. A call that fails
-raises :exc:`~ottla.client.rpc.StatusError`.
+gets the current TLS files. A connection to another cluster takes no more calls, so that the host
+name is resolved again. A call that fails raises :exc:`~ottla.client.rpc.StatusError`.
 """
 
 from __future__ import annotations
@@ -22,21 +22,19 @@ from google.protobuf.message import DecodeError
 
 from ottla.client.addresses import Address
 from ottla.client.authorization import Authorization
-from ottla.client.identity import PROOF_PATH, ClusterIdentity, Proof
-from ottla.client.rpc import PING_INTERVAL_MS, NotSentError, Status, StatusError
+from ottla.client.identity import ClusterIdentity
+from ottla.client.rpc import PING_INTERVAL_MS, Status, StatusError
 from ottla.client.settings import ConnectionSettings
 from ottla.client.sockets.dialing import routes_to
 from ottla.client.sockets.http2 import Connection, Stream
 from ottla.client.tls_files import TlsFiles
-from ottla.v1.cluster_pb2 import DescribeClusterRequest, DescribeClusterResponse
 
 Serializer = Callable[[Any], bytes]
 Deserializer = Callable[[bytes], Any]
-Open = Callable[[Stream, float | None], Awaitable[Connection]]
+Report = Callable[[StatusError | None], None]
+"""Takes a call's error, or ``None`` for its first response. Raises if another cluster sent it."""
+Open = Callable[[Stream, float | None], Awaitable[tuple[Connection, Report]]]
 """Starts a call with a deadline, and returns its connection. Raises :exc:`StatusError`."""
-
-_PROOFS_PER_CALL_MAX: Final = 3
-"""A proxy may close a connection right after its proof, but hardly each one."""
 
 _NEXT_ROUTE_S: Final = 0.25
 """The head start of one address of a host before the next, as in grpcio and RFC 8305."""
@@ -65,9 +63,6 @@ class SocketChannel:
         self._address = address
         self._tls = tls
         self._identity = identity or ClusterIdentity(ConnectionSettings())
-        self._new_proof = partial(Proof, self._identity, address, self._ask)
-        self._proof = self._new_proof()
-        """Of the last connection."""
         self._proxy_url = proxy_url
         self._connect_timeout_ms = connect_timeout_ms
         self._on_unreachable = on_unreachable
@@ -141,26 +136,27 @@ class SocketChannel:
             connection.close()
         await asyncio.gather(*(each.task for each in self._connections), return_exceptions=True)
 
-    async def _ask(self, request: DescribeClusterRequest, timeout_s: float) -> Any:  # noqa: ANN401
-        open_call = partial(self._open, PROOF_PATH, needs_proof=False)
-        conversions = DescribeClusterRequest.SerializeToString, DescribeClusterResponse.FromString
-        return await Call(open_call, *conversions, request, timeout_s).only_response()
-
     async def _open(
-        self, path: str, stream: Stream, deadline_s: float | None, *, needs_proof: bool = True
-    ) -> Connection:
+        self, path: str, stream: Stream, deadline_s: float | None
+    ) -> tuple[Connection, Report]:
         """See ``Open``."""
         headers = [(":path", path), *self._headers]
         if self._authorization is not None and not self._is_closed:
             headers.append(("authorization", await self._authorization.current_header()))
         connection = await self._with_room()
-        if needs_proof and not self._proof.is_valid:
-            connection = await self._proven(connection, path)
         headers += self._identity.headers
         if deadline_s is not None:
             headers.append(_timeout_header(deadline_s - asyncio.get_running_loop().time()))
         connection.open(stream, headers)
-        return connection
+        return connection, partial(self._reached, connection, self._identity.cluster_id)
+
+    def _reached(self, connection: Connection, meant: str, error: StatusError | None) -> None:
+        """See ``Report``."""
+        if error is None:
+            self._identity.responded(self._address, meant)
+        elif rejection := self._identity.rejection(self._address, error):
+            connection.stop_taking_calls()
+            raise rejection
 
     async def _with_room(self) -> Connection:
         while not await (connection := await self._connection()).wait_for_room():
@@ -169,18 +165,6 @@ class SocketChannel:
                     Status.UNAVAILABLE, connection.failure or "the broker is stopping"
                 )
         return connection
-
-    async def _proven(self, connection: Connection, path: str) -> Connection:
-        for _ in range(_PROOFS_PER_CALL_MAX):
-            try:
-                await self._proof.obtain(path)
-            except NotSentError:
-                connection.close()  # so that the host name is resolved again
-                raise
-            if await connection.wait_for_room():
-                return connection
-            connection = await self._with_room()
-        raise StatusError(Status.UNAVAILABLE, "each connection was closed after its first call")
 
     async def _connection(self) -> Connection:
         """Concurrent calls share one attempt to connect."""
@@ -214,7 +198,7 @@ class SocketChannel:
             draining = [each for each in (*losers, *self._connections) if not each.task.done()]
             self._connections = [*draining, winner] if winner else draining
         if winner is not None:
-            self._proof, self._last_route = self._new_proof(), attempts[winner]
+            self._last_route = attempts[winner]
             return winner
         self._on_unreachable(self._address)
         if len(attempts) == 1:
@@ -270,13 +254,8 @@ class Call:
         )
         self._repeatable = None if only_request is None else serialize(only_request)
         """The only request, until it has been repeated once."""
+        self._report: Report | None = None
         self._start(self._repeatable)
-
-    async def is_connected(self) -> bool:
-        """Wait until a request can leave the process, or the call has ended; return which."""
-        if self._connection is None:
-            await self._stream.writable.wait()
-        return self._stream.outcome is None
 
     async def write(self, request: object) -> None:
         """Send a request."""
@@ -300,7 +279,10 @@ class Call:
             elif stream.outcome.code() is Status.OK:
                 return None
             else:
+                self._report_once(stream.outcome)
                 raise stream.outcome
+        if self._report is not None:
+            self._report_once(None)
         try:
             return self._deserialize(stream.messages.popleft())
         except DecodeError as error:
@@ -337,14 +319,20 @@ class Call:
             raise StopAsyncIteration
         return response
 
+    def _report_once(self, error: StatusError | None) -> None:
+        report, self._report = self._report, None
+        if report is not None:
+            report(error)
+
     def _start(self, message: bytes | None) -> None:
         self._stream = Stream()
         self._connection: Connection | None = None
+        self._report = None
         self._opening = asyncio.create_task(self._open(self._stream, message))
 
     async def _open(self, stream: Stream, message: bytes | None) -> None:
         try:
-            self._connection = await self._open_call(stream, self._deadline_s)
+            self._connection, self._report = await self._open_call(stream, self._deadline_s)
         except StatusError as error:
             stream.end(error)
             return
@@ -354,7 +342,8 @@ class Call:
             await self._connection.send(stream, message, is_last=True)
 
     async def _send(self, message: bytes | None, *, is_last: bool) -> None:
-        await self.is_connected()
+        if self._connection is None:
+            await self._stream.writable.wait()
         if self._stream.outcome is not None:
             raise self._stream.outcome
         assert self._connection is not None

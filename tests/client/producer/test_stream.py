@@ -17,6 +17,7 @@ from ottla.client.producer.accumulator import Accumulator
 from ottla.client.producer.delivery import RecordHandle
 from ottla.client.producer.sender import Sender
 from ottla.client.settings import ProducerSettings
+from ottla.v1.cluster_pb2 import DescribeClusterResponse
 
 
 class SilentCall:
@@ -40,6 +41,10 @@ class SilentCall:
         raise StopAsyncIteration
 
 
+async def describe_cluster(_request, **_):
+    return DescribeClusterResponse()
+
+
 class Line:
     """An accumulator and a sender, with one broker that leads four partitions."""
 
@@ -48,6 +53,8 @@ class Line:
         settings = ProducerSettings(batch_size=1_000, buffer_memory=3_000, linger_ms=60_000)
         address = Address("broker", 1)
         log = SimpleNamespace(ProduceStream=lambda request_iterator: self.call)
+        cluster = SimpleNamespace(DescribeCluster=describe_cluster)
+        connection = SimpleNamespace(address=address, log=log, cluster=cluster)
         leader = PartitionLeader(0, 0)
         snapshot = SimpleNamespace(brokers={0: address}, leader_of=lambda _: leader)
         self.accumulator = Accumulator(
@@ -55,7 +62,7 @@ class Line:
         )
         self.sender = Sender(
             self.accumulator,
-            SimpleNamespace(to=lambda _: SimpleNamespace(address=address, log=log)),
+            SimpleNamespace(to=lambda _: connection),
             SimpleNamespace(
                 snapshot=snapshot,
                 request_refresh=lambda: None,

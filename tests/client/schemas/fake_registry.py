@@ -5,6 +5,7 @@ import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import unquote, urlsplit
 
+from ottla.model.cluster_identity import CLUSTER_ID_HEADER, is_misdirected, misdirection
 from ottla.schemas.codec.framing import prefix_of
 
 USER = {
@@ -34,10 +35,8 @@ class Subjects:
             self.subjects[subject].append(schema_id)
         return schema_id
 
-    def respond(self, method, path, body):  # noqa: C901, PLR0911
+    def respond(self, method, path, body):  # noqa: PLR0911
         match method, [unquote(each) for each in path.split("/")[1:]]:
-            case "GET", ["v1", "metadata", "id"]:
-                return {"scope": {"clusters": {"kafka-cluster": self.cluster_id}}}
             case "GET", ["subjects"]:
                 return list(self.subjects)
             case "GET", ["schemas", "ids", number] if int(number) <= len(self.schemas):
@@ -98,8 +97,12 @@ class _Handler(BaseHTTPRequestHandler):
         registry = self.server.registry
         body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "null")
         registry.requests.append((self.command, self.path, self.headers.get("Authorization")))
+        meant = self.headers.get(CLUSTER_ID_HEADER, "")
         if (failure := registry.failure) is not None:
             status, document = failure
+        elif is_misdirected(meant=meant, reached=registry.cluster_id):
+            message = misdirection(meant=meant, reached=registry.cluster_id)
+            status, document = 421, {"error_code": 421, "message": message}
         elif (document := registry.respond(self.command, urlsplit(self.path).path, body)) is None:
             status, document = 404, {"error_code": 40403, "message": "Schema not found"}
         else:

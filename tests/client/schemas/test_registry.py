@@ -173,23 +173,13 @@ async def test_registry_of_the_cluster_is_found_again_after_it_has_moved(adverti
     assert fake.requests[-1] == ("GET", "/subjects", basic(b"ann:x"))
 
 
-async def test_advertised_registry_of_another_cluster_gets_no_request(advertising, fake):
+async def test_advertised_registry_of_another_cluster_stores_nothing(advertising, fake):
     advertising.schema_registry_url, fake.cluster_id = fake.url, "other"
 
     with pytest.raises(WrongClusterError, match=f"advertised address {fake.url}.*fake.*other"):
         await SchemaRegistry.of_cluster(advertising.bootstrap).register("web", TEXT)
 
     assert not fake.subjects
-
-
-async def test_advertised_registry_is_asked_for_its_cluster_once(advertising, fake):
-    advertising.schema_registry_url = fake.url
-    registry = SchemaRegistry.of_cluster(advertising.bootstrap)
-
-    for _ in range(2):
-        await registry.subjects()
-
-    assert [each[1] for each in fake.requests] == ["/v1/metadata/id", "/subjects", "/subjects"]
 
 
 async def test_cluster_without_a_registry_is_reported(cluster):
