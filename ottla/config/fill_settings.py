@@ -21,7 +21,7 @@ FILL_ROWS: Final = (
         default="true",
         documentation="Whether the controller moves replicas to a new broker until it has its "
         "share of them. After an [upgrade from an early "
-        "release](upgrading.md#from-020-or-earlier), it can be false until you set it.",
+        "release](upgrading.md#from-an-older-release), it can be false until you set it.",
         dynamic=True,
     ),
     BrokerSetting(

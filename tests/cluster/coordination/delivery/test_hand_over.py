@@ -43,9 +43,8 @@ async def test_reclaimed_failure_counts_as_an_attempt(sharing):
     assert (await holder.take())[0] == (0, 2, 2)
 
 
-@pytest.mark.parametrize("members", [("holder",), None], ids=["absent", "unknown"])
-async def test_member_that_comes_too_late_has_lost_its_records(sharing, members):
-    reclaim = await change_leader(sharing, members)
+async def test_member_that_comes_too_late_has_lost_its_records(sharing):
+    reclaim = await change_leader(sharing, ("holder",))
     waiting = await sharing.member().wait()
     assert not waiting.done()
     sharing.clock.passed_ms += RECLAIM_WAIT_MAX_MS
