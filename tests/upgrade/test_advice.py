@@ -6,7 +6,9 @@ The brokers are those of the latest release, on the data of the release before i
 import pytest
 
 from ottla.client.blocking import Admin
+from ottla.config.topic_settings import MAX_TOPIC_BYTES, TOPIC_SETTINGS
 from ottla.model.errors import OttlaError
+from ottla.model.replacing import replace
 from ottla.testing.broker_process import BrokerDidNotStartError
 from tests.advice.conftest import user  # noqa: F401 -- a fixture
 from tests.upgrade.release import LATEST
@@ -36,6 +38,11 @@ def test_finishing_the_upgrade_ends_its_finding(old, sample, user):  # noqa: F81
         user.connect_to(cluster.bootstrap)
         status = user.at_terminal("cluster", "status")
         command = user.copy("cli/cluster/status_output.py", "cluster finish-upgrade", status)
+        new = replace(TOPIC_SETTINGS[MAX_TOPIC_BYTES], metadata_level=LATEST.metadata_level)
+        with pytest.raises(OttlaError) as early:
+            new.check_level({new.key: "1"}, sample.level)
+        blocked = str(early.value)
+        assert command == user.copy("config/topic_setting.py", "cluster finish-upgrade", blocked)
 
         with user.resolving(
             "health/cluster_checks.py:check_versions", "cluster finish-upgrade", "metadata level"
