@@ -19,7 +19,7 @@ def test_planted_fault_is_found_in_the_first_seed(name):
     violation = run_seed(1, planted.profile).violation
 
     assert violation is not None
-    assert violation.invariant in planted.found_by, violation
+    assert planted.is_found_by(violation), violation
 
 
 @pytest.mark.slow

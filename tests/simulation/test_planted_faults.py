@@ -5,9 +5,8 @@ from __future__ import annotations
 import pytest
 
 from ottla.simulation.faults.planted.catalogue import PLANTED_FAULTS
-from ottla.simulation.scenario import Outcome, run_seed
-
-pytestmark = pytest.mark.slow
+from ottla.simulation.scenario import run_seed
+from ottla.simulation.world import Violation
 
 SEED_TIMEOUT_S = 120
 """Any change can move a fault to a later seed, so the time allowed grows with their number."""
@@ -17,21 +16,22 @@ SEARCHES = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SEARCHES)
 def test_a_planted_fault_is_found(name: str) -> None:
-    planted = PLANTED_FAULTS[name]
+    planted, others = PLANTED_FAULTS[name], {}
 
-    found = _first_found(name)
-
-    assert found is not None, f"{name} was not found in {planted.seeds}"
-    assert found.violation is not None
-    assert found.violation.invariant in planted.found_by, found.violation
-
-
-def _first_found(name: str) -> Outcome | None:
-    planted = PLANTED_FAULTS[name]
     for seed in planted.seeds:
-        outcome = run_seed(seed, planted.profile)
-        if outcome.violation is not None:
-            return outcome
-    return None
+        if (violation := run_seed(seed, planted.profile).violation) is not None:
+            if planted.is_found_by(violation):
+                return
+            others[seed] = violation
+
+    pytest.fail(f"{name} was not found in {planted.seeds}; other violations: {others}")
+
+
+@pytest.mark.parametrize("invariant", ["BrokerKeepsRunning", "NothingUnexpected", "Recovers"])
+def test_an_unrelated_error_finds_no_planted_fault(invariant: str) -> None:
+    violation = Violation(invariant, "KeyError: 'typo'")
+
+    assert [name for name, it in PLANTED_FAULTS.items() if it.is_found_by(violation)] == []

@@ -165,7 +165,9 @@ class DegradedWorkload:
 
         def missing() -> str | None:
             late = [each.topic for each, goal in wanted.items() if len(each.finished) < goal]
-            return f"too few {' and '.join(late)} have finished" if late else None
+            is_led = any(it.process and it.process.is_controller for it in self._plan.machines)
+            why = "" if is_led else ", and no broker is the controller"
+            return f"too few {' and '.join(late)} have finished{why}" if late else None
 
         self._world.run_until_nothing(missing, within_ms, invariant)
 

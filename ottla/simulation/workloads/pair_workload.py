@@ -16,6 +16,7 @@ selects the pair. The second fault comes before or after the cluster has reacted
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from itertools import product
 from typing import Final
 
@@ -28,7 +29,8 @@ from ottla.simulation.faults.wrong_clocks import ERRORS_S
 from ottla.simulation.machines.node import BrokerMachine
 from ottla.simulation.workloads.clients.admin_client import SimulatedAdmin
 from ottla.simulation.workloads.clients.applications import CoroutineClient
-from ottla.simulation.workloads.degraded_workload import SETTLING_MS, DegradedWorkload
+from ottla.simulation.workloads.clients.timed_clients import TimedClient
+from ottla.simulation.workloads.degraded_workload import CLIENTS, SETTLING_MS, DegradedWorkload
 from ottla.simulation.workloads.service_workload import Plan
 from ottla.simulation.workloads.workload import Site
 from ottla.simulation.world import Violation
@@ -71,9 +73,15 @@ class _Operator(CoroutineClient):
 class PairWorkload(DegradedWorkload):
     """Implements :class:`.ServiceWorkload`; it starts last."""
 
-    def __init__(self, plan: Plan, *, pairs: tuple[tuple[str, str], ...] = PAIRS) -> None:
+    def __init__(
+        self,
+        plan: Plan,
+        *,
+        pairs: tuple[tuple[str, str], ...] = PAIRS,
+        clients: Sequence[type[TimedClient]] = CLIENTS,
+    ) -> None:
         first, self._second = pairs[plan.world.seed % len(pairs)]
-        super().__init__(plan, faults=[first])
+        super().__init__(plan, faults=[first], clients=clients)
 
     def _run_fault(self, site: Site) -> None:
         world, machines = self._world, self._plan.machines

@@ -87,6 +87,9 @@ _MEMBERS: Final = replace(SMALL, members=1.0)
 _SCHEDULES: Final = replace(SMALL, services=((1.0, ScheduleWorkload),), pause_max_ms=(500, 900))
 _COORDINATORS_DIE: Final = {"kill": 4, "slow disk": 3, "partition": 2}
 _SLOW_SYNCS: Final = partial(DegradedWorkload, faults=("slow syncs",), clients=(TimedWriter,))
+_SLOW_MAJORITY: Final = partial(
+    PairWorkload, pairs=(("steady slow syncs", "crash"),), clients=(TimedWriter,)
+)
 _ELECTIONS: Final = {"contested election": 1}
 _CHANGING_LEADERS: Final = {"reassignment": 4, "preferred leaders": 1, "slow network": 3}
 _WRONG_FILES: Final = {"wrong files": 4, "stop": 1, "kill": 1}
@@ -136,7 +139,13 @@ def _in_rounds(what: str, machinery: Machinery, *faults: str) -> PlantedFault:
     return PlantedFault(what=what, profile=profile, found_by=found_by, seeds_max=150)
 
 
-_TWO_MAJORITIES: Final = ("ElectionSafety", "MetadataLogMatching", "BrokerKeepsRunning")
+_TWO_MAJORITIES: Final = (
+    "ElectionSafety",
+    "MetadataLogMatching",
+    "BrokerKeepsRunning: contradicts entry",
+)
+_NEVER_ENDS: Final = "Recovers: a transaction has not ended"
+_NO_QUORUM: Final = "Recovers: does not serve"
 
 PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "committed-before-acknowledged": PlantedFault(
@@ -256,7 +265,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             interval_ms=(300, 600),
             pause_max_ms=(1_000, 2_000),
         ),
-        found_by=frozenset({"MetadataLogMatching", "ElectionSafety", "BrokerKeepsRunning"}),
+        found_by=frozenset(_TWO_MAJORITIES),
         seeds_max=80,
     ),
     "aborted-reads": PlantedFault(
@@ -279,7 +288,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         what="a leader appends a batch again that was sent again",
         profile=replace(_TRANSACTIONS, machinery=Machinery(partition=AppendsRetries)),
         # One behind the end of its transaction begins another, which nobody ends.
-        found_by=frozenset({"NoDuplicate", "Recovers"}),
+        found_by=frozenset({"NoDuplicate", _NEVER_ENDS}),
     ),
     "lost-commit": PlantedFault(
         what="a transaction is said to be committed before its coordinator's log says so",
@@ -308,7 +317,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
                 "NoLostWrite",
                 "ProcessedOnce",
                 "ReadsAreCommitted",
-                "NothingUnexpected",
+                "NothingUnexpected: cannot be committed: its state is .*Abort",
             }
         ),
         seeds_max=40,
@@ -321,7 +330,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             weights=_COORDINATORS_DIE,
             interval_ms=(300, 500),
         ),
-        found_by=frozenset({"Recovers"}),
+        found_by=frozenset({_NEVER_ENDS}),
         seeds_max=40,
     ),
     "zombies": PlantedFault(
@@ -369,7 +378,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "missed-marker": PlantedFault(
         what="a marker is removed although a replica that is away lacks it",
         profile=replace(_ABSENCES, tombstones=0.0),
-        found_by=frozenset({"CompactedMeansTheSame", "ReadsAreCommitted", "Recovers"}),
+        found_by=frozenset({"CompactedMeansTheSame", "ReadsAreCommitted", _NEVER_ENDS}),
         seeds_max=40,
     ),
     "missed-tombstone": PlantedFault(
@@ -485,7 +494,8 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         profile=replace(
             SMALL, machinery=Machinery(partition=IgnoresBadSectors), weights={"bad sector": 1}
         ),
-        found_by=frozenset({"Recovers"}),
+        found_by=frozenset({"Recovers: has not verified its logs"}),
+        seeds_max=40,
     ),
     **QUEUE_FAULTS,
     **KEY_FAULTS,
@@ -598,7 +608,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         Machinery(engine=voters.KeepsTruncatedVoters),
         "lost change",
         *_TWO_MAJORITIES,
-        "Recovers",
+        _NO_QUORUM,
     ),
     "old-majority": _in_voters(
         "a change commits by a majority of the old voters",
@@ -610,7 +620,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         "a broker does not vote until it knows that it is a voter",
         Machinery(engine=voters.VotesOnlyAmongVoters),
         "lost change",
-        "Recovers",
+        _NO_QUORUM,
         founders=1,
     ),
     "two-owners": PlantedFault(
@@ -643,10 +653,10 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
             machinery=Machinery(engine=voters.HasFixedTimeouts),
             five_brokers=0.0,
             members=0.0,
-            services=((1.0, partial(PairWorkload, pairs=(("steady slow syncs", "crash"),))),),
+            services=((1.0, _SLOW_MAJORITY),),
         ),
-        # A client may give up before the workload does.
-        found_by=frozenset({"PairIsSurvived", "NothingUnexpected"}),
+        found_by=frozenset({"PairIsSurvived: no broker is the controller"}),
+        seeds_max=30,
     ),
     "unscheduled": PlantedFault(
         what="requests and heartbeats are served in order of arrival",

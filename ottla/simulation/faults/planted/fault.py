@@ -2,10 +2,17 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from typing import Final
 
 from ottla.simulation.scenario import Profile
+from ottla.simulation.world import Violation
+
+_GENERAL: Final = frozenset({"BrokerKeepsRunning", "NothingUnexpected", "Recovers"})
+"""The invariants that almost any bug can break."""
+
+JOB_IS_LOST: Final = "Recovers: is neither accepted nor a dead letter"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -15,9 +22,20 @@ class PlantedFault:
     what: str
     profile: Profile
     found_by: frozenset[str]
-    """The invariants one of which it breaks first."""
+    """The invariants that it breaks. ``NAME: PATTERN`` also requires that in the message."""
     seeds_max: int = 10
     """How many seeds are enough to find it, with a margin."""
+
+    def __post_init__(self) -> None:
+        assert _GENERAL.isdisjoint(self.found_by), f"a pattern is missing in {self.found_by}"
+
+    def is_found_by(self, violation: Violation) -> bool:
+        """Whether a violation shows this fault, and not some other."""
+        reasons = (each.partition(": ") for each in self.found_by)
+        return any(
+            name == violation.invariant and re.search(pattern, violation.what)
+            for name, _, pattern in reasons
+        )
 
     @property
     def seeds(self) -> range:

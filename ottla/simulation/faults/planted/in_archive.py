@@ -16,7 +16,7 @@ from ottla.controller.decisions import Decision
 from ottla.controller.requests import ChangeArchive, TypedRequest
 from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.replacing import replace
-from ottla.simulation.faults.planted.fault import SMALL, PlantedFault
+from ottla.simulation.faults.planted.fault import JOB_IS_LOST, SMALL, PlantedFault
 from ottla.simulation.machines.machine import Machinery
 from ottla.simulation.workloads.archive_workload import ArchiveWorkload
 from ottla.simulation.workloads.backlogs import BacklogWorkload
@@ -104,6 +104,6 @@ ARCHIVE_FAULTS: Final[Mapping[str, PlantedFault]] = {
             weights={"kill": 1},
             duration_ms=(5_000, 5_000),
         ),
-        found_by=frozenset({"Recovers"}),
+        found_by=frozenset({JOB_IS_LOST}),
     ),
 }

@@ -7,7 +7,7 @@ from typing import Final
 
 from ottla.model.replacing import replace
 from ottla.simulation.faults.planted import in_queues as queues
-from ottla.simulation.faults.planted.fault import SMALL, PlantedFault
+from ottla.simulation.faults.planted.fault import JOB_IS_LOST, SMALL, PlantedFault
 from ottla.simulation.machines.machine import Machinery
 from ottla.simulation.profiles import RESTARTS
 from ottla.simulation.workloads.backlogs import BacklogWorkload
@@ -42,7 +42,7 @@ QUEUE_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "skipped-job": PlantedFault(
         what="a new leader skips the records that were locked",
         profile=replace(_QUEUES, machinery=Machinery(delivery=queues.StartsAfterLockedRecords)),
-        found_by=frozenset({"Recovers"}),
+        found_by=frozenset({JOB_IS_LOST}),
         seeds_max=20,
     ),
     "cancelled-returns": PlantedFault(
@@ -54,7 +54,7 @@ QUEUE_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "purged-while-running": PlantedFault(
         what="a purge also finishes the jobs that workers hold",
         profile=replace(_OPERATORS, machinery=Machinery(delivery=queues.PurgesLockedRecords)),
-        found_by=frozenset({"HeldOnce", "Recovers"}),
+        found_by=frozenset({"HeldOnce", JOB_IS_LOST}),
         seeds_max=40,
     ),
     "held-twice": PlantedFault(
@@ -65,7 +65,7 @@ QUEUE_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "dropped-dead-letter": PlantedFault(
         what="a new leader does not write the dead letters that were due",
         profile=replace(_QUEUES, machinery=Machinery(delivery=queues.DropsDeadLetters)),
-        found_by=frozenset({"Recovers"}),
+        found_by=frozenset({JOB_IS_LOST}),
         seeds_max=60,
     ),
     "rejected-reclaim": PlantedFault(
@@ -81,7 +81,7 @@ QUEUE_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "progress-without-epoch": PlantedFault(
         what="a queue skips the jobs that got the offsets of finished ones in an unclean election",
         profile=replace(_BACKLOGS, machinery=Machinery(plant=queues.trust_offsets)),
-        found_by=frozenset({"UnfinishedIsKept", "Recovers"}),
+        found_by=frozenset({"UnfinishedIsKept", JOB_IS_LOST}),
         seeds_max=20,
     ),
     "expired-backlog": PlantedFault(
