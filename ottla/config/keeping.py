@@ -33,6 +33,10 @@ KEEPING_ALL: Final[Mapping[str, str]] = {
 }
 """The values that apply until peers have confirmed any. With them, no cleanup policy deletes."""
 
+UNCOMPARED: Final = "uncompared."
+"""Before a key: this broker's value, while most machines run a release that does not report theirs.
+The value applies as it did in that release, but nothing should be deleted by it."""
+
 _RELEASE: Final = "release"
 """Among a broker's settings: the last :attr:`Deletes.since` that it knows."""
 
@@ -59,6 +63,18 @@ def confirmed_settings(
         if kept != value:
             confirmed[key] = kept
     return confirmed
+
+
+def uncompared_settings(
+    own: Mapping[str, str], votes: Sequence[Mapping[str, str]]
+) -> dict[str, str]:
+    """Return the :data:`UNCOMPARED` entries; an empty value is one that could be compared."""
+    return {
+        UNCOMPARED + key: ""
+        if 2 * sum(_is_reported(key, it) for it in votes) > len(votes)
+        else value
+        for key, value in with_defaults(own).items()
+    }
 
 
 def _is_reported(key: str, vote: Mapping[str, str]) -> bool:

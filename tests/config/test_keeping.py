@@ -6,9 +6,12 @@ import re
 
 import pytest
 
+from ottla.cluster.quorum.agreement.settings import ConfirmedSettings
+from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.config.deletion import OLDEST_RELEASE
 from ottla.config.keeping import DELETING, confirmed_settings, keeping_settings
 from ottla.config.settings import SETTINGS
+from ottla.controller.agreement import Electorate
 
 
 def confirmed(key, own, *peers):
@@ -84,6 +87,21 @@ def test_brokers_do_not_vote_on_settings_that_came_after_their_release():
     own = keeping_settings({"log.retention.ms": "5", "log.local.retention.ms": "5"})
     older = {"release": str(OLDEST_RELEASE - 1)}
     assert confirmed_settings(own, [own, older, older]) == {}
+
+
+@pytest.mark.parametrize(("upgraded", "frees"), [(1, False), (2, True)])
+def test_size_default_limits_but_deletes_nothing_while_most_brokers_are_of_0_7(upgraded, frees):
+    settings = ConfirmedSettings({"log.max.topic.bytes": "1000"})
+    peers = {1: settings.own if upgraded > 1 else {"release": "7"}, 2: {"release": "7"}}
+    settings.count(peers, Electorate(me=0, machines={0: 0, 1: 1, 2: 2}, needed=2))
+
+    def resolved(configs):
+        return PartitionSettings.of(
+            configs, broker_configs=settings.values, producer_id_expiration_ms=1, metadata_level=7
+        )
+
+    assert (resolved({}).topic_bytes_max, resolved({}).frees_for_limit) == (1000, frees)
+    assert resolved({"max.topic.bytes": "1000"}).frees_for_limit
 
 
 def test_every_setting_whose_name_suggests_deleting_is_confirmed_or_only_sets_a_pace():

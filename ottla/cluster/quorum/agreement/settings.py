@@ -10,6 +10,7 @@ from ottla.config.keeping import (
     UNCLEAN_ELECTIONS,
     confirmed_settings,
     keeping_settings,
+    uncompared_settings,
     with_defaults,
 )
 from ottla.controller.agreement import Electorate
@@ -54,10 +55,11 @@ class ConfirmedSettings:
             return
         self._votes = votes
         replaced = confirmed_settings(self.own, votes)
-        if self.is_confirmed and replaced == self.replaced:
+        values = self._own | replaced | uncompared_settings(self.own, votes)
+        if self.is_confirmed and values.items() <= self._values.items():
             return
         self.is_confirmed, self.replaced = True, replaced
-        self._values |= self._own | replaced
+        self._values |= values
         self._checked |= self._own | replaced
         for key, value in replaced.items():
             emit(

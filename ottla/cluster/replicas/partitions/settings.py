@@ -8,6 +8,7 @@ from typing import Final, NamedTuple, cast
 from msgspec import Struct
 
 from ottla.config.archive_settings import ARCHIVE_LOCATION
+from ottla.config.keeping import UNCOMPARED
 from ottla.config.mirroring import mirror_source, read_only_error
 from ottla.config.protection import is_protected
 from ottla.config.resolved_settings import TopicSettings, resolve_topic_settings
@@ -100,6 +101,8 @@ class PartitionSettings(Struct, frozen=True, kw_only=True):
     topic_bytes_max: int | None = None
     """The size limit of all partitions together; see
     :mod:`ottla.cluster.replicas.partitions.size_limits`."""
+    frees_for_limit: bool = True
+    """Whether finished jobs are deleted early as the topic nears that limit."""
     checks_keys: bool = False
     """Whether every record's key is checked: for compaction, or for the key index."""
     checks_values: bool = False
@@ -173,6 +176,7 @@ class PartitionSettings(Struct, frozen=True, kw_only=True):
             key_ttl_ms=ttl_ms,
             archive=archive,
             topic_bytes_max=settings.max_topic_bytes if is_limited else None,
+            frees_for_limit=not _has_uncompared_limit(topic_configs, broker_configs),
             parts_with_schema=parts_with_schema,
             checks_keys=is_compacted or has_key_index(topic_configs),
             checks_values=bool(parts_with_schema) or (is_compacted and is_limited),
@@ -199,6 +203,11 @@ def rejected_write(topic: str, settings: PartitionSettings) -> OttlaError:
         return read_only_error(topic, settings.mirror_source)
     kind = LeaderNotAvailableError if settings.is_paused else PolicyViolationError
     return kind(incomplete_restore(topic, settings))
+
+
+def _has_uncompared_limit(topic: Mapping[str, str], broker: Mapping[str, str]) -> bool:
+    key = TOPIC_SETTINGS[MAX_TOPIC_BYTES].synonym
+    return MAX_TOPIC_BYTES not in topic and broker.get(UNCOMPARED + key, "") == broker.get(key)
 
 
 def _while_restoring(settings: TopicSettings) -> TopicSettings:

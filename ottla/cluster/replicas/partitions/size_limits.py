@@ -12,8 +12,8 @@ much, and is renewed before a batch is rejected.
 
 Only the produce service asks, so markers, coordinators, restores and followers are never rejected.
 A full partition still acknowledges the retry of a stored batch, and a compacted one accepts
-tombstones. The limit deletes nothing. But retention, compaction and the archive work on closed
-segments, so every replica rolls at a fraction of its share.
+tombstones. The limit deletes nothing but finished jobs. Retention, compaction and the archive work
+on closed segments, so every replica rolls at a fraction of its share.
 """
 
 from __future__ import annotations
@@ -143,6 +143,7 @@ class SizeLimits:
         share_bytes = self.share_bytes(partition)
         return (
             share_bytes is not None
+            and partition.settings.frees_for_limit
             and partition.log.size_bytes >= share_bytes * SHORT_OF_SPACE_RATIO
         )
 
