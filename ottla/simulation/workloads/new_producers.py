@@ -173,8 +173,10 @@ class LibrdkafkaProducer(_Producer):
                 while self.unacknowledged[0] != value:
                     self._infer_acknowledgement(self.unacknowledged[0])
                 self._acknowledge(value, result.base_offset)
-            else:
-                self._check_retriable(result, is_oldest=value == self.unacknowledged[0])
+        # Afterwards, so that a lost record is reported as such, and not as the disorder behind it.
+        errors = [each for each in results if not isinstance(each, PartitionAppended)]
+        for index, error in enumerate(errors):
+            self._check_retriable(error, is_oldest=index == 0)
         if any(isinstance(result, OutOfOrderSequenceError) for result in results):
             self._epoch += 1
             self._batches = self._numbered(0)
