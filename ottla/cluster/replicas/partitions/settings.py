@@ -121,7 +121,6 @@ class PartitionSettings(Struct, frozen=True, kw_only=True):
         *,
         broker_configs: Mapping[str, str],
         producer_id_expiration_ms: int,
-        metadata_level: int = 0,  # noqa: ARG003 -- unused
         has_archive: bool = False,
     ) -> PartitionSettings:
         """Resolve what the topic sets, else what the broker sets, else the defaults.
