@@ -97,7 +97,7 @@ def test_size_default_limits_but_deletes_nothing_while_most_brokers_are_of_0_7(u
 
     def resolved(configs):
         return PartitionSettings.of(
-            configs, broker_configs=settings.values, producer_id_expiration_ms=1, metadata_level=7
+            configs, broker_configs=settings.values, producer_id_expiration_ms=1
         )
 
     assert (resolved({}).topic_bytes_max, resolved({}).frees_for_limit) == (1000, frees)
