@@ -34,11 +34,15 @@ from benchmarks.up import Up, up
 from ottla.client import Admin
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.broker_sessions import Heartbeat
+from ottla.cluster.quorum.controller.controller_messages import (
+    decode_answer,
+    decode_refusal,
+    encode_request,
+)
 from ottla.cluster.quorum.raft.handshake import Hello
 from ottla.cluster.quorum.raft.link import shake_hands
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.controller import GrpcRemoteControllers
-from ottla.cluster.rpc.controller_messages import decode_answer, decode_refusal, encode_request
 from ottla.cluster.rpc.probes import ProbesServicer
 from ottla.cluster.rpc.quorum import dial_quorum
 from ottla.config.addresses import Address

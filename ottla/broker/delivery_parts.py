@@ -12,10 +12,10 @@ from ottla.cluster.coordination.delivery.context import DeliveryContext
 from ottla.cluster.coordination.delivery.retention import QueueRetention
 from ottla.cluster.coordination.delivery.service import BrokerDeliveryService
 from ottla.cluster.coordination.delivery.windows import WindowCache
+from ottla.cluster.replicas.reads.reading import ConsumerReader
 from ottla.cluster.rpc.disks import measure_disk
 from ottla.cluster.serving.access.dead_letters import copy_refusal
 from ottla.cluster.serving.services.offsets import BrokerOffsetsService
-from ottla.cluster.serving.services.reading import ConsumerReader
 from ottla.config.broker_config import BrokerConfig
 from ottla.runtime.memory import memory_budget
 

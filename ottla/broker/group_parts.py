@@ -25,6 +25,7 @@ from ottla.cluster.coordination.coordinator.shard import ShardContext
 from ottla.cluster.coordination.coordinator.shards import GroupShards
 from ottla.cluster.coordination.coordinator.share_state import BrokerShareStateStore
 from ottla.cluster.coordination.coordinator.unread import AskCoordinator, Unread, unread_here
+from ottla.cluster.coordination.transactions.transaction_verification import TransactionVerifier
 from ottla.cluster.quorum.agreement.settings import ConfirmedSettings
 from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
 from ottla.cluster.quorum.controller.lease import Lease
@@ -33,7 +34,6 @@ from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.rpc.lags import measure_remotely
 from ottla.cluster.rpc.share_state import RemoteShareState, ShareStateServicer
 from ottla.cluster.rpc.unread import UnreadRecordsServicer, find_unread_remotely
-from ottla.cluster.serving.services.transaction_verification import TransactionVerifier
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.coordinator.memory import CoordinatorMemory

@@ -30,15 +30,15 @@ from ottla.cluster.coordination.coordinator.shards import CoordinatorShards
 from ottla.cluster.coordination.transactions.markers import MarkerWriter
 from ottla.cluster.coordination.transactions.service import BrokerTransactionsService
 from ottla.cluster.coordination.transactions.shard import HostedTransactions
+from ottla.cluster.coordination.transactions.transaction_markers import (
+    BrokerTransactionMarkersService,
+    GroupTransactions,
+)
+from ottla.cluster.coordination.transactions.transaction_verification import TransactionVerifier
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.rpc.transaction_markers import BrokerTransactionCoordinators, RemoteMarkers
 from ottla.cluster.rpc.transaction_markers_servicer import TransactionMarkersServicer
-from ottla.cluster.serving.services.transaction_markers import (
-    BrokerTransactionMarkersService,
-    GroupTransactions,
-)
-from ottla.cluster.serving.services.transaction_verification import TransactionVerifier
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.coordinator.memory import CoordinatorMemory

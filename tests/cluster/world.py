@@ -25,12 +25,12 @@ from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.replicas.partitions.sent import Sent
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.cluster.replicas.partitions.shared import Waiters
+from ottla.cluster.replicas.reads.reading import ReadReplicas
 from ottla.cluster.replicas.rounds.pending import Pending
 from ottla.cluster.replicas.rounds.rounds import Rounds
 from ottla.cluster.serving.services.fetch import BrokerFetchService
 from ottla.cluster.serving.services.offsets import BrokerOffsetsService
 from ottla.cluster.serving.services.produce import BrokerProduceService, PendingAppend
-from ottla.cluster.serving.services.reading import ReadReplicas
 from ottla.metrics.instruments import Instruments
 from ottla.metrics.registry import BrokerMetrics
 from ottla.model.errors import OttlaError, Result

@@ -10,9 +10,13 @@ import grpc
 import pytest
 
 from ottla.cluster.quorum.controller.broker_sessions import BrokerSessionsShell, Heartbeat
+from ottla.cluster.quorum.controller.controller_messages import (
+    decode_answer,
+    decode_refusal,
+    encode_request,
+)
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.controller import GrpcRemoteControllers
-from ottla.cluster.rpc.controller_messages import decode_answer, decode_refusal, encode_request
 from ottla.cluster.rpc.controller_servicer import ControllerServicer
 from ottla.config.addresses import Address
 from ottla.controller.raft.consensus import Role, RoleChanged

@@ -41,11 +41,11 @@ MAY_USE_THE_LOCAL_LOG = (
     "cluster/coordination/coordinator/",  # internal topics are never archived
     "cluster/coordination/scheduling/",
     "cluster/serving/keys/",  # indexed topics are never archived
-    "cluster/serving/services/read_ahead.py",  # of the local log only
+    "cluster/replicas/reads/read_ahead.py",  # of the local log only
     # These combine the log with the archive.
     "cluster/replicas/partitions/lookups.py",
     "cluster/replicas/partitions/lag_meter.py",
-    "cluster/serving/services/reading.py",
+    "cluster/replicas/reads/reading.py",
     "cluster/serving/forwarding/repeats.py",
     "backup/restore_cluster.py",  # writes logs
 )

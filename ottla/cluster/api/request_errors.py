@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Sequence
+
 from ottla.model.errors import InvalidRequestError, UnknownTopicIdError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
@@ -13,6 +16,13 @@ def check_partition_count(count: int) -> None:
         raise InvalidRequestError(
             f"the request has {count} partitions; specify at most {PARTITIONS_PER_REQUEST_MAX}"
         )
+
+
+def check_partitions(partitions: Sequence[TopicPartition]) -> None:
+    """Raise :exc:`InvalidRequestError` if a request names too many partitions, or one twice."""
+    check_partition_count(len(partitions))
+    if len(set(partitions)) != len(partitions):
+        raise named_twice(Counter(partitions).most_common(1)[0][0])
 
 
 def named_twice(partition: TopicPartition) -> InvalidRequestError:

@@ -4,5 +4,6 @@ Read in this order:
 
 * ``partitions``: each partition's role and log.
 * ``rounds`` and ``replication``: from an append to its commit.
+* ``reads``: what a consumer gets from a partition.
 * ``compaction`` and ``archive``: the background work on older segments.
 """

@@ -20,8 +20,12 @@ from ottla.cluster.quorum.controller.broker_sessions import (
     ControllerSession,
     Heartbeat,
 )
+from ottla.cluster.quorum.controller.controller_messages import (
+    decode_request,
+    encode_answer,
+    encode_refusal,
+)
 from ottla.cluster.quorum.controller.driver import ControllerDriver, Served
-from ottla.cluster.rpc.controller_messages import decode_request, encode_answer, encode_refusal
 from ottla.controller.requests import (
     AllocateProducerIds,
     AlterPartitions,

@@ -98,7 +98,8 @@ class _MarkersOfBroker:
 class BrokerTransactionCoordinators:
     """Asks the coordinator of a transactional id, here or on another broker.
 
-    See :class:`~ottla.cluster.serving.services.transaction_verification.TransactionCoordinators`.
+    See
+    :class:`~ottla.cluster.coordination.transactions.transaction_verification.TransactionCoordinators`.
     """
 
     def __init__(

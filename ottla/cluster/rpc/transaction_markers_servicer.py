@@ -3,7 +3,7 @@
 A coordinator that gets no response in time resends its markers. The first request may still be in
 flight, and would end the producer's next transaction if it arrived after that began. So requests
 are numbered, and one that arrives after a later one is rejected. For the other fences, see
-:mod:`ottla.cluster.serving.services.transaction_markers`.
+:mod:`ottla.cluster.coordination.transactions.transaction_markers`.
 """
 
 from __future__ import annotations

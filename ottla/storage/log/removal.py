@@ -22,7 +22,7 @@ once.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from ottla.runtime.file_errors import passes
@@ -78,6 +78,10 @@ class RemovedSegments:
             self._file_system.remove(path)
         for segment in self.segments:
             segment.close()
+
+
+RemoveLater = Callable[[RemovedSegments, int], None]
+"""Give back the files of removed segments, after that many milliseconds and off the event loop."""
 
 
 def remove_deleted(paths: Sequence[Path], *, file_system: FileSystem) -> None:

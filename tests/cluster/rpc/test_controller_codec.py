@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ottla.cluster.rpc.controller_messages import (
+from ottla.cluster.quorum.controller.controller_messages import (
     decode_answer,
     decode_refusal,
     decode_request,

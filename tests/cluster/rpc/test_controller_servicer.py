@@ -6,7 +6,7 @@ from typing import Any, cast
 
 import pytest
 
-from ottla.cluster.rpc.controller_messages import decode_refusal, encode_request
+from ottla.cluster.quorum.controller.controller_messages import decode_refusal, encode_request
 from ottla.controller.requests import CreateTopics, DeleteTopics, Request
 from ottla.model.ids import BrokerEpoch, BrokerId
 from ottla.v1.controller_pb2 import ControllerRequest, SessionAnswer, SessionHeartbeat

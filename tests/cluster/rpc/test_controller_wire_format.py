@@ -11,7 +11,11 @@ from uuid import UUID
 
 import pytest
 
-from ottla.cluster.rpc.controller_messages import decode_request, encode_answer, encode_request
+from ottla.cluster.quorum.controller.controller_messages import (
+    decode_request,
+    encode_answer,
+    encode_request,
+)
 from ottla.controller.requests import (
     AddVoter,
     AdvanceArchiveStart,

@@ -26,11 +26,10 @@ from ottla.cluster.coordination.coordinator.open_transactions import (
     OvertakenRecords,
     values_of,
 )
+from ottla.cluster.coordination.transactions.transaction_markers import append_marker
 from ottla.cluster.replicas.partitions.data_directory import Use
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
-from ottla.cluster.serving.services.offsets import RemoveLater
-from ottla.cluster.serving.services.transaction_markers import append_marker
 from ottla.coordinator.effects import GroupRecord
 from ottla.model.errors import (
     CoordinatorNotAvailableError,
@@ -50,6 +49,7 @@ from ottla.record.transaction_markers import read_marker
 from ottla.replication.leader import ACKS_ALL
 from ottla.runtime.clock import BrokerClock
 from ottla.runtime.purgatory import Outcome
+from ottla.storage.log.removal import RemoveLater
 from ottla.storage.segment.damage import DamagedLogError
 
 GROUP_LOG_READ_BYTES: Final = 1 * MIB

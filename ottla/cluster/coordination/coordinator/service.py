@@ -28,7 +28,7 @@ from ottla.cluster.coordination.coordinator.shard import HeldLease
 from ottla.cluster.coordination.coordinator.shards import GroupShards
 from ottla.cluster.coordination.coordinator.share_lags import with_lags
 from ottla.cluster.coordination.coordinator.transactional_commits import TransactionalCommits
-from ottla.cluster.serving.services.transaction_verification import TransactionVerifier
+from ottla.cluster.coordination.transactions.transaction_verification import TransactionVerifier
 from ottla.coordinator.requests import (
     CommitOffsets,
     CommittedOffset,

@@ -267,5 +267,5 @@ class GroupShards(CoordinatorShards[HostedGroups]):
         return self.find(partition.partition)
 
     def end_transaction(self, partition: int, marker: TransactionMarker) -> None:
-        """See :class:`~ottla.cluster.serving.services.transaction_markers.GroupTransactions`."""
+        """See ``GroupTransactions`` in ``transactions/transaction_markers.py``."""
         self.find(partition).end_transaction(marker)

@@ -1,13 +1,13 @@
 """Transactional offset commits, which are accepted only if the group is part of the transaction.
 
 As with application records, an offset record that arrived after its transaction's marker would stay
-pending forever. See :mod:`ottla.cluster.serving.services.transaction_verification`.
+pending forever. See :mod:`ottla.cluster.coordination.transactions.transaction_verification`.
 """
 
 from __future__ import annotations
 
 from ottla.cluster.coordination.coordinator.log import GroupLog
-from ottla.cluster.serving.services.transaction_verification import (
+from ottla.cluster.coordination.transactions.transaction_verification import (
     TransactionVerifier,
     Verification,
 )

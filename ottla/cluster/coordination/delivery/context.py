@@ -16,7 +16,7 @@ from ottla.cluster.api.share_state import ShareStateStore
 from ottla.cluster.coordination.delivery.windows import WindowCache
 from ottla.cluster.replicas.partitions.readers import Readers
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
-from ottla.cluster.serving.services.reading import ConsumerReader
+from ottla.cluster.replicas.reads.reading import ConsumerReader
 from ottla.config.share_settings import ShareSettings
 from ottla.delivery.machine import DeliveryMachine
 from ottla.model.errors import OttlaError

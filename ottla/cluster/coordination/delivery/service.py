@@ -15,13 +15,13 @@ from functools import partial
 from typing import Final
 
 from ottla.cluster.api.gate import Gate
+from ottla.cluster.api.request_errors import check_partitions
 from ottla.cluster.api.share import DeliveryDescription, PartitionToShare
 from ottla.cluster.coordination.delivery.context import DeliveryContext
 from ottla.cluster.coordination.delivery.description import describe_partitions
 from ottla.cluster.coordination.delivery.group import DeliveryGroup
 from ottla.cluster.coordination.delivery.partition import SharePartition
 from ottla.cluster.coordination.delivery.session import BrokerShareSession
-from ottla.cluster.serving.services.produce import check_partitions
 from ottla.delivery.history import AttemptHistory
 from ottla.model.errors import (
     BrokerNotAvailableError,

@@ -13,6 +13,7 @@ from functools import partial
 from typing import Any, Final
 
 from ottla.cluster.api.gate import Gate
+from ottla.cluster.api.request_errors import check_partitions
 from ottla.cluster.api.share import (
     AcquireLimits,
     PartitionAcknowledged,
@@ -24,7 +25,6 @@ from ottla.cluster.coordination.delivery.acquisition import Acquisition
 from ottla.cluster.coordination.delivery.group import DeliveryGroup
 from ottla.cluster.coordination.delivery.partition import Member, SharePartition
 from ottla.cluster.replicas.partitions.readers import Watchlist
-from ottla.cluster.serving.services.produce import check_partitions
 from ottla.delivery.acknowledgements import check_acknowledgements
 from ottla.model.errors import (
     BrokerNotAvailableError,

@@ -12,7 +12,7 @@ import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, suppress
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import Struct, field
 
@@ -22,7 +22,6 @@ from ottla.cluster.coordination.scheduling.schedule import SLICE_RECORDS, Schedu
 from ottla.cluster.coordination.scheduling.scheduler import Scheduler
 from ottla.cluster.quorum.controller.catch_up import ATTEMPT_TIMEOUT_MS, MetadataCatchUp
 from ottla.cluster.replicas.partitions.data_directory import Use
-from ottla.cluster.serving.services.produce import Accepted
 from ottla.coordinator.scheduling.records import Target
 from ottla.coordinator.scheduling.requests import Stored, pieces, to_store
 from ottla.model.errors import (
@@ -43,6 +42,7 @@ from ottla.record.builder import Headers
 from ottla.record.records import Record, iterate_records
 from ottla.record.schedule_headers import parse_request
 from ottla.record.validation import check_client_batch
+from ottla.replication.leader import PartitionLeader
 from ottla.runtime.logging import Event, emit
 from ottla.runtime.memory import decompression_slots
 from ottla.runtime.scheduler import Work, give_way
@@ -59,6 +59,13 @@ NEW_TARGET_WAIT_MS: Final = 1_000
 
 REJECTED: Final = Event("scheduled.rejected")
 """Logged because many clients show only the error's code."""
+
+
+class Accepted(NamedTuple):
+    """Scheduled records that were appended, and under which leadership."""
+
+    appended: PartitionAppended
+    leadership: PartitionLeader
 
 
 class _UnknownTargetError(InvalidRecordError):

@@ -29,9 +29,13 @@ from typing import Final, Protocol, TypeVar, cast
 
 from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.metadata_cache import MetadataCache
+from ottla.cluster.quorum.controller.controller_messages import (
+    decode_answer,
+    decode_refusal,
+    encode_request,
+)
 from ottla.cluster.quorum.controller.driver import ControllerDriver, Served
 from ottla.cluster.quorum.raft.voter_view import VoterView
-from ottla.cluster.rpc.controller_messages import decode_answer, decode_refusal, encode_request
 from ottla.config.addresses import Address
 from ottla.controller.raft.consensus import Role, RoleChanged
 from ottla.controller.requests import (

@@ -16,7 +16,7 @@ from typing import Final
 
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.registration import Membership
-from ottla.cluster.replicas.partitions.data_directory import DataDirectory
+from ottla.cluster.quorum.disk_state import DiskState
 from ottla.model.errors import RetriableError
 from ottla.model.ids import BrokerId
 from ottla.model.limits import LEAVE_TIMEOUT_MS
@@ -31,7 +31,7 @@ class DiskFullHandoff:
 
     def __init__(
         self,
-        directory: DataDirectory,
+        directory: DiskState,
         membership: Membership,
         applied: MetadataCache,
         *,

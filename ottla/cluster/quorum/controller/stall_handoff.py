@@ -19,7 +19,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 
-from ottla.cluster.replicas.partitions.data_directory import DataDirectory
+from ottla.cluster.quorum.disk_state import DiskState
 from ottla.model.errors import DiskStalledError
 from ottla.runtime.futures import may_go_unretrieved
 
@@ -29,7 +29,7 @@ class StallHandoff:
 
     def __init__(
         self,
-        directory: DataDirectory,
+        directory: DiskState,
         *,
         session: Callable[[], Coroutine[object, object, None]],
         suspend: Callable[[DiskStalledError], None],

@@ -29,7 +29,7 @@ from msgspec import Struct, field
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.agreement.clock import ClusterClock
 from ottla.cluster.quorum.degradation.meter import DelayMeter
-from ottla.cluster.replicas.partitions.data_directory import DataDirectory
+from ottla.cluster.quorum.disk_state import DiskState
 from ottla.controller.suspects import NOTICEABLE_MS
 from ottla.metrics.load import ThreadTimes
 from ottla.model.delays import Delays
@@ -97,7 +97,7 @@ class Prober:
         probe_link: Callable[[BrokerImage], Awaitable[bool]],
         leaders: Callable[[], Collection[BrokerId]],
         probe_disk: Callable[[], Awaitable[object]],
-        directory: DataDirectory,
+        directory: DiskState,
         waiting_writers: Callable[[], AbstractSet[object]],
         processor_times: Callable[[], ThreadTimes],
     ) -> None:

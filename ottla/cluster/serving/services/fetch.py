@@ -18,6 +18,7 @@ from collections.abc import Sequence
 from concurrent.futures import Executor
 
 from ottla.cluster.api.gate import Gate
+from ottla.cluster.api.request_errors import check_partitions
 from ottla.cluster.api.services import (
     FetchFailed,
     FetchLimits,
@@ -27,15 +28,14 @@ from ottla.cluster.api.services import (
 )
 from ottla.cluster.replicas.partitions.readers import Readers, Watchlist
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
-from ottla.cluster.serving.services.fetch_minimum import is_enough, is_held_back
-from ottla.cluster.serving.services.fetch_pace import Pace
-from ottla.cluster.serving.services.fetch_stream import BrokerFetchStream, Fetched
-from ottla.cluster.serving.services.produce import check_partitions
-from ottla.cluster.serving.services.reading import (
+from ottla.cluster.replicas.reads.reading import (
     ConsumerReader,
     Cursor,
     ReadReplicas,
 )
+from ottla.cluster.serving.services.fetch_minimum import is_enough, is_held_back
+from ottla.cluster.serving.services.fetch_pace import Pace
+from ottla.cluster.serving.services.fetch_stream import BrokerFetchStream, Fetched
 from ottla.model.errors import OffsetNotAvailableError, OttlaError, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX

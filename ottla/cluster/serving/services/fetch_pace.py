@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from ottla.cluster.serving.services.reading import Cursor
+from ottla.cluster.replicas.reads.reading import Cursor
 from ottla.model.limits import KIB
 from ottla.runtime.scheduler import Work, give_way, turn
 

@@ -22,12 +22,12 @@ from collections import deque
 from collections.abc import AsyncIterator, Sequence
 
 from ottla.cluster.api.gate import Gate
+from ottla.cluster.api.request_errors import check_partitions
 from ottla.cluster.api.services import FetchFailed, FetchLimits, PartitionFetched, PartitionToFetch
 from ottla.cluster.replicas.partitions.readers import Readers, Watchlist
+from ottla.cluster.replicas.reads.reading import ConsumerReader, Cursor
 from ottla.cluster.serving.services.fetch_minimum import is_enough, is_held_back
 from ottla.cluster.serving.services.fetch_pace import Pace
-from ottla.cluster.serving.services.produce import check_partitions
-from ottla.cluster.serving.services.reading import ConsumerReader, Cursor
 from ottla.model.errors import InvalidRequestError, OttlaError, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import (

@@ -19,6 +19,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Executor
 from typing import Final, Protocol
 
+from ottla.cluster.api.request_errors import check_partitions
 from ottla.cluster.api.services import (
     EpochToFind,
     FirstFrom,
@@ -29,7 +30,6 @@ from ottla.cluster.api.services import (
 from ottla.cluster.replicas.partitions.lookups import Lookups, leader_epochs
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
-from ottla.cluster.serving.services.produce import check_partitions
 from ottla.config.protection import protection_error
 from ottla.controller.requests import Deletion
 from ottla.model.errors import (
@@ -49,13 +49,10 @@ from ottla.runtime.clock import Clock
 from ottla.runtime.purgatory import Outcome, Purgatory
 from ottla.runtime.scheduler import Work, paced, turn
 from ottla.storage.log.leader_epochs import EpochEnd
-from ottla.storage.log.removal import RemovedSegments
+from ottla.storage.log.removal import RemoveLater
 
 HIGH_WATERMARK: Final = Offset(-1)
 """The offset with which a request asks to delete all committed records."""
-
-RemoveLater = Callable[[RemovedSegments, int], None]
-"""Give back the files of removed segments, after that many milliseconds and off the event loop."""
 
 
 class DeleteArchived(Protocol):

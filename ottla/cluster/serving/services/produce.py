@@ -36,15 +36,16 @@ itself.
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import Final, NamedTuple, Protocol
+from typing import Final, Protocol
 
 from msgspec import Struct
 
-from ottla.cluster.api.request_errors import check_partition_count, named_twice
+from ottla.cluster.api.request_errors import check_partitions
 from ottla.cluster.api.services import PartitionAppended, PartitionToAppend
+from ottla.cluster.coordination.scheduling.intake import Accepted
+from ottla.cluster.coordination.transactions.transaction_verification import TransactionVerifier
 from ottla.cluster.quorum.controller.catch_up import ATTEMPT_TIMEOUT_MS, MetadataCatchUp
 from ottla.cluster.replicas.partitions.data_directory import Use
 from ottla.cluster.replicas.partitions.partition import Partition
@@ -57,7 +58,6 @@ from ottla.cluster.serving.services.batch_preparation import (
     must_recompress,
 )
 from ottla.cluster.serving.services.rejected_batches import RejectedBatches
-from ottla.cluster.serving.services.transaction_verification import TransactionVerifier
 from ottla.cluster.serving.services.transactional_appends import TransactionalAppends
 from ottla.model.errors import (
     InvalidRecordError,
@@ -81,7 +81,7 @@ from ottla.model.topic_names import INTERNAL_TOPICS, SCHEDULED_RECORDS
 from ottla.record.batch import TRANSACTIONAL_BIT, BatchHeader, RecordBatch
 from ottla.record.builder import Headers
 from ottla.record.validation import RecordCheck, check_client_batch
-from ottla.replication.leader import ACKS_ALL, PartitionLeader
+from ottla.replication.leader import ACKS_ALL
 from ottla.runtime.clock import BrokerClock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.memory import memory_budget
@@ -101,13 +101,6 @@ _COMMITTED: Final = Outcome.REACHED
 
 AdmitKeys = Callable[[Partition, RecordCheck | None], Awaitable[RecordCheck]]
 """Waits until a partition with a key index may be written, and adds the check of its keys."""
-
-
-class Accepted(NamedTuple):
-    """Scheduled records that were appended, and under which leadership."""
-
-    appended: PartitionAppended
-    leadership: PartitionLeader
 
 
 class ScheduleIntake(Protocol):
@@ -601,10 +594,3 @@ def _watching_values(check: RecordCheck | None, settings: PartitionSettings) -> 
 
 def _saw_only_deletes(check: RecordCheck | None) -> bool:
     return isinstance(check, _ValueWatch) and not check.has_seen_one
-
-
-def check_partitions(partitions: Sequence[TopicPartition]) -> None:
-    """Raise :exc:`InvalidRequestError` if a request names too many partitions, or one twice."""
-    check_partition_count(len(partitions))
-    if len(set(partitions)) != len(partitions):
-        raise named_twice(Counter(partitions).most_common(1)[0][0])

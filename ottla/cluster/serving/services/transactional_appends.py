@@ -21,11 +21,11 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from ottla.cluster.api.services import PartitionToAppend, WritingTransaction
-from ottla.cluster.replicas.partitions.partition import Partition
-from ottla.cluster.serving.services.transaction_verification import (
+from ottla.cluster.coordination.transactions.transaction_verification import (
     TransactionVerifier,
     Verification,
 )
+from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.model.errors import (
     InvalidTransactionStateError,
     NotEnoughReplicasError,

@@ -13,8 +13,10 @@ from typing import Any
 from ottla.broker.wiring import BrokerParts
 from ottla.cluster.api.transactions import Leadership, TransactionMarker
 from ottla.cluster.coordination.transactions.markers import Leaderships, MarkerWriter
+from ottla.cluster.coordination.transactions.transaction_markers import (
+    BrokerTransactionMarkersService,
+)
 from ottla.cluster.replicas.partitions.partition import Partition
-from ottla.cluster.serving.services.transaction_markers import BrokerTransactionMarkersService
 from ottla.coordinator.consumer.members import ConsumerMembers
 from ottla.coordinator.effects import Effects, Token
 from ottla.coordinator.requests import CommitOffsets, GroupRequest

@@ -18,7 +18,7 @@ from ottla.cluster.coordination.coordinator.pending import WaitingRequests
 from ottla.cluster.coordination.coordinator.service import BrokerGroupsService
 from ottla.cluster.coordination.coordinator.shard import ShardContext
 from ottla.cluster.coordination.coordinator.shards import GroupShards
-from ottla.cluster.serving.services.transaction_verification import TransactionVerifier
+from ottla.cluster.coordination.transactions.transaction_verification import TransactionVerifier
 from ottla.controller.requests import CreatedTopic, NewTopic
 from ottla.coordinator.effects import Answer, Effects, GroupRecord, Token
 from ottla.coordinator.requests import (

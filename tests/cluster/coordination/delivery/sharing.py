@@ -11,7 +11,7 @@ from ottla.cluster.coordination.delivery.context import DeliveryContext
 from ottla.cluster.coordination.delivery.retention import QueueRetention
 from ottla.cluster.coordination.delivery.service import BrokerDeliveryService
 from ottla.cluster.coordination.delivery.windows import WindowCache
-from ottla.cluster.serving.services.reading import ConsumerReader
+from ottla.cluster.replicas.reads.reading import ConsumerReader
 from ottla.config.share_settings import ShareSettings
 from ottla.coordinator.share.partition_state import PartitionState
 from ottla.model.errors import CoordinatorNotAvailableError, GroupIdNotFoundError, OttlaError

@@ -7,9 +7,9 @@ from functools import wraps
 
 from ottla.cluster.api.services import PartitionFetched
 from ottla.cluster.api.share import AcquireLimits
+from ottla.cluster.replicas.reads.reading import ConsumerReader
 from ottla.cluster.replicas.rounds.log_syncs import LogSyncs
 from ottla.cluster.replicas.rounds.rounds import Rounds
-from ottla.cluster.serving.services.reading import ConsumerReader
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, split_batches

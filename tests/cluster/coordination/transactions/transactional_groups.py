@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from ottla.cluster.api.transactions import Outcome, TransactionMarker
-from ottla.cluster.serving.services.transaction_markers import BrokerTransactionMarkersService
-from ottla.cluster.serving.services.transaction_verification import TransactionVerifier
+from ottla.cluster.coordination.transactions.transaction_markers import (
+    BrokerTransactionMarkersService,
+)
+from ottla.cluster.coordination.transactions.transaction_verification import TransactionVerifier
 from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.requests import (
     CommittedOffset,

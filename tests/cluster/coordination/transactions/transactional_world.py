@@ -7,9 +7,11 @@ from collections.abc import Collection
 
 from ottla.cluster.api.services import PartitionAppended, PartitionToAppend, WritingTransaction
 from ottla.cluster.api.transactions import Outcome, TransactionMarker
+from ottla.cluster.coordination.transactions.transaction_markers import (
+    BrokerTransactionMarkersService,
+)
+from ottla.cluster.coordination.transactions.transaction_verification import TransactionVerifier
 from ottla.cluster.serving.services.produce import BrokerProduceService
-from ottla.cluster.serving.services.transaction_markers import BrokerTransactionMarkersService
-from ottla.cluster.serving.services.transaction_verification import TransactionVerifier
 from ottla.model.errors import OttlaError, Result, TransactionAbortableError
 from ottla.model.ids import ProducerEpoch, ProducerId, TopicPartition
 from ottla.model.transactions import ProducerIdentity

@@ -3,8 +3,8 @@
 import pytest
 
 from ottla.cluster.api.transactions import TransactionMarker
+from ottla.cluster.coordination.transactions.transaction_markers import changes_state
 from ottla.cluster.replicas.partitions.mirror_watch import MARK_INTERVAL_MS, MirrorWatch
-from ottla.cluster.serving.services.transaction_markers import changes_state
 from ottla.model.errors import (
     LeaderNotAvailableError,
     OffsetOutOfRangeError,

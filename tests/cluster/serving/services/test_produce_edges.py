@@ -6,10 +6,10 @@ from types import SimpleNamespace
 import pytest
 
 from ottla.cluster.api.services import PartitionAppended
+from ottla.cluster.coordination.scheduling.intake import Accepted
 from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
 from ottla.cluster.serving.services.produce import (
     PRODUCE_TIMEOUT_DEFAULT_MS,
-    Accepted,
     BrokerProduceService,
 )
 from ottla.model.errors import (

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from ottla.cluster.api.services import PartitionAppended, WritingTransaction
-from ottla.cluster.serving.services.produce import Accepted
+from ottla.cluster.coordination.scheduling.intake import Accepted
 from ottla.model.errors import (
     InvalidRequestError,
     InvalidTopicError,

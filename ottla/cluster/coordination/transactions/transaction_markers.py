@@ -30,11 +30,11 @@ from itertools import zip_longest
 from typing import Protocol, TypeAlias
 
 from ottla.cluster.api.transactions import Leadership, Outcome, TransactionMarker
+from ottla.cluster.coordination.transactions.transaction_verification import TransactionVerifier
 from ottla.cluster.replicas.partitions.data_directory import Use
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
-from ottla.cluster.serving.services.transaction_verification import TransactionVerifier
 from ottla.model.errors import (
     NotLeaderOrFollowerError,
     OttlaError,

@@ -3,8 +3,8 @@
 import pytest
 
 from ottla.cluster.api.services import PartitionToFetch
-from ottla.cluster.serving.services.read_ahead import ReadAhead
-from ottla.cluster.serving.services.reading import ConsumerReader
+from ottla.cluster.replicas.reads.read_ahead import ReadAhead
+from ottla.cluster.replicas.reads.reading import ConsumerReader
 from tests.batches import batch
 from tests.cluster.replicas.replication.following import turns
 from tests.cluster.world import until

@@ -43,10 +43,10 @@ from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.readers import Watch, Watchlist
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.replicas.partitions.settings import incomplete_restore
+from ottla.cluster.replicas.reads.aborted_records import without_aborted
+from ottla.cluster.replicas.reads.brief_reads import completed
+from ottla.cluster.replicas.reads.read_ahead import ReadAhead
 from ottla.cluster.replicas.replication.divergence import epoch_divergence
-from ottla.cluster.serving.services.aborted_records import without_aborted
-from ottla.cluster.serving.services.brief_reads import completed
-from ottla.cluster.serving.services.read_ahead import ReadAhead
 from ottla.model.errors import (
     FencedLeaderEpochError,
     InvalidRequestError,
