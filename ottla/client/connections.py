@@ -41,6 +41,7 @@ from ottla.client.stubs import BrokerConnection as BrokerConnection  # noqa: PLC
 from ottla.client.tls_files import TlsFiles
 from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import GRPC_METADATA_BYTES_MAX, REQUEST_BYTES_MAX, TRACKED_CALL_MS
+from ottla.security.hosts import spelled_for_grpc
 from ottla.security.tls import channel_credentials, grpc_context
 
 if TYPE_CHECKING:
@@ -204,7 +205,7 @@ class Connections:
     ) -> grpc.aio.Channel:
         import grpc  # noqa: PLC0415 -- slow, and not needed with sockets
 
-        target = str(address)
+        target = str(address._replace(host=spelled_for_grpc(address.host)))
         uses_proxy = int(bool(self.proxy_to(address)))
         options = [*self._options, *own_options, ("grpc.enable_http_proxy", uses_proxy)]
         with forks.connecting(self, address.port, is_lasting=self._is_lasting):
