@@ -8,17 +8,21 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar
+from typing import TypeVar, TypeVarTuple
 from weakref import ref
 
 Owner = TypeVar("Owner")
+Arguments = TypeVarTuple("Arguments")
 
 
-def weakly(owner: Owner, method: Callable[[Owner], None]) -> Callable[[], None]:
+def weakly(
+    owner: Owner, method: Callable[[Owner, *Arguments], None]
+) -> Callable[[*Arguments], None]:
     """Return a callback that calls ``method`` of ``owner``, unless that has been freed."""
-    return partial(_call, ref(owner), method)
+    callback: Callable[..., None] = partial(_call, ref(owner), method)
+    return callback
 
 
-def _call(reference: ref[Owner], method: Callable[[Owner], None]) -> None:
+def _call(reference: ref[Owner], method: Callable[..., None], *arguments: object) -> None:
     if (owner := reference()) is not None:
-        method(owner)
+        method(owner, *arguments)

@@ -165,7 +165,7 @@ class Partition:
         self.topic_partition: Final = topic_partition
         self.topic_id: Final = topic_id
         self.log: Final = log
-        log.damage_found = self.damage_found
+        log.damage_found = weakly(self, type(self).damage_found)
         has_results = topic_partition.topic.endswith(RESULTS_SUFFIX)
         self.producers_use: Final = Use.RESULTS if has_results else Use.RECORDS
         """What the writes of clients count as on a full disk."""
