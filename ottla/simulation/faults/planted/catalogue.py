@@ -145,7 +145,6 @@ _TWO_MAJORITIES: Final = (
     "BrokerKeepsRunning: contradicts entry",
 )
 _NEVER_ENDS: Final = "Recovers: a transaction has not ended"
-_NO_QUORUM: Final = "Recovers: does not serve"
 
 PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "committed-before-acknowledged": PlantedFault(
@@ -608,7 +607,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         Machinery(engine=voters.KeepsTruncatedVoters),
         "lost change",
         *_TWO_MAJORITIES,
-        _NO_QUORUM,
+        "Recovers: counts on the voters",
     ),
     "old-majority": _in_voters(
         "a change commits by a majority of the old voters",
@@ -620,7 +619,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         "a broker does not vote until it knows that it is a voter",
         Machinery(engine=voters.VotesOnlyAmongVoters),
         "lost change",
-        _NO_QUORUM,
+        "Recovers: does not serve",
         founders=1,
     ),
     "two-owners": PlantedFault(
